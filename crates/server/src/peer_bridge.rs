@@ -27,7 +27,7 @@ impl node::Peers for PeerClient {
 
     fn keep_alives(&self, leader: MemberId, leases: &[LeaseId]) -> BoxFuture<node::Result<Vec<i64>>> {
         let (peers, ids) = (self.peers.clone(), leases.iter().map(|lease| lease.0).collect());
-        Box::pin(async move { Ok(peers.keep_alives(leader, ids).await.map_err(to_rejection)?) })
+        Box::pin(async move { peers.keep_alives(leader, ids).await.map_err(to_node_error) })
     }
 
     fn time_to_live(
@@ -36,12 +36,12 @@ impl node::Peers for PeerClient {
         request: pb::LeaseTimeToLiveRequest,
     ) -> BoxFuture<node::Result<pb::LeaseTimeToLiveResponse>> {
         let peers = self.peers.clone();
-        Box::pin(async move { Ok(peers.time_to_live(leader, request).await.map_err(to_rejection)?) })
+        Box::pin(async move { peers.time_to_live(leader, request).await.map_err(to_node_error) })
     }
 
     fn promote(&self, leader: MemberId, learner: MemberId) -> BoxFuture<node::Result<Vec<pb::Member>>> {
         let peers = self.peers.clone();
-        Box::pin(async move { Ok(peers.promote(leader, learner).await.map_err(to_rejection)?) })
+        Box::pin(async move { peers.promote(leader, learner).await.map_err(to_node_error) })
     }
 
     fn version(&self, member: MemberId) -> BoxFuture<Option<String>> {
@@ -59,7 +59,7 @@ impl node::Peers for PeerClient {
         let peers = self.peers.clone();
         Box::pin(async move {
             let request = pb::HashKvRequest { revision: revision.0 };
-            Ok(peers.hash_kv(member, request).await.map_err(to_rejection)?)
+            peers.hash_kv(member, request).await.map_err(to_node_error)
         })
     }
 
@@ -87,10 +87,11 @@ impl node::Peers for PeerClient {
     }
 }
 
-fn to_rejection(error: Error) -> Rejection {
+/// Keeps a failed connection apart from a rejection: the node repeats a forwarded request only after the former.
+fn to_node_error(error: Error) -> node::Error {
     match error {
-        Error::Rejected(rejection) => rejection,
-        _ => Rejection::Timeout,
+        Error::Rejected(rejection) => rejection.into(),
+        error => node::Error::Fault(error.to_string()),
     }
 }
 

@@ -258,7 +258,18 @@ impl Handle {
                 Some(leader) if leader == self.node.member => {
                     tokio::time::timeout(remaining, local()).await.ok()
                 }
-                Some(leader) => tokio::time::timeout(remaining, remote(leader)).await.ok(),
+                Some(leader) => {
+                    // A leader that is frozen or cut off does not close its connections.
+                    let mut current = self.leader_watch();
+                    let replaced = async move {
+                        drop(current.wait_for(|current| *current != Some(leader)).await);
+                    };
+                    tokio::select! {
+                        biased;
+                        result = tokio::time::timeout(remaining, remote(leader)) => result.ok(),
+                        () = replaced => None,
+                    }
+                }
             };
             match result {
                 Some(Ok(result)) => return Ok(result),
@@ -281,6 +292,7 @@ fn is_final(error: &crate::Error) -> bool {
                 | Rejection::NoLeader
                 | Rejection::NotLeader
                 | Rejection::LeaderChanged
+                | Rejection::Stopped
         ),
         crate::Error::QuotaExceeded(_) => true,
         // The connection to the leader broke, or it cannot read its store: it or the next leader may still succeed.

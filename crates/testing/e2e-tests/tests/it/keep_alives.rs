@@ -1,7 +1,7 @@
 //! Keep-alives that a member forwards to the leader.
 
-use e2e_tests::Cluster;
 use e2e_tests::wire::{self, RawHttp2Client, kind};
+use e2e_tests::{Cluster, Setup};
 use std::time::Duration;
 
 /// Leases that a client may hold, all renewed at the same moment.
@@ -42,4 +42,19 @@ async fn a_burst_through_a_follower_does_not_end_the_connection() {
         "the connection was closed: {:?}",
         raw.goaway()
     );
+}
+
+/// Catches a follower that ends the stream with "request timed out" as soon as it has no connection to the leader.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_keep_alive_waits_for_the_next_leader() {
+    // After a split vote, the follower would otherwise send its clients away.
+    let mut cluster = Setup::default().flag("--leader-loss-timeout=0").start(3).await;
+    let leader = cluster.leader().await;
+    let mut client = cluster.client_of((leader + 1) % 3).await;
+    let lease = client.lease_grant(600, None).await.unwrap().id();
+    let (mut keeper, mut responses) = client.lease_keep_alive(lease).await.unwrap();
+
+    cluster.members[leader].kill();
+    keeper.keep_alive().await.unwrap();
+    assert_eq!(responses.message().await.unwrap().expect("a response").ttl(), 600);
 }
