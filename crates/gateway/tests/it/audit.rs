@@ -120,7 +120,9 @@ async fn logins_permissions_watches_and_json_requests_are_recorded() {
         .unwrap();
     for key in ["a/", "b/"] {
         let options = etcd_client::WatchOptions::new().with_prefix();
-        let _ = ada.watch(key, Some(options)).await;
+        let mut watch = ada.watch(key, Some(options)).await.unwrap();
+        // The stream opens before the server has read the request.
+        watch.message().await.unwrap().expect("a response");
     }
     let (status, _, _) = send(
         &server,
