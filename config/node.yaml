@@ -32,6 +32,11 @@ initial-cluster-token: etcd-cluster
 strict-reconfig-check: true
 # Learners that the cluster can have at the same time. Each takes bandwidth from the leader.
 max-learners: 1
+# Automatic member replacement: members with an empty data directory join by themselves, and are promoted while the cluster
+# has fewer voters than this. 0 switches it off. See docs/member-replacement.md.
+target-voters: 0
+# With target-voters, a learner takes the place of a voter that has not responded for this time.
+replace-after: 5m
 
 # Milliseconds between heartbeats of the leader. Set it to about the round-trip time between members.
 heartbeat-interval: 100

@@ -31,9 +31,9 @@ pub enum Error {
     /// The size is not a positive number.
     #[error("discovery: size key is bad")]
     BadSize,
-    /// The cluster already has its full number of members.
+    /// The cluster already has its full number of members. Contains them as `name=url,…`.
     #[error("discovery: cluster is full")]
-    Full,
+    Full(String),
     /// Another member with the same peer URLs has registered under this ID.
     #[error("discovery: found duplicate id")]
     DuplicateId,

@@ -150,7 +150,7 @@ fn check_not_full(members: &[(String, String)], size: usize, id: &str) -> Result
     let first = members.iter().take(size);
     match first.clone().any(|(found, _)| found == id) || first.count() < size {
         true => Ok(()),
-        false => Err(Error::Full),
+        false => Err(Error::Full(initial_cluster(members.to_vec(), size))),
     }
 }
 

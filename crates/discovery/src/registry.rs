@@ -144,7 +144,7 @@ impl Registered {
         let registered = first.clone().any(|(found, _)| found == key);
         match registered || first.count() < self.size {
             true => Ok(()),
-            false => Err(Error::Full),
+            false => Err(Error::Full(initial_cluster(self.members.clone(), self.size))),
         }
     }
 }
@@ -195,12 +195,12 @@ mod tests {
         assert!(found(3, &["b", "c", "a"]).check_not_full("a").is_ok());
         assert!(matches!(
             found(3, &["b", "c", "d"]).check_not_full("a"),
-            Err(Error::Full)
+            Err(Error::Full(_))
         ));
         // A restart does not change the order of registration.
         assert!(matches!(
             found(3, &["b", "c", "d", "a"]).check_not_full("a"),
-            Err(Error::Full)
+            Err(Error::Full(_))
         ));
         assert_eq!(
             initial_cluster(found(2, &["b", "a", "c"]).members, 2),

@@ -5,11 +5,13 @@ mod keys;
 mod leases;
 mod maintenance;
 mod members;
+mod replacement;
 mod txn_limit;
 
 pub use keys::{KeyRead, NewestVersion};
 pub use maintenance::SnapshotSource;
 pub use members::MemberChange;
+pub use replacement::MemberReplacer;
 
 use crate::inner::NodeInner;
 use crate::{Caller, Error, Options, Result};

@@ -46,7 +46,7 @@ pub use clock::{Environment, SystemEnvironment};
 pub use corruption::CorruptionChecks;
 pub use entry_traces::with_span;
 pub use error::Error;
-pub use handle::{Handle, KeyRead, MemberChange, NewestVersion, SnapshotSource, WeakHandle};
+pub use handle::{Handle, KeyRead, MemberChange, MemberReplacer, NewestVersion, SnapshotSource, WeakHandle};
 pub use log_archive::{AppliedEntry, LogArchive};
 pub use options::{AutoCompaction, Bootstrap, Options, StoreOpener};
 pub use peers::{BoxFuture, Peers};

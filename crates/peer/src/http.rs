@@ -4,7 +4,7 @@ use crate::{Connector, Error, Requests, Versions};
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, HOST};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Empty, Full, Limited};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
 use model::ClusterId;
 use model::pb::etcdserverpb as pb;
@@ -19,7 +19,7 @@ const CLUSTER_ID: &str = "x-etcd-cluster-id";
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// Limit for one request, including its connection.
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Response to `GET /members` on a peer URL.
 #[derive(Clone, PartialEq, Debug)]
@@ -32,7 +32,7 @@ pub struct ClusterMembers {
 
 /// Fetches the cluster's members from a peer URL. Does not follow redirects, because the URL may come from a client.
 pub async fn members_of(connector: &dyn Connector, url: &str) -> Result<ClusterMembers, Error> {
-    let (cluster, members): (_, Vec<Member>) = get(connector, url, "/members").await?;
+    let (cluster, members): (_, Vec<Member>) = call(connector, url, "/members", None).await?;
     let cluster = cluster.ok_or_else(|| unexpected(url, "missing cluster ID header"))?;
     Ok(ClusterMembers {
         cluster,
@@ -42,7 +42,7 @@ pub async fn members_of(connector: &dyn Connector, url: &str) -> Result<ClusterM
 
 /// Fetches the versions of the member at a peer URL.
 pub async fn version_of(connector: &dyn Connector, url: &str) -> Result<Versions, Error> {
-    Ok(get(connector, url, "/version").await?.1)
+    Ok(call(connector, url, "/version", None).await?.1)
 }
 
 /// Encodes members in etcd's JSON, as in the response to `GET /members`.
@@ -139,7 +139,7 @@ pub(crate) fn respond(
     response
 }
 
-fn text(status: StatusCode, body: &'static str) -> Response<Full<Bytes>> {
+pub(crate) fn text(status: StatusCode, body: &'static str) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::from(body));
     *response.status_mut() = status;
     response.headers_mut().insert(
@@ -149,7 +149,7 @@ fn text(status: StatusCode, body: &'static str) -> Response<Full<Bytes>> {
     response
 }
 
-fn json(value: &impl Serialize) -> Response<Full<Bytes>> {
+pub(crate) fn json(value: &impl Serialize) -> Response<Full<Bytes>> {
     match serde_json::to_vec(value) {
         Ok(body) => {
             let mut response = Response::new(Full::from(body));
@@ -162,12 +162,14 @@ fn json(value: &impl Serialize) -> Response<Full<Bytes>> {
     }
 }
 
-async fn get<T: DeserializeOwned>(
+/// Sends a GET, or a POST if there is a body. Returns the cluster ID and the JSON of the response.
+pub(crate) async fn call<T: DeserializeOwned>(
     connector: &dyn Connector,
     url: &str,
     path: &str,
+    body: Option<Bytes>,
 ) -> Result<(Option<ClusterId>, T), Error> {
-    let response = tokio::time::timeout(TIMEOUT, exchange(connector, url, path)).await;
+    let response = tokio::time::timeout(TIMEOUT, exchange(connector, url, path, body)).await;
     let (cluster, body) = response.map_err(|_| Error::TimedOut { peer: url.to_owned() })??;
     let value = serde_json::from_slice(&body).map_err(|error| unexpected(url, error.to_string()))?;
     Ok((cluster, value))
@@ -177,6 +179,7 @@ async fn exchange(
     connector: &dyn Connector,
     url: &str,
     path: &str,
+    body: Option<Bytes>,
 ) -> Result<(Option<ClusterId>, Bytes), Error> {
     let unreachable = |reason: String| Error::Unreachable {
         peer: url.to_owned(),
@@ -193,7 +196,13 @@ async fn exchange(
         .map_err(|error| unreachable(error.to_string()))?;
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io)).await;
     let (mut sender, connection) = handshake.map_err(|error| unreachable(error.to_string()))?;
-    let request = Request::get(path).header(HOST, host).body(Empty::<Bytes>::new());
+    let request = match body {
+        Some(_) => Request::post(path).header(CONTENT_TYPE, "application/json"),
+        None => Request::get(path),
+    };
+    let request = request
+        .header(HOST, host)
+        .body(Full::new(body.unwrap_or_default()));
     let request = request.map_err(|error| unexpected(url, error.to_string()))?;
     let answer = async {
         let response = sender

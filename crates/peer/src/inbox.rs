@@ -1,5 +1,6 @@
 //! Handlers for messages and requests from other members.
 
+use crate::{JoinRequest, JoinResponse};
 use bytes::Bytes;
 use distributed_tracing::TracedRequest;
 use model::pb::etcdserverpb as pb;
@@ -63,6 +64,11 @@ pub trait Requests: Send + Sync + 'static {
         &self,
         request: pb::MemberPromoteRequest,
     ) -> Result<pb::MemberPromoteResponse, Rejection>;
+
+    /// Handles a request of automatic member replacement.
+    async fn join(&self, _request: JoinRequest) -> JoinResponse {
+        JoinResponse::NotLeader
+    }
 
     /// Returns the hash of this member's keys at a revision.
     async fn hash_kv(&self, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Rejection>;

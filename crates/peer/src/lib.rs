@@ -19,6 +19,7 @@ mod traces;
 
 mod etcd;
 mod http;
+mod join;
 mod serve;
 
 mod error;
@@ -31,6 +32,7 @@ pub use etcd::{EtcdProtocol, HttpBody};
 pub use http::{ClusterMembers, members_from_json, members_of, members_to_json, version_of};
 pub use identity::Identity;
 pub use inbox::{Inbox, Requests, Versions};
+pub use join::{JoinRequest, JoinResponse, nonce_of, request_join, serve_nonce};
 pub use net::{BoxIo, Connector, IncomingConnection, Io, Plain, accept_tcp, connect_tcp, unix_path};
 pub use outbox::Outbox;
 pub use peers::{Options, Peers};

@@ -4,9 +4,9 @@ use crate::connection::{CONNECTION_WINDOW_BYTES, PROBE_INTERVAL, PROBE_TIMEOUT, 
 use crate::etcd::is_etcd_path;
 use crate::peers::Shared;
 use crate::service::Service;
-use crate::{BoxIo, IncomingConnection, Requests, http};
-use ::http::header::CONTENT_TYPE;
-use ::http::{Request, Response, Version};
+use crate::{BoxIo, IncomingConnection, Requests, http, join};
+use ::http::header::{CONTENT_TYPE, ORIGIN};
+use ::http::{Method, Request, Response, StatusCode, Version};
 use api::quorate::peer::peer_server::PeerServer;
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -35,7 +35,7 @@ const STREAMS_MAX: u32 = 256;
 const PRUNE_THRESHOLD: usize = 512;
 
 /// Pause after a failure to accept, usually caused by a lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Limits for peers.
 pub(crate) struct Limits {
@@ -161,6 +161,13 @@ impl Router {
         {
             let Ok(response) = self.grpc.call(request).await;
             return response;
+        }
+        // Browsers add this header to every POST, and members never do.
+        if request.headers().contains_key(ORIGIN) {
+            return http::text(StatusCode::FORBIDDEN, "web pages cannot use peer URLs\n").map(Body::new);
+        }
+        if request.method() == Method::POST && request.uri().path() == join::JOIN_PATH {
+            return join::respond(request, &*self.requests).await.map(Body::new);
         }
         if is_etcd_path(request.uri().path()) {
             match self.shared.etcd_protocol() {

@@ -4,14 +4,14 @@
 use crate::address::Address;
 use crate::command_line::ETCD_VERSION;
 use crate::config::Config;
-use crate::{discover, identity};
+use crate::{auto_join, discover, identity};
 use anyhow::{Context, bail};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use membership::{Cluster, InitialCluster, Member, Version};
 use model::{ClusterId, MemberId};
 use node::Bootstrap;
-use peer::{Connector, IncomingConnection, members_of, version_of};
+use peer::{ClusterMembers, Connector, IncomingConnection, members_of, version_of};
 use std::io;
 use std::net::ToSocketAddrs;
 use std::time::Duration;
@@ -30,9 +30,41 @@ pub struct BootstrapResult {
     pub bootstrap: Bootstrap,
 }
 
+impl BootstrapResult {
+    /// Returns the identity of an initial member of `cluster`.
+    pub fn new_cluster(cluster: &Cluster, member: MemberId) -> BootstrapResult {
+        let (cluster, members) = (cluster.id(), cluster.members().map(Member::to_pb).collect());
+        let bootstrap = Bootstrap::New {
+            member,
+            cluster,
+            members,
+        };
+        BootstrapResult {
+            member,
+            cluster,
+            bootstrap,
+        }
+    }
+
+    /// Returns the identity of a member that was added to a running cluster.
+    pub fn joined(running: ClusterMembers, member: MemberId) -> BootstrapResult {
+        let ClusterMembers { cluster, members } = running;
+        let bootstrap = Bootstrap::Join {
+            member,
+            cluster,
+            members,
+        };
+        BootstrapResult {
+            member,
+            cluster,
+            bootstrap,
+        }
+    }
+}
+
 /// Closes incoming connections while the identity is unknown. Members that start together query each other. If their
 /// connections were accepted but not answered, each would wait for the others' timeouts.
-pub async fn reject_connections(incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>) {
+async fn reject_connections(incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>) {
     /// Pause after an error such as "too many open files", which would recur immediately.
     const PAUSE: Duration = Duration::from_millis(100);
     while let Some(accepted) = incoming.next().await {
@@ -43,7 +75,11 @@ pub async fn reject_connections(incoming: &mut BoxStream<'static, io::Result<Inc
 }
 
 /// Determines the identity of this member. Queries the peers if the member joins a running cluster.
-pub async fn run(config: &Config, connector: &dyn Connector) -> anyhow::Result<BootstrapResult> {
+pub async fn run(
+    config: &Config,
+    connector: &dyn Connector,
+    incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
+) -> anyhow::Result<BootstrapResult> {
     if let Some((member, cluster)) = identity::stored(&config.log_dir())? {
         if let Some(owner) = other_owner(config, member) {
             bail!(
@@ -55,44 +91,36 @@ pub async fn run(config: &Config, connector: &dyn Connector) -> anyhow::Result<B
             );
         }
         info!(%member, %cluster, "data directory has a member; ignoring --initial-cluster and discovery flags");
-        let bootstrap = Bootstrap::New {
-            member,
-            cluster,
-            members: Vec::new(),
-        };
-        return Ok(BootstrapResult {
-            member,
-            cluster,
-            bootstrap,
-        });
+        return Ok(BootstrapResult::new_cluster(&Cluster::new(cluster), member));
     }
-    let found = discover::first_members(config).await?;
-    found.members.verify(&config.name, found.advertised.as_deref())?;
-    let local = Cluster::bootstrap(&found.members, &found.token)?;
-    let own = local
-        .member_by_name(&config.name)
-        .context("--initial-cluster lacks this member")?
-        .clone();
+    if let Some(policy) = config.replacement {
+        let nonce = rand::random();
+        tokio::select! {
+            result = auto_join::run(config, policy, connector, nonce) => return result,
+            () = peer::serve_nonce(incoming, nonce) => {}
+        }
+    } else {
+        tokio::select! {
+            result = first_start(config, connector) => return result,
+            () = reject_connections(incoming) => {}
+        }
+    }
+    bail!("the peer listeners were closed")
+}
+
+/// Creates or joins a cluster as `--initial-cluster-state` says.
+async fn first_start(config: &Config, connector: &dyn Connector) -> anyhow::Result<BootstrapResult> {
+    let (local, own) = discover::first_members(config).await?.cluster(&config.name)?;
     let others: Vec<String> = local
         .members()
-        .filter(|member| member.id != own.id)
+        .filter(|member| member.id != own)
         .flat_map(|member| member.peer_urls.clone())
         .collect();
     if config.join {
-        return join(&local, &own, &others, connector).await;
+        return join(&local, &config.name, &others, connector).await;
     }
-    check_not_bootstrapped(&own, &others, connector).await?;
-    let members = local.members().map(Member::to_pb).collect();
-    let bootstrap = Bootstrap::New {
-        member: own.id,
-        cluster: local.id(),
-        members,
-    };
-    Ok(BootstrapResult {
-        member: own.id,
-        cluster: local.id(),
-        bootstrap,
-    })
+    check_not_bootstrapped(own, &others, connector).await?;
+    Ok(BootstrapResult::new_cluster(&local, own))
 }
 
 /// Returns the owner's name if the data directory belongs to another member of `--initial-cluster`.
@@ -109,7 +137,7 @@ fn other_owner(config: &Config, stored: MemberId) -> Option<String> {
 /// Rejects a second bootstrap of the same member. The other members rely on the votes that it cast before it lost its
 /// data (etcd server/etcdserver/bootstrap.go).
 async fn check_not_bootstrapped(
-    own: &Member,
+    own: MemberId,
     others: &[String],
     connector: &dyn Connector,
 ) -> anyhow::Result<()> {
@@ -121,12 +149,11 @@ async fn check_not_bootstrapped(
         let Ok(Ok(running)) = running else {
             continue;
         };
-        let known = running.members.iter().find(|member| member.id == own.id.0);
+        let known = running.members.iter().find(|member| member.id == own.0);
         if known.is_some_and(|member| !member.client_urls.is_empty()) {
             bail!(
-                "member {} has already been bootstrapped: its data directory is lost or wrong; remove the member from \
-                 the cluster, add it again, and start it with --initial-cluster-state existing",
-                own.id
+                "member {own} has already been bootstrapped: its data directory is lost or wrong; remove the member from \
+                 the cluster, add it again, and start it with --initial-cluster-state existing"
             );
         }
     }
@@ -135,7 +162,7 @@ async fn check_not_bootstrapped(
 
 async fn join(
     local: &Cluster,
-    own: &Member,
+    name: &str,
     others: &[String],
     connector: &dyn Connector,
 ) -> anyhow::Result<BootstrapResult> {
@@ -149,19 +176,9 @@ async fn join(
                 let joined = membership::match_member_ids(local, &theirs, resolve)
                     .with_context(|| format!("error validating peerURLs of the cluster at {url}"))?;
                 let own = joined
-                    .member_by_name(&own.name)
+                    .member_by_name(name)
                     .context("the running cluster does not contain this member; add it first")?;
-                let member = own.id;
-                let bootstrap = Bootstrap::Join {
-                    member,
-                    cluster: running.cluster,
-                    members: running.members.clone(),
-                };
-                return Ok(BootstrapResult {
-                    member,
-                    cluster: running.cluster,
-                    bootstrap,
-                });
+                return Ok(BootstrapResult::joined(running, own.id));
             }
             Err(error) => last = Some(error),
         }
@@ -185,7 +202,8 @@ fn to_member(member: &model::pb::etcdserverpb::Member) -> Member {
     }
 }
 
-async fn check_version(url: &str, connector: &dyn Connector) -> anyhow::Result<()> {
+/// Checks that this server may join the cluster of the member at `url`.
+pub async fn check_version(url: &str, connector: &dyn Connector) -> anyhow::Result<()> {
     let versions = version_of(connector, url).await?;
     let ours: Version = ETCD_VERSION.parse()?;
     // An undecided cluster version is compatible with every server.
@@ -253,7 +271,7 @@ mod tests {
         let cluster = "a=http://h1:1,b=http://h2:1,c=http://h3:1,d=http://h4:1,e=http://h5:1";
         let initial = InitialCluster::parse(cluster).unwrap();
         let local = Cluster::bootstrap(&initial, "token").unwrap();
-        let own = local.member_by_name("a").unwrap();
+        let own = local.member_by_name("a").unwrap().id;
         let others: Vec<String> = (2..=5).map(|host| format!("http://h{host}:1")).collect();
         let began = Instant::now();
         check_not_bootstrapped(own, &others, &HangingConnector)

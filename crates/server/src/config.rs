@@ -81,6 +81,8 @@ pub struct Config {
     pub(crate) strict_reconfig_check: bool,
     /// Maximum number of learners at the same time.
     pub(crate) learners_max: usize,
+    /// Automatic member replacement, if it is on.
+    pub(crate) replacement: Option<membership::ReplacementPolicy>,
     /// Compaction that the leader starts by itself.
     pub(crate) auto_compaction: AutoCompaction,
     /// Revisions that physical compaction deletes before it pauses.
@@ -291,6 +293,7 @@ impl Config {
             ping_interval_min: or(duration("grpc-keepalive-min-time"), Duration::from_secs(300)),
             strict_reconfig_check: flag("strict-reconfig-check"),
             learners_max: number("max-learners") as usize,
+            replacement: crate::replacement::policy(settings)?,
             auto_compaction: auto_compaction(
                 settings.get("auto-compaction-mode"),
                 settings.get("auto-compaction-retention"),

@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use client::{Client, Tls};
 use discovery::{DiscoveryClient, Resolver};
 use membership::{Cluster, InitialCluster};
+use model::MemberId;
 use std::path::PathBuf;
 use std::time::Duration;
 use tracing::{info, warn};
@@ -171,6 +172,19 @@ pub struct InitialMembers {
     pub advertised: Option<Vec<String>>,
 }
 
+impl InitialMembers {
+    /// Returns the cluster of these members, and the ID of the one with this name.
+    pub fn cluster(&self, name: &str) -> anyhow::Result<(Cluster, MemberId)> {
+        self.members.verify(name, self.advertised.as_deref())?;
+        let cluster = Cluster::bootstrap(&self.members, &self.token)?;
+        let own = cluster
+            .member_by_name(name)
+            .context("--initial-cluster lacks this member")?
+            .id;
+        Ok((cluster, own))
+    }
+}
+
 /// Determines the initial members. Waits until all of them have registered, if a discovery service is used.
 pub async fn first_members(config: &Config) -> anyhow::Result<InitialMembers> {
     let advertised = texts(&config.advertise_peer);
@@ -194,7 +208,7 @@ pub async fn first_members(config: &Config) -> anyhow::Result<InitialMembers> {
                 info!(node = member, "got bootstrap from DNS for etcd-server");
             }
             let members = InitialCluster::parse(&found)?;
-            if !members.members.contains_key(&config.name) {
+            if !members.members.contains_key(&config.name) && config.replacement.is_none() {
                 bail!(
                     "cannot find local etcd member {:?} in SRV records: no record resolves to an address of \
                      --initial-advertise-peer-urls {}",
@@ -233,8 +247,13 @@ pub async fn first_members(config: &Config) -> anyhow::Result<InitialMembers> {
             (discovery::join_by_url(url, &id, &member).await, url.clone())
         }
     };
+    let found = match found {
+        // A replacement only needs the addresses of the running cluster.
+        Err(discovery::Error::Full(members)) if config.replacement.is_some() => Ok(members),
+        found => found,
+    };
     let cluster = found.inspect_err(|error| {
-        if matches!(error, discovery::Error::Full | discovery::Error::DuplicateId) {
+        if matches!(error, discovery::Error::Full(_) | discovery::Error::DuplicateId) {
             warn!("do not reuse discovery token; generate a new one to bootstrap a cluster");
         }
     })?;

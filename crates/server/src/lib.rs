@@ -34,6 +34,7 @@ mod tls_sockets;
 mod trace_settings;
 mod traces;
 
+mod auto_join;
 mod bootstrap;
 mod continuous_backup;
 mod data_dir;
@@ -54,6 +55,7 @@ mod port;
 mod quotas;
 #[cfg(test)]
 mod reference;
+mod replacement;
 pub mod rotation;
 pub mod signal;
 mod store;

@@ -1,12 +1,13 @@
 //! Connects the node with the peer transport: outgoing requests to other members, and handlers for incoming ones.
 
 use crate::command_line::{ETCD_VERSION, VERSION};
+use crate::replacement::JoinHandler;
 use distributed_tracing::TracedRequest;
 use gateway::{MemberStatus, StatusExchange, StatusSource};
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Rejection, Revision};
 use node::{BoxFuture, Handle, WeakHandle};
-use peer::{Error, Versions};
+use peer::{Error, JoinRequest, JoinResponse, Versions};
 use rafthttp::Peers;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -130,6 +131,8 @@ pub struct PeerRequestHandler {
     pub node: WeakHandle,
     /// Its state for other consoles.
     pub status: Arc<StatusBridge>,
+    /// Automatic member replacement, if it is configured.
+    pub joins: Option<JoinHandler>,
 }
 
 impl PeerRequestHandler {
@@ -180,6 +183,16 @@ impl peer::Requests for PeerRequestHandler {
             header: Some(node.header()),
             members: change.members,
         })
+    }
+
+    async fn join(&self, request: JoinRequest) -> JoinResponse {
+        match (self.get(), &self.joins) {
+            (Some(node), Some(joins)) => joins.handle(&node, request).await,
+            (Some(node), None) if node.is_leader() => {
+                JoinResponse::Wait("the leader runs without --target-voters".to_owned())
+            }
+            _ => JoinResponse::NotLeader,
+        }
     }
 
     async fn hash_kv(&self, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Rejection> {

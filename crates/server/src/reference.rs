@@ -131,6 +131,7 @@ fn example(flag: &Flag) -> (String, &'static [(&'static str, &'static str)]) {
         "cipher-suites" => ("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", &[]),
         "auto-compaction-retention" => ("7", &[]),
         "auto-compaction-mode" => ("revision", &[("auto-compaction-retention", "7")]),
+        "replace-after" => ("", &[("target-voters", "3")]),
         "leader-loss-timeout" => ("7s", &[]),
         "log-outputs" => ("stdout", &[]),
         "enable-log-rotation" => ("true", &[("log-outputs", "file")]),

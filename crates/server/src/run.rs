@@ -12,10 +12,11 @@ use crate::metrics;
 use crate::notify::ServiceManager;
 use crate::occupancy::Occupancy;
 use crate::peer_bridge::{PeerClient, PeerRequestHandler, StatusBridge};
+use crate::replacement::JoinHandler;
 use crate::signal;
 use crate::traces::TraceExport;
 use crate::{data_dir, import_etcd, mixed_cluster, store, system_memory};
-use anyhow::{Context, bail};
+use anyhow::Context;
 use futures::StreamExt;
 use node::SnapshotSource;
 use peer::Identity;
@@ -69,10 +70,9 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
     service.status("contacting the other members");
     let connector = listeners.connector;
     let mut incoming = futures::stream::select_all(listeners.peers).boxed();
-    let bootstrapped = tokio::select! {
-        result = bootstrap::run(config, connector.as_ref()) => result.context("bootstrap failed")?,
-        () = bootstrap::reject_connections(&mut incoming) => bail!("the peer listeners were closed during bootstrap"),
-    };
+    let bootstrapped = bootstrap::run(config, connector.as_ref(), &mut incoming)
+        .await
+        .context("bootstrap failed")?;
 
     let registry = metrics::registry(config)?;
     let weak_node = Arc::new(OnceLock::new());
@@ -121,6 +121,7 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
     let handler = Arc::new(PeerRequestHandler {
         node: node.weak(),
         status: Arc::clone(&status),
+        joins: JoinHandler::start(config, &node, connector.clone()),
     });
     let server = peers.clone();
     let peer_server = tokio::spawn(async move {

@@ -126,7 +126,7 @@ impl Handle {
         Ok(change)
     }
 
-    async fn change(&self, change: Change) -> Result<MemberChange> {
+    pub(super) async fn change(&self, change: Change) -> Result<MemberChange> {
         // Raft accepts one change at a time and silently drops others, so changes of this member wait here.
         let _guard = self.node.member_changes.lock().await;
         self.cluster()
@@ -172,6 +172,6 @@ impl Handle {
     }
 }
 
-fn new_member(peer_urls: &[String], now: i64, learner: bool) -> Result<Member, Rejection> {
+pub(super) fn new_member(peer_urls: &[String], now: i64, learner: bool) -> Result<Member, Rejection> {
     Member::new("", peer_urls, "", Some(now), learner).map_err(|_| Rejection::MemberBadUrls)
 }

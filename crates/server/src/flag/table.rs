@@ -57,6 +57,10 @@ flags! {
             "Reject member changes that risk the quorum";
         "max-learners" Unsigned, "N", "1" => Full,
             "Most learners at the same time";
+        "target-voters" Unsigned, "N", "0" => Full,
+            "Replace lost members to keep N voters; 0: never";
+        "replace-after" Duration, "TIME", "5m" => Full,
+            "Replace a member that is absent this long";
         "heartbeat-interval" Unsigned, "MS", "100" => Full,
             "Milliseconds between the leader's heartbeats";
         "election-timeout" Unsigned, "MS", "1000" => Full,

@@ -1,6 +1,6 @@
 //! Clusters of several members.
 
-use crate::{Member, eventually};
+use crate::{Authority, Member, eventually};
 use anyhow::{Context, ensure};
 use etcd_client::{Client, ConnectOptions, GetOptions, StatusResponse};
 use std::collections::BTreeSet;
@@ -47,6 +47,16 @@ impl Setup {
     pub fn secure(mut self, clients: bool, peers: bool) -> Setup {
         self.secure = [clients, peers];
         self
+    }
+
+    /// Enables mutual TLS between members, with one certificate for all.
+    pub fn peer_tls(self, authority: &Authority) -> Setup {
+        let identity = authority.issue("member", 1);
+        self.secure(false, true)
+            .flag("--peer-client-cert-auth")
+            .flag(&format!("--peer-trusted-ca-file={}", authority.file()))
+            .flag(&format!("--peer-cert-file={}", identity.certificate))
+            .flag(&format!("--peer-key-file={}", identity.key))
     }
 
     /// Starts `size` members and waits until all of them are ready.

@@ -293,6 +293,15 @@ impl Member {
         std::fs::read_to_string(self.log_path(self.starts)).unwrap_or_default()
     }
 
+    /// Waits until the output since the last start contains `text`.
+    pub async fn wait_for_log(&self, text: &str) {
+        crate::eventually(2 * crate::cluster::TIMEOUT, async || {
+            anyhow::ensure!(self.log().contains(text), "{} has not logged {text:?}", self.name);
+            Ok(())
+        })
+        .await;
+    }
+
     /// Returns the last lines of the output.
     pub fn log_tail(&self) -> String {
         let log = self.log();

@@ -34,6 +34,7 @@ mod permissions;
 mod proxy;
 mod quorum_loss;
 mod quotas;
+mod replacement;
 mod restore;
 mod service;
 mod slow_readers;

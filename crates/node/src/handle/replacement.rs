@@ -1,0 +1,162 @@
+//! Automatic member replacement on the leader: observes the members, and carries out the steps that
+//! [`membership::Replacement`] decides.
+
+use super::members::new_member;
+use super::{Handle, WeakHandle};
+use crate::Result;
+use membership::{
+    Change, HEALTH_INTERVAL, Health, Replacement, ReplacementPolicy, ReplacementStep, WaitReason,
+};
+use model::{MemberId, Rejection};
+use parking_lot::Mutex;
+use raft_engine::{PeerStatus, Replication};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::{info, warn};
+
+/// Interval between observations. A member keeps up if it has all entries that were committed this long ago.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Changes the members for processes that ask to join or to vote.
+pub struct MemberReplacer {
+    node: WeakHandle,
+    policy: ReplacementPolicy,
+    observed: Mutex<Observations>,
+    /// Held from a decision until its change is applied.
+    deciding: tokio::sync::Mutex<()>,
+}
+
+/// Observations within one term. A new leader counts absences from its election.
+#[derive(Default)]
+struct Observations {
+    term: Option<u64>,
+    last_contact: BTreeMap<u64, Duration>,
+    /// Commit index at the last observation.
+    committed: u64,
+    /// Commit index at the one before.
+    expected: u64,
+}
+
+impl MemberReplacer {
+    /// Starts to observe the members until the node stops. Must be called within a tokio runtime.
+    pub fn start(handle: &Handle, policy: ReplacementPolicy) -> Arc<MemberReplacer> {
+        let replacer = Arc::new(MemberReplacer {
+            node: handle.weak(),
+            policy,
+            observed: Mutex::default(),
+            deciding: tokio::sync::Mutex::default(),
+        });
+        let (observer, handle) = (replacer.clone(), handle.clone());
+        tokio::spawn(async move {
+            loop {
+                tokio::select! {
+                    biased;
+                    () = handle.node.stopping() => return,
+                    () = tokio::time::sleep(INTERVAL) => observer.observed.lock().update(&handle),
+                }
+            }
+        });
+        replacer
+    }
+
+    /// Adds a process with an empty data directory as a learner, and returns its ID. Removes an earlier member at the
+    /// same address, so the caller must have verified that this process serves `peer_urls`. Fails on a follower.
+    pub async fn admit(&self, peer_urls: &[String]) -> Result<Result<MemberId, WaitReason>> {
+        let urls = new_member(peer_urls, 0, true)?.peer_urls;
+        self.run(&urls, |state| state.admit(&urls)).await
+    }
+
+    /// Promotes a learner if the cluster lacks a voter, or in place of an absent one. Fails on a follower.
+    pub async fn promote(&self, learner: MemberId) -> Result<Result<MemberId, WaitReason>> {
+        self.run(&[], |state| state.promote(learner)).await
+    }
+
+    async fn run(
+        &self,
+        peer_urls: &[String],
+        decide: impl Fn(&Replacement<'_>) -> ReplacementStep,
+    ) -> Result<Result<MemberId, WaitReason>> {
+        let handle = self.node.upgrade().ok_or(Rejection::Stopped)?;
+        // The caller's verification would become stale in a queue. Senders repeat their requests.
+        let _deciding = self.deciding.try_lock().map_err(|_| Rejection::TooManyRequests)?;
+        loop {
+            handle.confirm_leader_and_applied().await?;
+            match self.next_step(&handle, &decide)? {
+                ReplacementStep::Done(id) => return Ok(Ok(id)),
+                ReplacementStep::Wait(reason) => return Ok(Err(reason)),
+                ReplacementStep::Remove(member, reason) => {
+                    warn!(%member, %reason, "member replacement: removing member");
+                    handle.change(Change::Remove(member)).await?;
+                }
+                ReplacementStep::AddLearner => {
+                    let learner = new_member(peer_urls, handle.time_of_day().as_secs() as i64, true)?;
+                    let (member, reason) = (learner.id, "it has an empty data directory and asked to join");
+                    info!(%member, "peer-urls" = ?peer_urls, reason, "member replacement: adding learner");
+                    handle.change(Change::Add(learner)).await?;
+                    return Ok(Ok(member));
+                }
+                ReplacementStep::Promote(member) => {
+                    let reason = "it has caught up, and the cluster has fewer voters than --target-voters";
+                    info!(%member, reason, "member replacement: promoting learner");
+                    handle.member_promote_as_leader(member).await?;
+                }
+            }
+        }
+    }
+
+    fn next_step(
+        &self,
+        handle: &Handle,
+        decide: impl Fn(&Replacement<'_>) -> ReplacementStep,
+    ) -> Result<ReplacementStep> {
+        let status = handle.raft().status();
+        let observed = self.observed.lock();
+        if observed.term != Some(status.term) {
+            return Err(Rejection::LeaderChanged.into());
+        }
+        let peer = |id: MemberId| status.peers.iter().find(|peer| peer.id == id.0);
+        Ok(decide(&Replacement {
+            policy: self.policy,
+            cluster: &handle.cluster(),
+            health: &|id| peer(id).map_or(Health::CatchingUp, |peer| observed.health(handle, peer)),
+            has_entries: &|id| peer(id).is_some_and(|peer| peer.matched > 0),
+        }))
+    }
+}
+
+impl Observations {
+    fn update(&mut self, handle: &Handle) {
+        let term = handle.node.leadership.leading_term();
+        let (status, now) = (handle.raft().status(), handle.node.clock.now());
+        if term != self.term {
+            *self = Observations {
+                term,
+                committed: status.committed,
+                ..Observations::default()
+            };
+        }
+        let contact = |peer: &PeerStatus| match self.health(handle, peer) {
+            Health::Absent(_) => (peer.id, *self.last_contact.get(&peer.id).unwrap_or(&now)),
+            _ => (peer.id, now),
+        };
+        self.last_contact = status.peers.iter().map(contact).collect();
+        self.expected = std::mem::replace(&mut self.committed, status.committed);
+    }
+
+    fn health(&self, handle: &Handle, peer: &PeerStatus) -> Health {
+        let id = MemberId(peer.id);
+        let keeps_up = peer.replication == Some(Replication::Replicate) && peer.matched >= self.expected;
+        match handle.node.options.peers.connected_for(id) {
+            _ if id == handle.member_id() => Health::Healthy,
+            Some(time) if time >= HEALTH_INTERVAL && keeps_up => Health::Healthy,
+            Some(_) => Health::CatchingUp,
+            // The member responds over a connection that it has opened.
+            None if peer.recently_active => Health::CatchingUp,
+            None => {
+                let now = handle.node.clock.now();
+                Health::Absent(now.saturating_sub(*self.last_contact.get(&peer.id).unwrap_or(&now)))
+            }
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Requests of automatic member replacement. They use plain HTTP, because their sender may not have a member ID yet.
+//!
+//! ```text
+//! POST /members/join     to a member: a JoinRequest, answered with a JoinResponse
+//! GET  /members/empty    to a process with an empty data directory: its nonce
+//! ```
+
+use crate::http::{TIMEOUT, call, json, text};
+use crate::serve::ACCEPT_PAUSE;
+use crate::{Connector, Error, IncomingConnection, Requests};
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper_util::rt::TokioIo;
+use serde::{Deserialize, Serialize};
+use std::convert::Infallible;
+use std::io;
+
+pub(crate) const JOIN_PATH: &str = "/members/join";
+const EMPTY_PATH: &str = "/members/empty";
+
+/// Largest accepted request: a token and some URLs.
+const REQUEST_BYTES_MAX: usize = 4 << 10;
+/// Connections that a process without a member serves at the same time.
+const CONNECTIONS_MAX: usize = 64;
+
+/// A request of a new member. The sender repeats it until it is accepted.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JoinRequest {
+    /// A process with an empty data directory asks to become a learner.
+    Admit {
+        /// Its `--initial-cluster-token`.
+        token: String,
+        /// Its peer URLs.
+        peer_urls: Vec<String>,
+        /// Random number that it serves at these URLs, see [`serve_nonce`].
+        nonce: u64,
+    },
+    /// The learner with this ID asks to become a voter.
+    Promote(u64),
+    /// The initial member with this ID asks whether it may start with an empty log. Every member responds to this.
+    Bootstrap(u64),
+}
+
+/// Response to a [`JoinRequest`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JoinResponse {
+    /// The sender is now the member with this ID.
+    Accepted(u64),
+    /// The request cannot be fulfilled now, for this reason.
+    Wait(String),
+    /// Another member decides.
+    NotLeader,
+}
+
+/// Sends a request to the member at a peer URL.
+pub async fn request_join(
+    connector: &dyn Connector,
+    url: &str,
+    request: &JoinRequest,
+) -> Result<JoinResponse, Error> {
+    // Fails only for maps whose keys are not strings.
+    let body = serde_json::to_vec(request).unwrap_or_default();
+    Ok(call(connector, url, JOIN_PATH, Some(body.into())).await?.1)
+}
+
+/// Fetches the nonce of the process at a peer URL. Fails unless that process has an empty data directory.
+pub async fn nonce_of(connector: &dyn Connector, url: &str) -> Result<u64, Error> {
+    Ok(call(connector, url, EMPTY_PATH, None).await?.1)
+}
+
+/// Serves the peer URLs of a process with an empty data directory, until `incoming` ends or the future is dropped.
+pub async fn serve_nonce(incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>, nonce: u64) {
+    let serve = |accepted: io::Result<IncomingConnection>| async move {
+        let Ok(connection) = accepted else {
+            return tokio::time::sleep(ACCEPT_PAUSE).await;
+        };
+        let service = hyper::service::service_fn(|request: Request<Incoming>| async move {
+            Ok::<_, Infallible>(match request.uri().path() {
+                EMPTY_PATH => json(&nonce),
+                _ => text(StatusCode::SERVICE_UNAVAILABLE, "waiting to join a cluster\n"),
+            })
+        });
+        let exchange = async {
+            let io = TokioIo::new(connection.handshake.await.ok()?);
+            http1::Builder::new()
+                .keep_alive(false)
+                .serve_connection(io, service)
+                .await
+                .ok()
+        };
+        // Errors are expected: the members still try to reach the previous owner of this address.
+        let _ = tokio::time::timeout(TIMEOUT, exchange).await;
+    };
+    incoming.for_each_concurrent(CONNECTIONS_MAX, serve).await;
+}
+
+/// Handles `POST /members/join`.
+pub(crate) async fn respond(request: Request<Incoming>, requests: &dyn Requests) -> Response<Full<Bytes>> {
+    let body = Limited::new(request.into_body(), REQUEST_BYTES_MAX).collect();
+    let body = tokio::time::timeout(TIMEOUT, body)
+        .await
+        .ok()
+        .and_then(Result::ok);
+    match body.and_then(|body| serde_json::from_slice(&body.to_bytes()).ok()) {
+        Some(request) => json(&requests.join(request).await),
+        None => text(StatusCode::BAD_REQUEST, "invalid join request\n"),
+    }
+}
