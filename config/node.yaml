@@ -37,6 +37,8 @@ max-learners: 1
 target-voters: 0
 # With target-voters, a learner takes the place of a voter that has not responded for this time.
 replace-after: 5m
+# After a migration from etcd 3.5 or 3.6, do not raise the cluster version. That etcd can then take over again.
+keep-cluster-version: false
 
 # Milliseconds between heartbeats of the leader. Set it to about the round-trip time between members.
 heartbeat-interval: 100

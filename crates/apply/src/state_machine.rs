@@ -513,11 +513,7 @@ fn load(rows: &dyn Snapshot, options: &Options) -> Result<LoadedState, Error> {
         attachments,
     )?;
     let auth = AuthStore::load(family(rows, ColumnFamily::Auth, &[])?, options.tokens.clone())?;
-    let cluster = Cluster::load(
-        options.cluster,
-        family(rows, ColumnFamily::Members, &[])?,
-        family(rows, ColumnFamily::Meta, Cluster::META_PREFIX)?,
-    )?;
+    let cluster = load_cluster(rows, options.cluster)?;
     let mut alarms = Alarms::default();
     for (key, _) in family(rows, ColumnFamily::Meta, alarms::PREFIX)? {
         if !alarms.load(&key) {
@@ -531,6 +527,16 @@ fn load(rows: &dyn Snapshot, options: &Options) -> Result<LoadedState, Error> {
         alarms,
         applied: ConsistentIndex::load(rows)?,
     })
+}
+
+/// Reads the members and the cluster version from a snapshot of the store.
+pub fn load_cluster(rows: &dyn Snapshot, id: ClusterId) -> Result<Cluster, Error> {
+    let members = family(rows, ColumnFamily::Members, &[])?;
+    Ok(Cluster::load(
+        id,
+        members,
+        family(rows, ColumnFamily::Meta, Cluster::META_PREFIX)?,
+    )?)
 }
 
 /// Returns all rows of a column family whose key begins with `prefix`.

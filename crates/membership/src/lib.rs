@@ -19,6 +19,7 @@ mod rows;
 mod strict_reconfig;
 mod urls;
 mod v2_request;
+mod v2_store;
 mod version;
 
 pub use change::{Change, ChangeKind};
@@ -36,4 +37,5 @@ pub use rows::{Row, RowFamily};
 pub use strict_reconfig::{HEALTH_INTERVAL, QuorumCheck, learner_is_ready};
 pub use urls::{check_url, check_urls};
 pub use v2_request::convert_v2_request;
+pub use v2_store::v2_store;
 pub use version::Version;

@@ -57,6 +57,8 @@ pub struct Options {
     pub learners_max: usize,
     /// Reject membership changes that endanger the quorum.
     pub strict_reconfig_check: bool,
+    /// As leader, do not raise the cluster version, so that members of that version can still return.
+    pub keep_cluster_version: bool,
     /// Automatic compaction.
     pub auto_compaction: AutoCompaction,
     /// Revisions removed in one step of a physical compaction.

@@ -6,8 +6,8 @@
 
 use crate::message::{Entry, Message, kind};
 use bytes::Bytes;
-use membership::{Change, ChangeKind, Version, check_urls};
-use model::MemberId;
+use membership::{Change, ChangeKind, Version, check_urls, convert_v2_request};
+use model::{MemberId, V2Request};
 use raft_engine::ConfChange;
 use raft_engine::wire::{Fields, Malformed};
 
@@ -86,9 +86,19 @@ fn check_entry(entry: &Entry, etcd: Version) -> Result<(), Reason> {
     match entry.kind {
         // A new leader begins its term with such an entry.
         REQUEST if entry.data.is_empty() => Ok(()),
-        REQUEST => check_request(entry.data.clone(), etcd),
+        REQUEST => check_request(entry.data.clone(), etcd)
+            .or_else(|reason| check_v2_request(&V2Request::from_entry(&entry.data).ok_or(reason)?, etcd)),
         CONF_CHANGE => check_conf_change(entry.data.clone()),
         _ => Err("configuration change of several steps"),
+    }
+}
+
+/// Only etcd 3.5 proposes these requests. etcd 3.6 applies those about members and the version, and etcd 3.7 none.
+fn check_v2_request(request: &V2Request, etcd: Version) -> Result<(), Reason> {
+    match convert_v2_request(request) {
+        Ok(_) if etcd < Version::new(3, 6) => Ok(()),
+        Ok(Some(_)) if etcd < Version::new(3, 7) => Ok(()),
+        _ => Err("request of the v2 API"),
     }
 }
 

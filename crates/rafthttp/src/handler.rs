@@ -2,7 +2,7 @@
 
 use crate::headers::{self, Sender, TO_MISMATCH};
 use crate::message::Message;
-use crate::remote_member::OLDEST_ETCD;
+use crate::remote_member::{SUPPORTED_ETCD, is_supported};
 use crate::requests::{HashHeader, HashRequest, HashResponse, LeaseInternalRequest, LeaseInternalResponse};
 use crate::send::stream_body;
 use crate::shared::Shared;
@@ -133,12 +133,12 @@ fn identify(shared: &Shared, request: &Request<Incoming>) -> Result<Sender, Refu
         tracing::warn!(reason, "rejected request of a member that runs etcd");
         Refusal::new(StatusCode::PRECONDITION_FAILED, reason)
     })?;
-    if sender.version >= OLDEST_ETCD {
+    if is_supported(sender.version) {
         return Ok(sender);
     }
     tracing::error!(
         peer = %sender.member, version = %sender.version,
-        "rejected request of a member that runs etcd: mixed clusters need etcd {OLDEST_ETCD} or newer"
+        "rejected request of a member that runs etcd: mixed clusters need etcd {SUPPORTED_ETCD}"
     );
     Err(Refusal::new(
         StatusCode::PRECONDITION_FAILED,

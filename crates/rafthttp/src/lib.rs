@@ -31,3 +31,4 @@ mod snapshot;
 
 pub use databases::{DatabaseWriter, Databases, Export};
 pub use peers::{MixedOptions, Peers};
+pub use remote_member::{SUPPORTED_ETCD, is_supported};

@@ -21,8 +21,13 @@ use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-/// Oldest etcd whose log entries and messages were tested in a mixed cluster.
-pub(crate) const OLDEST_ETCD: Version = Version::new(3, 7);
+/// The versions for which [`is_supported`] is true, for messages.
+pub const SUPPORTED_ETCD: &str = "3.5 to 3.7";
+
+/// Returns whether the log entries and messages of this etcd were tested in a mixed cluster.
+pub fn is_supported(etcd: Version) -> bool {
+    (Version::new(3, 5)..Version::new(3, 8)).contains(&etcd)
+}
 
 /// Bounds of the exponential backoff between connection attempts. etcd makes ten a second.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
@@ -34,8 +39,8 @@ const STABLE_AFTER: Duration = Duration::from_secs(1);
 /// Interval at which a member that ran Quorate and is not connected is asked what it runs now.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Pause after finding an etcd that is too old, which does not change within seconds.
-const TOO_OLD_PAUSE: Duration = Duration::from_secs(5);
+/// Pause after finding an unsupported etcd, which does not change within seconds.
+const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(5);
 
 /// The program that a member runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -287,11 +292,10 @@ async fn run(member: Arc<RemoteMember>, shared: Arc<Shared>) {
         };
         let started = Instant::now();
         let pause = match identify(&shared, url).await {
-            Ok(Program::Etcd(version)) if version < OLDEST_ETCD => {
-                let reason =
-                    format!("it runs etcd {version}, but mixed clusters need etcd {OLDEST_ETCD} or newer");
+            Ok(Program::Etcd(version)) if !is_supported(version) => {
+                let reason = format!("it runs etcd {version}, but mixed clusters need etcd {SUPPORTED_ETCD}");
                 member.log_unreachable(url, &reason);
-                TOO_OLD_PAUSE
+                UNSUPPORTED_PAUSE
             }
             Ok(program @ Program::Etcd(_)) => {
                 if member.program() != program {

@@ -6,7 +6,7 @@ use crate::message::Message;
 use crate::remote_member::RemoteMember;
 use crate::shared::Shared;
 use crate::snapshot_body::{
-    SnapshotMetadata, decode_message, encode_message, metadata, v2_store, with_snapshot, without_data,
+    SnapshotMetadata, decode_message, encode_message, metadata, with_snapshot, without_data,
 };
 use bytes::{Bytes, BytesMut};
 use http::{Method, StatusCode};
@@ -77,7 +77,7 @@ async fn transfer(shared: &Shared, member: &RemoteMember, message: Bytes) -> Res
         .map_err(|error| error.to_string())?;
     let (index, bytes) = (export.metadata.index, export.bytes);
     let message = Message::decode(message)?;
-    let data = v2_store(&export.members, &export.removed, &export.version, index);
+    let data = membership::v2_store(&export.members, &export.removed, &export.version, index);
     let message = with_snapshot(&message, &export.metadata, &data)?;
     let mut connection = shared.client(member.id).connect_any(&member.urls()).await?;
     let progress = Arc::new(Mutex::new(Progress::Sending(Instant::now())));

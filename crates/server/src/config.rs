@@ -79,6 +79,8 @@ pub struct Config {
     pub(crate) ping_interval_min: Duration,
     /// Reject membership changes that endanger the quorum.
     pub(crate) strict_reconfig_check: bool,
+    /// Do not raise the cluster version.
+    pub(crate) keep_cluster_version: bool,
     /// Maximum number of learners at the same time.
     pub(crate) learners_max: usize,
     /// Automatic member replacement, if it is on.
@@ -292,6 +294,7 @@ impl Config {
             // As in etcd, where 0 leaves grpc-go's default.
             ping_interval_min: or(duration("grpc-keepalive-min-time"), Duration::from_secs(300)),
             strict_reconfig_check: flag("strict-reconfig-check"),
+            keep_cluster_version: flag("keep-cluster-version"),
             learners_max: number("max-learners") as usize,
             replacement: crate::replacement::policy(settings)?,
             auto_compaction: auto_compaction(

@@ -66,7 +66,6 @@ impl Databases for Converter {
         Box::pin(async move {
             let node = node.ok_or_else(|| io::Error::other("the node is not running"))?;
             let source = node.snapshot(&node.root()).await.map_err(io::Error::other)?;
-            let removed = node.cluster().removed().collect();
             let layout = tokio::task::spawn_blocking(move || {
                 let layout = backup::compute_layout(&backup_source(&source));
                 layout.map(|layout| (source, layout)).map_err(io::Error::other)
@@ -79,7 +78,7 @@ impl Databases for Converter {
                     configuration: source.configuration.clone(),
                 },
                 members: source.members.clone(),
-                removed,
+                removed: source.removed.clone(),
                 version: source.version.clone(),
                 bytes: layout.bytes(),
                 write: Box::new(move |mut out| {

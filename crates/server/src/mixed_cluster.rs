@@ -1,13 +1,12 @@
 //! Conditions for members that run etcd and Quorate in one cluster.
 
-use crate::command_line::ETCD_VERSION;
 use crate::config::Config;
 use crate::discover;
 use anyhow::{anyhow, bail};
 use membership::{InitialCluster, Version};
 use node::{Bootstrap, Handle};
 use peer::{Connector, version_of};
-use rafthttp::Peers;
+use rafthttp::{Peers, SUPPORTED_ETCD, is_supported};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -125,22 +124,17 @@ async fn find_etcds(members: impl Iterator<Item = Vec<String>>, connector: &dyn 
 }
 
 fn check_etcds(config: &Config, etcds: &Etcds) -> anyhow::Result<()> {
-    let Some((oldest, _)) = etcds.first_key_value() else {
-        return Ok(());
-    };
     let found = list(etcds);
-    if !config.features.is_enabled(GATE) {
+    if !etcds.is_empty() && !config.features.is_enabled(GATE) {
         bail!(
-            "this cluster has {found}; to run Quorate beside etcd, which is experimental, set \
-             --feature-gates={GATE}=true; to replace all members at once, stop etcd on all of them first"
+            "this cluster has {found}; to run Quorate beside etcd, set --feature-gates={GATE}=true; to replace all \
+             members at once, stop etcd on all of them first"
         );
     }
-    let ours: Version = ETCD_VERSION.parse()?;
-    if oldest.cluster() != ours.cluster() {
+    if !etcds.keys().copied().all(is_supported) {
         bail!(
-            "this cluster has {found}, but Quorate can only run beside etcd {}; use that version, or migrate through a \
-             snapshot",
-            ours.major_minor()
+            "this cluster has {found}, but Quorate can only run beside etcd {SUPPORTED_ETCD}; use such a version, or \
+             migrate through a snapshot"
         );
     }
     Ok(())
@@ -171,21 +165,23 @@ mod tests {
     }
 
     #[test]
-    fn members_that_run_etcd_need_the_gate_and_the_same_version() {
+    fn members_that_run_etcd_need_the_gate_and_a_supported_version() {
         let etcds = Etcds::from([("3.7.1".parse().unwrap(), 2)]);
         assert_eq!(describe(&etcds), "joining a cluster of 2 etcd 3.7.1 members");
-        let error = check_etcds(&config(""), &etcds).unwrap_err().to_string();
+        let error = check_etcds(&config("MixedCluster=false"), &etcds)
+            .unwrap_err()
+            .to_string();
         assert!(
             error.contains("2 etcd 3.7.1 members") && error.contains("MixedCluster=true"),
             "{error}"
         );
         check_etcds(&config("MixedCluster=true"), &etcds).unwrap();
-        let old = Etcds::from([("3.6.14".parse().unwrap(), 1), ("3.7.1".parse().unwrap(), 1)]);
+        let old = Etcds::from([("3.4.23".parse().unwrap(), 1), ("3.7.1".parse().unwrap(), 1)]);
         let error = check_etcds(&config("MixedCluster=true"), &old)
             .unwrap_err()
             .to_string();
         assert!(
-            error.contains("1 etcd 3.6.14 member and 1 etcd 3.7.1 member"),
+            error.contains("1 etcd 3.4.23 member and 1 etcd 3.7.1 member"),
             "{error}"
         );
         check_etcds(&config(""), &Etcds::new()).unwrap();

@@ -297,6 +297,7 @@ fn node_options(
         quota_bytes: config.quota_bytes,
         space: config.space.clone(),
         learners_max: config.learners_max,
+        keep_cluster_version: config.keep_cluster_version,
         strict_reconfig_check: config.strict_reconfig_check,
         auto_compaction: match config.auto_compaction {
             AutoCompaction::Off => node::AutoCompaction::Off,

@@ -179,6 +179,7 @@ fn node_options(data: &TempDir, registry: prometheus::Registry) -> node::Options
         space: node::SpaceOptions::default(),
         learners_max: 1,
         strict_reconfig_check: true,
+        keep_cluster_version: false,
         auto_compaction: AutoCompaction::Off,
         compaction_batch: 1000,
         compaction_pause: Duration::from_millis(1),

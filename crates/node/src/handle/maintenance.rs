@@ -25,8 +25,10 @@ pub struct SnapshotSource {
     pub applied: (LogIndex, Term),
     /// Raft configuration at that index, as etcd's `ConfState`.
     pub configuration: bytes::Bytes,
-    /// Members at that index or slightly later.
+    /// Members at that index.
     pub members: Vec<pb::Member>,
+    /// Members that were removed before it.
+    pub removed: Vec<MemberId>,
     /// Storage version such as `3.7.0`; empty while undecided.
     pub version: String,
 }
@@ -170,11 +172,14 @@ impl Handle {
         let view = self.view();
         let applied = apply::ConsistentIndex::load(view.snapshot().as_ref());
         let applied = applied.map_err(|error| Error::Fault(error.to_string()))?;
+        let cluster = apply::load_cluster(view.snapshot().as_ref(), self.cluster_id());
+        let cluster = cluster.map_err(|error| Error::Fault(error.to_string()))?;
         Ok(SnapshotSource {
             revision: view.revision(),
             applied: (applied.index, applied.term),
             configuration: applied.configuration,
-            members: self.cluster().members().map(Member::to_pb).collect(),
+            members: cluster.members().map(Member::to_pb).collect(),
+            removed: cluster.removed().collect(),
             version: self.storage_version().unwrap_or_default(),
             view,
         })

@@ -44,7 +44,12 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) {
         let response = tokio::time::timeout(PEER_TIMEOUT, request).await.ok().flatten();
         versions.push(response.and_then(|version| version.parse().ok()));
     }
+    // The lowest version only stands in until all members of a new cluster have responded.
+    let kept = cluster
+        .version()
+        .filter(|version| node.options.keep_cluster_version && *version > Version::LOWEST);
     match decide_cluster_version(cluster.version(), cluster.downgrade(), &versions) {
+        Ok(Some(version)) if kept.is_some_and(|kept| version > kept) => {}
         Ok(Some(version)) => {
             tracing::info!(from = ?cluster.version(), to = %version, "setting cluster version");
             let request = Request::ClusterVersionSet(ClusterVersionSetRequest {

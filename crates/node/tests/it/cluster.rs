@@ -127,6 +127,7 @@ impl Cluster {
             space: node::SpaceOptions::default(),
             learners_max: 1,
             strict_reconfig_check: true,
+            keep_cluster_version: false,
             auto_compaction: AutoCompaction::Off,
             compaction_batch: 1000,
             compaction_pause: Duration::from_millis(1),

@@ -136,3 +136,25 @@ fn messages_that_stop_an_etcd_are_rejected() {
         );
     }
 }
+
+/// Fault: etcd 3.5 never becomes ready under a leader that runs Quorate, because its own attributes do not reach it.
+#[test]
+fn requests_of_the_v2_api_reach_the_versions_that_apply_them() {
+    for (path, newest) in [("/0/members/7/attributes", 6), ("/1/key", 5)] {
+        let data = [
+            vec![8, 1],
+            field(2, b"PUT"),
+            field(3, path.as_bytes()),
+            field(4, b"{}"),
+        ]
+        .concat();
+        let proposal = message(&[(1, 2), (2, 2), (3, 1)], &[field(4, &data)]);
+        for minor in 5..=7 {
+            assert_eq!(
+                check(&proposal, Version::new(3, minor)).is_ok(),
+                minor <= newest,
+                "{path} to 3.{minor}"
+            );
+        }
+    }
+}

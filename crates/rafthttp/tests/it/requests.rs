@@ -103,11 +103,13 @@ async fn invalid_requests_are_rejected_without_consequences_for_the_sender() {
     let member = "X-Server-From: 2\r\nX-Server-Version: 3.7.1\r\nX-Raft-To: 1\r\n";
     let known = format!("{member}X-Etcd-Cluster-ID: c1\r\n");
     let foreign = format!("{member}X-Etcd-Cluster-ID: c2\r\n");
-    let old = "X-Server-From: 2\r\nX-Server-Version: 3.6.0\r\nX-Raft-To: 1\r\nX-Etcd-Cluster-ID: c1\r\n";
+    let old = "X-Server-From: 2\r\nX-Server-Version: 3.4.0\r\nX-Raft-To: 1\r\nX-Etcd-Cluster-ID: c1\r\n";
     let wrong = known.replace("X-Raft-To: 1", "X-Raft-To: 3");
     for (request, headers, status) in [
         ("GET /raft/probing", "", 200),
         ("GET /raft", "", 405),
+        ("POST /members/promote/2", "Origin: http://example.com\r\n", 403),
+        ("POST /members/join", "", 400),
         ("POST /raft", "", 412),
         ("POST /raft", &foreign, 412),
         ("POST /raft", old, 412),

@@ -7,9 +7,7 @@ use model::pb::etcdserverpb as pb;
 use raft_engine::Checkpoint;
 use raft_engine::wire::{put_bytes, put_number};
 use rafthttp::message::Message;
-use rafthttp::snapshot_body::{
-    decode_message, encode_message, metadata, v2_store, with_snapshot, without_data,
-};
+use rafthttp::snapshot_body::{decode_message, encode_message, metadata, with_snapshot, without_data};
 
 /// Returns a snapshot message as the raft engine creates it.
 fn snapshot_message(from: u64, to: u64) -> Message {
@@ -126,7 +124,7 @@ fn the_v2_store_contains_all_members() {
             ..Default::default()
         },
     ];
-    let store = v2_store(&members, &[MemberId(3)], "3.7.0", 9);
+    let store = membership::v2_store(&members, &[MemberId(3)], "3.7.0", 9);
     let store: serde_json::Value = serde_json::from_slice(&store).unwrap();
     let cluster = &store["Root"]["Children"]["0"]["Children"];
     let member = &cluster["members"]["Children"]["1f"]["Children"];

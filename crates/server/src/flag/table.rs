@@ -61,6 +61,8 @@ flags! {
             "Replace lost members to keep N voters; 0: never";
         "replace-after" Duration, "TIME", "5m" => Full,
             "Replace a member that is absent this long";
+        "keep-cluster-version" Bool, "", "false" => Full,
+            "Do not raise it, so that an older etcd can return";
         "heartbeat-interval" Unsigned, "MS", "100" => Full,
             "Milliseconds between the leader's heartbeats";
         "election-timeout" Unsigned, "MS", "1000" => Full,

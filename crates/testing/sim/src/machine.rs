@@ -148,6 +148,7 @@ impl Machine {
             space: node::SpaceOptions::default(),
             learners_max: 1,
             strict_reconfig_check: true,
+            keep_cluster_version: false,
             auto_compaction: node::AutoCompaction::Off,
             compaction_batch: config.compaction_batch,
             compaction_pause: Duration::from_millis(10),

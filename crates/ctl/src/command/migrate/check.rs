@@ -4,14 +4,15 @@ use super::ClusterState;
 use crate::context::print_line;
 use crate::exit::{Failure, Result};
 use client::pb::etcdserverpb::HashKvResponse;
+use std::ops::RangeInclusive;
 
-/// First version whose members can be in one cluster with ours.
-const FIRST_VERSION: (u32, u32) = (3, 7);
+/// Versions whose members can be in one cluster with ours.
+const SUPPORTED: RangeInclusive<(u32, u32)> = (3, 5)..=(3, 7);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
     Ready,
-    /// The migration is possible, but interrupts requests.
+    /// The migration is possible, but needs care.
     Risky,
     Blocked,
 }
@@ -65,7 +66,7 @@ fn check(cluster: &ClusterState) -> Vec<(Outcome, String)> {
             Ok(status) if !is_supported(&status.version) => add(
                 Blocked,
                 format!(
-                    "member {} has etcd {}; upgrade it to 3.7 first",
+                    "member {} has etcd {}; a migration needs version 3.5 to 3.7",
                     super::name(member),
                     status.version
                 ),
@@ -82,6 +83,12 @@ fn check(cluster: &ClusterState) -> Vec<(Outcome, String)> {
                 format!("member {} has version {}", super::name(member), status.version),
             ),
         }
+    }
+    let mut versions = cluster.status.iter().flatten().map(|status| &status.version);
+    if versions.any(|version| is_supported(version) && !version.starts_with("3.7.")) {
+        let text = "the cluster version becomes 3.7 after the last member; to keep the way back open, start quorate with \
+                    --keep-cluster-version";
+        add(Risky, text.to_owned());
     }
     match cluster.alarms.len() {
         0 => add(Ready, "no alarm".to_owned()),
@@ -125,7 +132,7 @@ pub fn compare(hashes: &[HashKvResponse]) -> (Outcome, String) {
 fn is_supported(version: &str) -> bool {
     let mut numbers = version.split('.').map(str::parse::<u32>);
     match (numbers.next(), numbers.next()) {
-        (Some(Ok(major)), Some(Ok(minor))) => (major, minor) >= FIRST_VERSION,
+        (Some(Ok(major)), Some(Ok(minor))) => SUPPORTED.contains(&(major, minor)),
         _ => false,
     }
 }
@@ -166,7 +173,9 @@ mod tests {
         let healthy = cluster(&["3.7.1", "3.7.0", "3.7.1"]);
         assert_eq!(worst(&healthy), "ready");
         assert_eq!(worst(&cluster(&["3.7.1"])), "risky");
-        assert_eq!(worst(&cluster(&["3.7.1", "3.6.14", "3.7.1"])), "blocked");
+        for (version, expected) in [("3.4.23", "blocked"), ("3.5.33", "risky"), ("3.8.0", "blocked")] {
+            assert_eq!(worst(&cluster(&[version; 3])), expected, "{version}");
+        }
         type Change = fn(&mut ClusterState);
         let changes: &[(Change, &str)] = &[
             (|cluster| cluster.status[1] = Err("refused".into()), "blocked"),

@@ -83,6 +83,7 @@ fn options(data_dir: PathBuf, registry: prometheus::Registry) -> node::Options {
         space: node::SpaceOptions::default(),
         learners_max: 1,
         strict_reconfig_check: true,
+        keep_cluster_version: false,
         auto_compaction: AutoCompaction::Off,
         compaction_batch: 1000,
         compaction_pause: Duration::from_millis(1),
