@@ -9,6 +9,7 @@
 mod error;
 mod pages;
 mod schema;
+mod snap_file;
 mod tree;
 
 mod check;
@@ -27,4 +28,5 @@ pub use import_etcd::etcd_database;
 pub use pages::FileLayout;
 pub use restore::Restored;
 pub use schema::{Source, compute_layout, write};
+pub use snap_file::snap_file;
 pub use trailer::{append_hash, verify_hash};

@@ -52,6 +52,8 @@ pub enum Command {
     Backup(Backup),
     /// Convert a data directory for another version of etcd
     Migrate(Migrate),
+    /// Convert the data directory of a stopped member back for etcd
+    Revert(Revert),
     /// Print the version
     Version,
     /// Print a completion script for a shell
@@ -216,6 +218,16 @@ pub struct Migrate {
 }
 
 #[derive(Args, Debug)]
+pub struct Revert {
+    /// Data directory of Quorate
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub data_dir: PathBuf,
+    /// Directory of the Raft log [default: inside the data directory]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub wal_dir: Option<PathBuf>,
+}
+
+#[derive(Args, Debug)]
 pub struct Completion {
     pub args: Vec<String>,
 }
@@ -224,7 +236,7 @@ const GROUPS: &[Group] = &[
     ("Backups:", &["snapshot", "restore", "backup"]),
     (
         "Data directories of stopped servers:",
-        &["defrag", "hashkv", "migrate"],
+        &["defrag", "hashkv", "migrate", "revert"],
     ),
     ("Tools:", &["completion", "version"]),
 ];
@@ -305,6 +317,14 @@ const PAGES: &[Page] = &[
         examples: &[(
             "Prepare a data directory of etcd 3.6 for etcd 3.5",
             "quorateutl migrate --data-dir=/var/lib/etcd --target-version=3.5",
+        )],
+    },
+    Page {
+        path: "revert",
+        args: &[],
+        examples: &[(
+            "Let etcd continue as this member",
+            "quorateutl revert --data-dir=/var/lib/etcd",
         )],
     },
     Page {

@@ -100,12 +100,8 @@ impl Encoder {
 
         // Compute the checksum while the covered bytes are contiguous, then insert the data between them.
         let record = header_end - at - ALIGN + bytes + 1 + 4;
-        let padding = record.next_multiple_of(ALIGN) - record;
-        let mut length = record as u64;
-        if padding > 0 {
-            length |= (0x80 | padding as u64) << 56;
-        }
-        self.buf[at..at + ALIGN].copy_from_slice(&length.to_le_bytes());
+        let (length, padding) = length_field(record);
+        self.buf[at..at + ALIGN].copy_from_slice(&length);
         let check = self.seed.check(offset, &self.buf[at..header_end]);
 
         let mut trailer = [0; 24];
@@ -119,6 +115,31 @@ impl Encoder {
         // The bytes after the five of the check field are still zero: the padding.
         self.buf
             .extend_from_slice(&trailer[..trailer_bytes + 5 + padding]);
+    }
+}
+
+/// Returns the length field of a record of this many bytes, and the length of its padding.
+fn length_field(record: usize) -> ([u8; ALIGN], usize) {
+    let padding = record.next_multiple_of(ALIGN) - record;
+    let mut length = record as u64;
+    if padding > 0 {
+        length |= (0x80 | padding as u64) << 56;
+    }
+    (length.to_le_bytes(), padding)
+}
+
+/// Adds a frame as etcd writes it, without the added fields.
+pub(crate) fn push_plain(buf: &mut Vec<u8>, running_crc: &mut u32, kind: RecordType, data: &[u8]) {
+    *running_crc = crc32c::crc32c_append(*running_crc, data);
+    let mut header = vec![TYPE, kind as u8, CRC];
+    put_varint(&mut header, (*running_crc).into());
+    if kind != RecordType::Crc {
+        header.push(DATA);
+        put_varint(&mut header, data.len() as u64);
+    }
+    let (length, padding) = length_field(header.len() + data.len());
+    for part in [&length[..], &header, data, &[0; ALIGN][..padding]] {
+        buf.extend_from_slice(part);
     }
 }
 

@@ -12,6 +12,7 @@ mod options;
 mod record;
 mod wal;
 
+mod export;
 mod frame;
 mod reader;
 mod recovery;

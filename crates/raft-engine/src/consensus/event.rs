@@ -195,6 +195,20 @@ pub struct HardState {
 }
 
 impl HardState {
+    /// Makes a recovered state consistent with the applied index and the last entry of the log.
+    ///
+    /// The commit index is written without a sync, and a torn tail may have removed the last hard state but not the
+    /// entries before it. Both can be restored safely: applied implies committed, and a vote that was not durable was
+    /// never sent.
+    pub fn repaired(mut self, applied: u64, last_index: u64, last_term: u64) -> Self {
+        self.commit = self.commit.min(last_index).max(applied);
+        if self.term < last_term {
+            self.term = last_term;
+            self.vote = 0;
+        }
+        self
+    }
+
     /// Encodes the state as etcd's `raftpb.HardState`.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(24);

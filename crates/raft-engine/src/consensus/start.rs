@@ -60,7 +60,7 @@ impl RaftCore {
         let RecoveredState {
             start,
             entries,
-            mut hard_state,
+            hard_state,
             applied,
         } = recovered;
         let last = entries
@@ -76,14 +76,7 @@ impl RaftCore {
             .configuration
             .check()
             .map_err(|reason| InvariantViolation(reason.to_string()))?;
-        // The commit index is written without a sync, and a torn tail may have removed the last hard state but not the
-        // entries before it. Both can be restored safely: applied implies committed, and a vote that was not durable
-        // was never sent.
-        hard_state.commit = hard_state.commit.min(last.0).max(applied.index);
-        if hard_state.term < last.1 {
-            hard_state.term = last.1;
-            hard_state.vote = 0;
-        }
+        let hard_state = hard_state.repaired(applied.index, last.0, last.1);
 
         let config = Config {
             id: options.id,

@@ -7,6 +7,7 @@ mod hash_kv;
 mod migrate;
 mod point_in_time;
 mod restore;
+mod revert;
 mod status;
 
 use crate::cli::{Backup, Cli, Command, Snapshot};
@@ -27,6 +28,7 @@ pub fn run(cli: Cli) -> Result {
         Command::Backup(Backup::List(source)) => backup::list(source, format()?),
         Command::Backup(Backup::Verify(flags)) => backup::verify(flags, timeout),
         Command::Migrate(flags) => migrate::run(flags, timeout),
+        Command::Revert(flags) => revert::run(flags, timeout),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
             let name = crate::cli::program_name();
