@@ -1,7 +1,8 @@
 //! Another member of the cluster: which program it runs, and the routes for messages to it.
 //!
-//! A member can run another program after each restart. So `GET /version` decides before every connection, and a
-//! request for one of etcd's streams decides at once.
+//! A member can run another program after each restart. So `GET /version` decides whenever it is not connected, and a
+//! request for one of etcd's streams decides at once. Until then it counts as Quorate, so that a cluster without etcd
+//! does not depend on these requests.
 
 use crate::message::is_append;
 use crate::receive::receive_streams;
@@ -45,7 +46,7 @@ const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(5);
 /// The program that a member runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Program {
-    /// The member was not reachable yet.
+    /// The member has announced itself in etcd's protocol, and was not reachable yet.
     Unknown,
     Quorate,
     Etcd(Version),
@@ -113,6 +114,14 @@ impl Streams {
 
 impl RemoteMember {
     pub fn start(id: MemberId, urls: Vec<String>, self_announced: bool, shared: &Arc<Shared>) -> Arc<Self> {
+        let program = if self_announced {
+            Program::Unknown
+        } else {
+            Program::Quorate
+        };
+        if program == Program::Quorate {
+            shared.quorate.add(id, urls.clone());
+        }
         let member = Arc::new(Self {
             id,
             state: Mutex::new(State {
@@ -120,7 +129,7 @@ impl RemoteMember {
                 self_announced,
                 ..State::default()
             }),
-            program: watch::Sender::new(Program::Unknown),
+            program: watch::Sender::new(program),
             retry: Notify::new(),
             posts: Outbox::default(),
             streams: Mutex::default(),
@@ -283,6 +292,7 @@ impl RemoteMember {
 
 /// Finds out what the member runs, and keeps the connections of that program open.
 async fn run(member: Arc<RemoteMember>, shared: Arc<Shared>) {
+    run_quorate(&member, &shared).await;
     let mut backoff = BACKOFF_MIN;
     for attempt in 0usize.. {
         let urls = member.urls();
@@ -298,10 +308,7 @@ async fn run(member: Arc<RemoteMember>, shared: Arc<Shared>) {
                 UNSUPPORTED_PAUSE
             }
             Ok(program @ Program::Etcd(_)) => {
-                if member.program() != program {
-                    shared.quorate.remove(member.id);
-                    member.set_program(program);
-                }
+                member.set_program(program);
                 if let Err(reason) = receive_streams(&member, &shared, url).await {
                     member.log_unreachable(url, &reason);
                 }
@@ -311,7 +318,9 @@ async fn run(member: Arc<RemoteMember>, shared: Arc<Shared>) {
                 backoff
             }
             Ok(_) => {
-                run_quorate(&member, &shared, urls).await;
+                shared.quorate.add(member.id, member.urls());
+                member.set_program(Program::Quorate);
+                run_quorate(&member, &shared).await;
                 backoff = BACKOFF_MIN;
                 continue;
             }
@@ -345,25 +354,28 @@ async fn identify(shared: &Shared, url: &str) -> Result<Program, String> {
 }
 
 /// Leaves the member to the protocol between members that run Quorate, until it runs etcd.
-async fn run_quorate(member: &RemoteMember, shared: &Shared, urls: Vec<String>) {
-    shared.quorate.add(member.id, urls);
-    member.set_program(Program::Quorate);
+async fn run_quorate(member: &RemoteMember, shared: &Shared) {
     let mut program = member.program.subscribe();
-    program.mark_unchanged();
+    tokio::select! {
+        _ = program.wait_for(|program| *program != Program::Quorate) => {}
+        () = find_etcd(member, shared) => {}
+    }
+    shared.quorate.remove(member.id);
+}
+
+/// Completes when etcd responds at a URL of the member. Asks once, and then only while the member is not connected.
+async fn find_etcd(member: &RemoteMember, shared: &Shared) {
     loop {
-        tokio::select! {
-            () = tokio::time::sleep(RECHECK_INTERVAL) => {}
-            () = member.retry.notified() => {}
-            _ = program.changed() => break,
-        }
-        if shared.quorate.connected_for(member.id).is_some() {
-            continue;
-        }
         for url in member.urls() {
             if let Ok(Program::Etcd(_)) = identify(shared, &url).await {
                 return;
             }
         }
+        loop {
+            let _ = tokio::time::timeout(RECHECK_INTERVAL, member.retry.notified()).await;
+            if shared.quorate.connected_for(member.id).is_none() {
+                break;
+            }
+        }
     }
-    shared.quorate.remove(member.id);
 }

@@ -19,7 +19,7 @@ pub const GATES: &[(&str, bool, Stage)] = &[
     ("InitialCorruptCheck", false, Stage::Alpha),
     ("LeaseCheckpoint", false, Stage::Alpha),
     ("LeaseCheckpointPersist", false, Stage::Alpha),
-    ("MixedCluster", false, Stage::Alpha),
+    ("MixedCluster", true, Stage::Beta),
     ("PriorityRequest", false, Stage::Alpha),
     ("SetMemberLocalAddr", false, Stage::Alpha),
     ("StopGRPCServiceOnDefrag", false, Stage::Alpha),

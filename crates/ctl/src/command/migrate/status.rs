@@ -113,10 +113,10 @@ fn next_step(members: &[MemberStatus]) -> String {
     let next = find(&|member| by_etcd(member) && member.role != Role::Leader).or_else(|| find(&by_etcd));
     match next {
         Some(member) => format!(
-            "Next: stop etcd on {}, and start quorate there with the same flags and --feature-gates=MixedCluster=true.",
+            "Next: stop etcd on {}, and start quorate there with the same flags.",
             member.name
         ),
-        None => "All members run Quorate. You can restart each one without the feature gate.".to_owned(),
+        None => "All members run Quorate. The migration is complete.".to_owned(),
     }
 }
 
