@@ -1,4 +1,4 @@
-//! Clusters of etcd and Quorate. They need an etcd 3.7, whose path is in the variable `ETCD_BIN`.
+//! Clusters of etcd and Quorate. They need an etcd 3.5 to 3.7, whose path is in the variable `ETCD_BIN`.
 
 use e2e_tests::{
     Authority, Cluster, RegisterWorkload, ResumingWatch, Setup, SteadyClient, Writer, binary, connect,
@@ -11,34 +11,21 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-const GATE: &str = "--feature-gates=MixedCluster=true";
 
 /// Returns the binary of etcd, or `None` and says why.
 pub fn etcd_binary() -> Option<PathBuf> {
-    let Some(path) = std::env::var_os("ETCD_BIN") else {
-        println!("skipped: set ETCD_BIN to the path of an etcd 3.7");
-        return None;
-    };
-    let output = Command::new(&path)
-        .arg("--version")
-        .output()
-        .expect("ETCD_BIN runs");
-    let version = String::from_utf8_lossy(&output.stdout).into_owned();
-    if !version.contains("etcd Version: 3.7.") {
-        println!(
-            "skipped: ETCD_BIN is not an etcd 3.7, but: {}",
-            version.lines().next().unwrap_or_default()
-        );
-        return None;
+    let path = std::env::var_os("ETCD_BIN");
+    if path.is_none() {
+        println!("skipped: set ETCD_BIN to the path of an etcd 3.5, 3.6 or 3.7");
     }
-    Some(path.into())
+    path.map(PathBuf::from)
 }
 
 /// Lets a member run etcd or Quorate from its next start.
 pub fn set_program(cluster: &mut Cluster, member: usize, etcd: Option<&PathBuf>) {
     let member = &mut cluster.members[member];
-    let gate = [GATE.to_owned()];
-    member.replace_flag("feature-gates", if etcd.is_some() { &[] } else { &gate });
+    let keep = ["--keep-cluster-version=true".to_owned()];
+    member.replace_flag("keep-cluster-version", if etcd.is_some() { &[] } else { &keep });
     member.set_binary(&etcd.cloned().unwrap_or_else(server_binary));
 }
 
@@ -52,7 +39,7 @@ fn migration_status(cluster: &Cluster) -> String {
 }
 
 /// Starts a cluster of etcds.
-async fn start_etcds(etcd: &PathBuf, size: usize, setup: Setup) -> Cluster {
+pub async fn start_etcds(etcd: &PathBuf, size: usize, setup: Setup) -> Cluster {
     let mut cluster = setup.prepare(size);
     for member in 0..size {
         set_program(&mut cluster, member, Some(etcd));
@@ -143,7 +130,7 @@ async fn quorate_joins_etcds_as_a_learner_and_leads() {
     assert!(
         cluster.members[learner]
             .log()
-            .contains("joining a cluster of 2 etcd 3.7"),
+            .contains("joining a cluster of 2 etcd 3."),
         "{}",
         cluster.members[learner].log_tail()
     );
@@ -234,22 +221,13 @@ async fn etcds_are_replaced_one_by_one_and_return() {
 async fn snapshots_are_sent_in_both_directions() {
     let Some(etcd) = etcd_binary() else { return };
     let authority = Authority::new();
-    let identity = authority.issue("member", 1);
-    let setup = Setup::default()
-        .secure(false, true)
-        .flag("--snapshot-count=50")
-        .flag("--snapshot-catchup-entries=50")
-        .flag("--peer-client-cert-auth")
-        .flag(&format!("--peer-trusted-ca-file={}", authority.file()))
-        .flag(&format!("--peer-cert-file={}", identity.certificate))
-        .flag(&format!("--peer-key-file={}", identity.key));
+    let setup = Setup::default().peer_tls(&authority).flag("--snapshot-count=50");
     let mut cluster = start_etcds(&etcd, 1, setup).await;
     for (program, round) in [(None, "to-quorate"), (Some(&etcd), "to-etcd")] {
-        let mut client = cluster.client_of(0).await;
-        for number in 0..500 {
-            let key = format!("{round}/{}", number % 300);
-            client.put(key, number.to_string(), None).await.expect("a put");
-        }
+        // More than the 5,000 entries that are kept for followers. etcd 3.5 has no flag for that.
+        let writer = Writer::start(&cluster.endpoints(), round, 32);
+        writer.progress(6000).await;
+        writer.finish_and_check(&cluster.endpoints(), round).await;
         let newcomer = cluster.add_member(true).await;
         set_program(&mut cluster, newcomer, program);
         cluster.members[newcomer].start();
@@ -271,6 +249,11 @@ async fn snapshots_are_sent_in_both_directions() {
             move_leader(&mut cluster, newcomer).await;
         }
     }
+    // etcd must be able to start from the snapshot, and to change the members that it names.
+    cluster.members[2].kill();
+    cluster.members[2].start();
+    cluster.wait_ready().await;
+    cluster.remove_member(0).await;
     use_every_member(&cluster, "all").await;
     cluster.assert_same_hash().await;
 }
@@ -336,14 +319,19 @@ async fn quorate_beside_etcd_needs_the_gate() {
     let mut cluster = start_etcds(&etcd, 3, Setup::default()).await;
     cluster.members[0].stop().await;
     cluster.members[0].set_binary(&server_binary());
+    cluster.members[0].replace_flag(
+        "feature-gates",
+        &["--feature-gates=MixedCluster=false".to_owned()],
+    );
     cluster.members[0].start();
     let status = cluster.members[0].wait(TIMEOUT).await;
     let log = cluster.members[0].log();
     assert!(
-        !status.success() && log.contains("2 etcd 3.7") && log.contains("MixedCluster=true"),
+        !status.success() && log.contains("2 etcd 3.") && log.contains("MixedCluster=true"),
         "{log}"
     );
     assert!(!cluster.members[0].data_dir().join("member/store").exists());
+    cluster.members[0].replace_flag("feature-gates", &[]);
     set_program(&mut cluster, 0, Some(&etcd));
     cluster.members[0].start();
     cluster.wait_ready().await;

@@ -191,12 +191,12 @@ async fn faults_of_some_links(
 }
 
 /// Ext4 file system in a file, mounted as the data directory of a member.
-struct Disk {
+pub struct Disk {
     mount: PathBuf,
 }
 
 impl Disk {
-    fn mount(cluster: &Cluster, member: usize, megabytes: u64) -> Result<Disk, String> {
+    pub fn mount(cluster: &Cluster, member: usize, megabytes: u64) -> Result<Disk, String> {
         let image = cluster.dir().join(format!("disk{member}"));
         let file = std::fs::File::create(&image).map_err(|error| error.to_string())?;
         file.set_len(megabytes << 20).map_err(|error| error.to_string())?;
@@ -359,7 +359,7 @@ async fn full_disk_loses_no_acknowledged_write() {
 }
 
 /// Fills the file system.
-fn fill(path: &std::path::Path) {
+pub fn fill(path: &std::path::Path) {
     use std::io::Write;
     let mut file = std::fs::File::create(path).expect("ballast");
     let zeros = vec![0; 1 << 16];
