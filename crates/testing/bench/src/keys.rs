@@ -1,6 +1,7 @@
 //! Keys and values. The seed determines them, so every run and every server has the same.
 
 use crate::options::{Options, Pattern};
+use crate::pods::pod;
 use crate::stats::mix;
 use std::io::Write;
 use std::sync::Arc;
@@ -21,9 +22,11 @@ pub struct Keys {
     keys: u64,
     key_size: usize,
     pattern: Pattern,
-    /// Random bytes. A value is a window whose position depends on its key. The buffer is so large that windows rarely
+    /// Random bytes, or one pod after another. A value is a window whose position depends on its key. The buffer is so large that windows rarely
     /// overlap among the values that a server may compress together.
-    random_bytes: Arc<[u8]>,
+    values: Arc<[u8]>,
+    /// Values begin at multiples of this.
+    alignment: usize,
     value_size: usize,
 }
 
@@ -32,12 +35,20 @@ impl Keys {
     pub fn new(options: &Options) -> Keys {
         let words = (options.value_size + WINDOWS) / 8 + 1;
         let random_bytes = (0..words as u64).flat_map(|word| mix(mix(options.seed) ^ word).to_le_bytes());
+        let size = options.value_size.max(1);
+        let pods =
+            (0..=(WINDOWS / size) as u64).flat_map(|number| pod(mix(mix(options.seed) ^ number), size));
+        let (values, alignment) = match options.pods {
+            true => (pods.collect(), size),
+            false => (random_bytes.collect(), 1),
+        };
         Keys {
             seed: options.seed,
             keys: options.keys.max(1),
             key_size: options.key_size,
             pattern: options.pattern,
-            random_bytes: random_bytes.collect(),
+            values,
+            alignment,
             value_size: options.value_size,
         }
     }
@@ -72,8 +83,8 @@ impl Keys {
 
     /// Returns the value of key `index`.
     pub fn value(&self, index: u64) -> &[u8] {
-        let start = mix(index) as usize % WINDOWS;
-        &self.random_bytes[start..start + self.value_size]
+        let start = mix(index) as usize % WINDOWS / self.alignment * self.alignment;
+        &self.values[start..start + self.value_size]
     }
 }
 
@@ -112,6 +123,16 @@ pub(crate) mod tests {
             (all + 1, new + usize::from(seen.insert(piece)))
         });
         assert!(new * 100 > all * 97, "{new} of {all}");
+    }
+
+    #[test]
+    fn pods_are_whole_and_differ() {
+        let keys = Keys::new(&options(&["--pods", "--value-size", "10000"]));
+        assert!(
+            (0..5000)
+                .all(|index| keys.value(index).starts_with(b"k8s ") && keys.value(index).len() == 10_000)
+        );
+        assert_ne!(keys.value(1), keys.value(2));
     }
 
     #[test]

@@ -18,6 +18,7 @@ mod options;
 mod outcome;
 mod pace;
 mod phase_clock;
+mod pods;
 mod progress;
 mod report;
 mod server;

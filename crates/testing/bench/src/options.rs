@@ -42,6 +42,9 @@ pub struct Options {
     /// Size of a value in bytes.
     #[arg(long, default_value_t = 256)]
     pub value_size: usize,
+    /// Use values that resemble Kubernetes pods and can be compressed, instead of random bytes.
+    #[arg(long)]
+    pub pods: bool,
     /// Order in which keys are chosen.
     #[arg(long, value_enum, default_value_t = Pattern::Random)]
     pub pattern: Pattern,

@@ -13,6 +13,7 @@ mod mixed;
 mod put;
 mod range;
 mod txn;
+mod update;
 mod watch;
 mod watch_catch_up;
 mod watch_fan_out;
@@ -107,6 +108,11 @@ pub const ALL: &[Workload] = &[
         "kubernetes",
         "what an API server sends: updates by revision, lists, gets",
         kubernetes::run,
+    ),
+    workload(
+        "update",
+        "read a key, then write it if its revision is unchanged",
+        update::run,
     ),
     workload("lease-grant", "grant leases", |options| {
         measure(options, &|_| Box::new(lease::Grant::new(options)))
