@@ -42,9 +42,7 @@ fn convert(member: &Path, path: &Path, log_dir: &Path, open_store: &StoreOpener)
     if !Wal::exists(log_dir)? {
         bail!("there is no raft log in {}", log_dir.display());
     }
-    let (log, recovered) = Wal::open(log_dir, wal::Options::default())?;
-    check_log(&recovered, index.0)?;
-    drop((log, recovered));
+    check_log(&Wal::read(log_dir)?.context("the raft log is empty")?, index.0)?;
 
     info!(
         path = %path.display(),

@@ -86,6 +86,11 @@ impl Wal {
         Self::open_in(Arc::new(Disk::open(path)?), options)
     }
 
+    /// Reads a log on disk and changes nothing, so that etcd can still continue its own. `None` if it has no segments.
+    pub fn read(path: &Path) -> Result<Option<Recovered>> {
+        Ok(replay(&Disk::open(path)?)?.map(|replay| replay.recovered))
+    }
+
     /// Like [`Wal::create`], for any directory.
     pub fn create_in(dir: Arc<dyn Dir>, metadata: &[u8], options: Options) -> Result<Wal> {
         let dir = with_fsync(dir, &options);

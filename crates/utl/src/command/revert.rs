@@ -34,7 +34,9 @@ pub fn run(flags: &cli::Revert, timeout: Duration) -> Result {
     let wal_dir = wal_dir.canonicalize().map_err(failed(&wal_dir))?;
     let (store, writer) =
         mvcc::Store::open(store_dir.open(timeout)?, mvcc::Options::default()).map_err(Failure::error)?;
-    let (_, recovered) = Wal::open(&wal_dir, wal::Options::default()).map_err(Failure::error)?;
+    let recovered = Wal::read(&wal_dir)
+        .map_err(Failure::error)?
+        .ok_or_else(|| Failure::error("there is no raft log: check --wal-dir"))?;
 
     let view = store.view();
     let applied = ConsistentIndex::load(view.snapshot().as_ref()).map_err(Failure::error)?;

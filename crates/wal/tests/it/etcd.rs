@@ -75,3 +75,14 @@ fn corrupt_etcd_log_is_rejected() {
     assert_eq!(dir.read(NAME).expect("read"), bytes);
     assert_eq!(dir.list().expect("list"), [NAME]);
 }
+
+/// Fault: a failed import leaves a segment of ours, to which etcd then appends frames without our checksum.
+#[test]
+fn reading_leaves_the_log_to_etcd() {
+    let dir = tempfile::tempdir().expect("a directory");
+    std::fs::write(dir.path().join(NAME), FILE).expect("write");
+    let recovered = wal::Wal::read(dir.path()).expect("read").expect("a log");
+    assert_eq!(recovered.entries, recover(&log(FILE)).entries);
+    assert_eq!(std::fs::read_dir(dir.path()).expect("list").count(), 1);
+    assert_eq!(std::fs::read(dir.path().join(NAME)).expect("read"), FILE);
+}
