@@ -4,7 +4,6 @@ use crate::{Authority, Member, eventually};
 use anyhow::{Context, ensure};
 use etcd_client::{Client, ConnectOptions, GetOptions, StatusResponse};
 use std::collections::BTreeSet;
-use std::net::TcpListener;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -76,11 +75,9 @@ impl Setup {
     /// Prepares the members without starting them, so that tests can change their data or flags.
     pub fn prepare(self, size: usize) -> Cluster {
         let root = TempDir::with_prefix("quorate-").expect("a directory for the cluster");
-        let mut members: Vec<Member> = free_ports(size)
-            .into_iter()
-            .enumerate()
-            .map(|(i, ports)| {
-                let mut member = Member::new(&format!("m{i}"), root.path(), ports);
+        let mut members: Vec<Member> = (0..size)
+            .map(|i| {
+                let mut member = Member::new(&format!("m{i}"), root.path());
                 member.schemes = self.secure.map(|secure| if secure { "https" } else { "http" });
                 member
             })
@@ -98,19 +95,6 @@ impl Setup {
         cluster.set_initial_cluster();
         cluster
     }
-}
-
-/// Returns ports that are currently free. Another process could take one before the server binds it; the server then
-/// reports that, and the test fails. This is rare, and simpler than passing sockets.
-fn free_ports(count: usize) -> Vec<[u16; 2]> {
-    let bind = || TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let held: Vec<[TcpListener; 2]> = (0..count).map(|_| [bind(), bind()]).collect();
-    held.iter()
-        .map(|pair| {
-            pair.each_ref()
-                .map(|socket| socket.local_addr().expect("it is bound").port())
-        })
-        .collect()
 }
 
 fn initial_cluster(members: &[Member]) -> String {
@@ -251,7 +235,7 @@ impl Cluster {
     /// Adds a member with a given `--initial-cluster`, without starting it or changing the cluster's membership.
     /// Returns its index.
     pub fn prepare_member(&mut self, initial_cluster: impl FnOnce(&Member) -> String) -> usize {
-        let mut member = Member::new(&self.unused_name(), self.root.path(), free_ports(1)[0]);
+        let mut member = Member::new(&self.unused_name(), self.root.path());
         member.schemes = self.members[0].schemes;
         let initial = initial_cluster(&member);
         member.set_args(&initial, "existing", &self.extra);
@@ -262,8 +246,7 @@ impl Cluster {
     /// Adds a member to the cluster without starting it. Returns its index.
     pub async fn add_member(&mut self, learner: bool) -> usize {
         let name = self.unused_name();
-        let ports = free_ports(1)[0];
-        let mut member = Member::new(&name, self.root.path(), ports);
+        let mut member = Member::new(&name, self.root.path());
         member.schemes = self.members[0].schemes;
         let url = member.peer_url();
         let mut client = self.client().await;

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
+use tokio::net::TcpSocket;
 
 /// Member: addresses, files, and its process while it runs.
 pub struct Member {
@@ -24,6 +25,7 @@ pub struct Member {
     program: Program,
     process: Option<Child>,
     starts: u32,
+    _reserved: [TcpSocket; 2],
 }
 
 /// Changes to the command line of the server.
@@ -70,9 +72,21 @@ pub fn binary(variable: &str, name: &str) -> PathBuf {
     }
 }
 
+/// Binds a free port without listening. The server can still bind it, but the kernel does not give it to another test
+/// while the server is down.
+fn reserve_port() -> TcpSocket {
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket.set_reuseaddr(true).expect("SO_REUSEADDR");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+    socket
+}
+
 impl Member {
-    pub(crate) fn new(name: &str, root: &Path, ports: [u16; 2]) -> Member {
-        let [client_port, peer_port] = ports;
+    pub(crate) fn new(name: &str, root: &Path) -> Member {
+        let reserved = [reserve_port(), reserve_port()];
+        let [client_port, peer_port] = reserved
+            .each_ref()
+            .map(|socket| socket.local_addr().expect("it is bound").port());
         let dir = root.join(name);
         std::fs::create_dir_all(&dir).expect("a directory for the member");
         Member {
@@ -87,6 +101,7 @@ impl Member {
             program: Program::default(),
             process: None,
             starts: 0,
+            _reserved: reserved,
         }
     }
 
