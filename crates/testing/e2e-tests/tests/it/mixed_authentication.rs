@@ -3,7 +3,8 @@
 use crate::mixed_cluster::{etcd_binary, move_leader, set_program};
 use e2e_tests::Setup;
 use etcd_client::{
-    Client, ConnectOptions, DeleteOptions, Error, GetOptions, Permission, PermissionType, Txn, TxnOp,
+    Client, Compare, CompareOp, ConnectOptions, DeleteOptions, Error, GetOptions, Permission, PermissionType,
+    Txn, TxnOp,
 };
 use std::time::Duration;
 use support::SplitMix64;
@@ -14,7 +15,12 @@ const KEYS: &[&str] = &["a", "b", "b5", "c", "d", "d3", "e", "f"];
 
 /// Changes the permission of a random role, or writes as a random user through a random member. Ranges can end before
 /// they begin: whether etcd allows those depends on the order of earlier grants.
-async fn step(random: &mut SplitMix64, root: &mut Client, users: &mut [Client]) -> Result<(), Error> {
+async fn step(
+    random: &mut SplitMix64,
+    root: &mut Client,
+    users: &mut [Client],
+    checks_ranges: bool,
+) -> Result<(), Error> {
     let (key, end) = (random.pick(KEYS), random.pick(KEYS));
     if random.one_in(4) {
         let role = random.pick(ROLES);
@@ -45,6 +51,13 @@ async fn step(random: &mut SplitMix64, root: &mut Client, users: &mut [Client]) 
         1 => {
             let options = DeleteOptions::new().with_range(end);
             client.delete(key, Some(options)).await.map(drop)
+        }
+        _ if !checks_ranges => {
+            let compare = Compare::version(key, CompareOp::Greater, -1).with_range(end);
+            let txn = Txn::new()
+                .when([compare])
+                .and_then([TxnOp::put(written, "txn", None)]);
+            client.txn(txn).await.map(drop)
         }
         _ => {
             let range = TxnOp::get(key, Some(GetOptions::new().with_range(end)));
@@ -77,6 +90,8 @@ async fn members_of_both_kinds_judge_users_alike() {
         admin.user_grant_role(user, role).await.expect("granted");
     }
 
+    // Before 3.7, only the member that was asked checks the ranges of a transaction, so etcd's own members diverge.
+    let checks_ranges = cluster.status(1).await.unwrap().version().starts_with("3.7.");
     let mut random = SplitMix64(7);
     for leader in [0, 1] {
         move_leader(&mut cluster, leader).await;
@@ -96,7 +111,7 @@ async fn members_of_both_kinds_judge_users_alike() {
         }
         let (mut accepted, mut denied) = (0, 0);
         for number in 0..600 {
-            match step(&mut random, &mut root, &mut users).await {
+            match step(&mut random, &mut root, &mut users, checks_ranges).await {
                 Ok(()) => accepted += 1,
                 Err(Error::GRpcStatus(status)) => {
                     let message = status.message();
