@@ -73,7 +73,10 @@ impl ConfChange {
     pub(crate) fn encode(&self) -> (u8, Vec<u8>) {
         let mut out = Vec::with_capacity(self.context.len() + 32);
         if let ([step], Transition::Auto) = (&self.steps[..], self.transition) {
-            put_number(&mut out, 1, self.id);
+            // Each member writes the first entries of a cluster itself. They have no ID, and equal those of etcd 3.7.
+            if self.id != 0 {
+                put_number(&mut out, 1, self.id);
+            }
             put_number(&mut out, 2, number_of(step.kind));
             put_number(&mut out, 3, step.member);
             put_bytes(&mut out, 4, &self.context);
