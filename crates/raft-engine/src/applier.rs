@@ -23,6 +23,10 @@ const GROUP_BYTES_MAX: usize = 8 << 20;
 /// Applied entries between two checks of what the state machine has made durable.
 const DURABLE_SAMPLE_INTERVAL: u64 = 500;
 
+/// Size of the durable entries above which the log is released before `snapshot_count` is reached. With large entries,
+/// the log would otherwise release more segments at once than it can keep for reuse.
+const RELEASE_BYTES: u64 = 32 << 20;
+
 /// Size of the log that a restart would replay, above which the state machine is asked to flush. Bounds the restart
 /// time and the log's disk space. Large enough to be reached rarely if the store flushes by itself.
 const REPLAY_BYTES_MAX: u64 = 256 << 20;
@@ -57,6 +61,8 @@ pub(crate) struct Applier {
     durable_samples: VecDeque<(u64, u64)>,
     /// The durable index last reported.
     reported_durable: u64,
+    /// Value of `applied_bytes` at about that index.
+    reported_bytes: u64,
     read_waiters: BTreeMap<u64, Vec<ReadWaiter>>,
     last_token: u64,
     group_entries_max: usize,
@@ -81,6 +87,7 @@ impl Applier {
             applied_bytes: 0,
             durable_samples: [(index, 0)].into(),
             reported_durable: durable,
+            reported_bytes: 0,
             read_waiters: BTreeMap::new(),
             last_token: 0,
             group_entries_max: GROUP_ENTRIES_MAX,
@@ -252,16 +259,19 @@ impl Applier {
         {
             self.durable_samples.pop_front();
         }
-        if durable >= self.reported_durable + self.shared.options.snapshot_count {
+        let durable_bytes = self
+            .durable_samples
+            .front()
+            .map_or(self.applied_bytes, |(_, bytes)| *bytes);
+        if durable >= self.reported_durable + self.shared.options.snapshot_count
+            || durable_bytes >= self.reported_bytes + RELEASE_BYTES
+        {
+            self.reported_bytes = durable_bytes;
             self.reported_durable = durable;
             self.shared.events.durable(durable);
             self.shared.run_if_idle();
         }
-        if self
-            .durable_samples
-            .front()
-            .is_some_and(|(_, bytes)| self.applied_bytes - bytes > REPLAY_BYTES_MAX)
-        {
+        if self.applied_bytes - durable_bytes > REPLAY_BYTES_MAX {
             self.machine.request_flush();
         }
     }
@@ -294,6 +304,7 @@ impl Applier {
         self.applied = index;
         self.durable_samples = [(index, self.applied_bytes)].into();
         self.reported_durable = index;
+        self.reported_bytes = self.applied_bytes;
         self.shared.applied.store(index, Ordering::Release);
         self.shared.events.applied(index, None);
         self.shared.run_if_idle();

@@ -9,9 +9,11 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Maximum number of files in the pool. One is enough while another is in use. But a store with much memory releases
+/// Maximum size of the pool, in full segments. One is enough while another is in use. But a store with much memory releases
 /// several segments with each flush, and needs as many until the next one.
-const POOL_FILES_MAX: usize = 8;
+const POOL_SEGMENTS_MAX: u64 = 8;
+/// Short segments are recycled if at least this many segments are released together.
+const BURST_SEGMENTS: usize = 3;
 /// Bytes to preallocate per step. Each step is synced. The log's own syncs on the same disk therefore wait at most for
 /// one step, which takes about as long as one of them.
 const FILL_STEP_BYTES: u64 = 256 << 10;
@@ -43,7 +45,7 @@ pub(crate) struct SegmentPool {
 
 struct Shared {
     dir: Arc<dyn Dir>,
-    /// Size of a full segment. Only files of this size are recycled.
+    /// Size of a full segment.
     full_bytes: u64,
     work: Mutex<Work>,
     changed: Condvar,
@@ -260,14 +262,23 @@ impl Shared {
 
     fn recycle(&self, segments: Vec<Arc<Segment>>) -> Result<()> {
         let mut recycled_files = Vec::new();
-        let free_slots = POOL_FILES_MAX - self.work.lock().ready.len().min(POOL_FILES_MAX);
+        let pooled: u64 = self.work.lock().ready.iter().map(|file| file.bytes).sum();
+        let mut room = (POOL_SEGMENTS_MAX * self.full_bytes).saturating_sub(pooled);
+        // A log that outruns the preallocation gets only short segments, and releases many at once. Unless they are reused,
+        // it writes every byte twice. A slower log has time to replace them with full ones.
+        let shortest = if segments.len() >= BURST_SEGMENTS {
+            SHORT_BYTES.min(self.full_bytes)
+        } else {
+            self.full_bytes
+        };
         for segment in segments {
             let bytes = segment
                 .file
                 .size()
                 .map_err(|source| Error::io("measure", &segment.name, source))?;
             failpoint::point!("walBeforeSegmentGone");
-            if recycled_files.len() < free_slots && bytes == self.full_bytes {
+            if segment.seed.is_some() && (shortest..=self.full_bytes.min(room)).contains(&bytes) {
+                room -= bytes;
                 let name = self.new_name();
                 self.dir
                     .rename(&segment.name, &name)

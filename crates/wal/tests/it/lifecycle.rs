@@ -210,6 +210,34 @@ fn group_larger_than_a_segment_is_recovered() {
     assert_eq!(recovered.entries, [vec![large], entries(2, 3, 1)].concat());
 }
 
+/// Catches a busy log that deletes its short segments, and fills new ones with zeros again and again.
+#[test]
+fn short_segments_of_a_burst_are_reused() {
+    let dir = MemoryDir::new();
+    let options = Options {
+        background: false,
+        ..Options::default()
+    };
+    let mut wal = Wal::create_in(Arc::new(dir.clone()), METADATA, options).expect("create");
+    let large = |index| entry(index, 1, &vec![index as u8; 1 << 20]);
+    let spares = || {
+        dir.list()
+            .expect("list")
+            .iter()
+            .filter(|name| name.starts_with("spare-"))
+            .count()
+    };
+    // Segments of 4, 8 and 16 MB, and the beginning of the next.
+    (1..=30).for_each(|index| commit(&mut wal, &[large(index)], b"").expect("commit"));
+    wal.save_snapshot_marker(marker(30, 1)).expect("marker");
+    wal.release(30).expect("release");
+    assert_eq!(spares(), 3);
+    (31..=45).for_each(|index| commit(&mut wal, &[large(index)], b"").expect("commit"));
+    assert_eq!(spares(), 1);
+    drop(wal);
+    assert!(recover(&dir).entries.into_iter().eq((31..=45).map(large)));
+}
+
 /// Catches released files that fill the disk.
 #[test]
 fn only_eight_released_files_are_kept() {
