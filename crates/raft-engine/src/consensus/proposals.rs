@@ -32,6 +32,9 @@ const FORWARDED_BYTES_MAX: usize = 64 << 20;
 /// Ticks without a completed write after which the disk counts as slow; the first may be a fraction of an interval.
 const SLOW_WRITE_TICKS: u64 = 2;
 
+/// Ticks that a new leader gets for applying the entries of earlier terms; the first may be a fraction of an interval.
+const NEW_LEADER_TICKS: u64 = 3;
+
 /// Returns whether the caller of a proposal has given up.
 pub(super) type IsAbandoned<'a> = &'a dyn Fn(&Bytes) -> bool;
 
@@ -58,6 +61,8 @@ struct QueuedChange {
     since: u64,
     /// Leadership was transferred, or should have been, because this change removes the leader.
     leader_moved: bool,
+    /// Tick from which it may be forwarded to another member.
+    forward_from: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -125,6 +130,7 @@ impl Proposals {
                 entry,
                 since: now,
                 leader_moved: false,
+                forward_from: now,
             });
         }
     }
@@ -283,6 +289,7 @@ impl RaftCore {
             }
         }
         if self.proposals.has_change()
+            && !self.waits_for_new_leader()
             && self.room_for_proposals().is_some()
             && !(self.is_leader() && self.raw.raft.has_pending_conf())
             && !self.transfer_before_removal()
@@ -294,6 +301,19 @@ impl RaftCore {
                 self.propose(vec![entry]);
             }
         }
+    }
+
+    /// Returns whether the next configuration change must not be forwarded yet. A new leader that runs etcd drops such
+    /// changes until it has applied the entries of earlier terms, and the caller would wait in vain.
+    fn waits_for_new_leader(&mut self) -> bool {
+        let (raft, is_leader) = (&self.raw.raft, self.is_leader());
+        let Some(next) = self.proposals.conf_changes.front_mut() else {
+            return false;
+        };
+        if raft.lead_transferee.is_some() || !raft.commit_to_current_term() {
+            next.forward_from = self.now + NEW_LEADER_TICKS;
+        }
+        !is_leader && self.now < next.forward_from
     }
 
     /// Transfers leadership if the next configuration change removes this leader. The change is then forwarded to the new

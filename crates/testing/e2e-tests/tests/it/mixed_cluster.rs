@@ -312,6 +312,28 @@ async fn mixed_members_survive_failures() {
     }
 }
 
+/// Catches a removal that reaches the next leader so early that etcd drops it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_is_removed_under_load_at_the_first_attempt() {
+    let Some(etcd) = etcd_binary() else { return };
+    let mut cluster = Setup::default().flag("--strict-reconfig-check=false").prepare(3);
+    (1..3).for_each(|member| set_program(&mut cluster, member, Some(&etcd)));
+    cluster.start_all();
+    cluster.wait_ready().await;
+    move_leader(&mut cluster, 0).await;
+    let etcds = cluster.endpoints()[1..].to_vec();
+    let writer = Writer::start(&etcds, "load", 16);
+    writer.progress(200).await;
+    let id = cluster.member_id(0).await;
+    cluster
+        .client_of(1)
+        .await
+        .member_remove(id)
+        .await
+        .expect("removed");
+    writer.finish_and_check(&etcds, "load").await;
+}
+
 /// Without the gate, nothing may be imported: etcd must be able to continue on its directory.
 #[tokio::test(flavor = "multi_thread")]
 async fn quorate_beside_etcd_needs_the_gate() {
