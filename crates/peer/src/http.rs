@@ -101,7 +101,7 @@ pub(crate) fn respond(
     cluster: ClusterId,
     requests: &dyn Requests,
 ) -> Response<Full<Bytes>> {
-    let mut response = match path {
+    let response = match path {
         "/version" | "/members" | "/health" | "/downgrade/enabled" if method != Method::GET => {
             let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
             response
@@ -133,6 +133,11 @@ pub(crate) fn respond(
         ),
         _ => text(StatusCode::NOT_FOUND, "404 page not found\n"),
     };
+    with_cluster_id(response, cluster)
+}
+
+/// Adds the header that every response on a peer URL has.
+pub(crate) fn with_cluster_id<B>(mut response: Response<B>, cluster: ClusterId) -> Response<B> {
     if let Ok(cluster) = HeaderValue::try_from(cluster.to_string()) {
         response.headers_mut().insert(CLUSTER_ID, cluster);
     }

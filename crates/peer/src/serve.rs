@@ -164,10 +164,12 @@ impl Router {
         }
         // Browsers add this header to every POST, and members never do.
         if request.headers().contains_key(ORIGIN) {
-            return http::text(StatusCode::FORBIDDEN, "web pages cannot use peer URLs\n").map(Body::new);
+            let response = http::text(StatusCode::FORBIDDEN, "web pages cannot use peer URLs\n");
+            return http::with_cluster_id(response, self.cluster).map(Body::new);
         }
         if request.method() == Method::POST && request.uri().path() == join::JOIN_PATH {
-            return join::respond(request, &*self.requests).await.map(Body::new);
+            let response = join::respond(request, &*self.requests).await;
+            return http::with_cluster_id(response, self.cluster).map(Body::new);
         }
         if is_etcd_path(request.uri().path()) {
             match self.shared.etcd_protocol() {
