@@ -89,7 +89,7 @@ fn check(cluster: &ClusterState) -> Vec<(Outcome, String)> {
         let text = "the cluster version becomes 3.7 after the last member; to keep the way back open, start quorate with \
                     --keep-cluster-version";
         add(Risky, text.to_owned());
-        let text = "before 3.7, a transaction that writes and has a rejected read makes members diverge; compare their data \
+        let text = "before 3.7, a writing transaction with a rejected read or an inverted range can make members diverge; compare their data \
                     after each step with migrate status";
         add(Risky, text.to_owned());
     }

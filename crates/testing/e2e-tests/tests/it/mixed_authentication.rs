@@ -19,7 +19,7 @@ async fn step(
     random: &mut SplitMix64,
     root: &mut Client,
     users: &mut [Client],
-    checks_ranges: bool,
+    is_3_7: bool,
 ) -> Result<(), Error> {
     let (key, end) = (random.pick(KEYS), random.pick(KEYS));
     if random.one_in(4) {
@@ -46,13 +46,19 @@ async fn step(
     let user = random.below(users.len() as u64) as usize;
     let client = &mut users[user];
     let written = random.pick(KEYS);
+    // etcd 3.7 has changed its interval tree, and judges inverted ranges differently than older versions.
+    let (key, end) = match is_3_7 {
+        true => (key, end),
+        false if key == end => (key, ""),
+        false => (key.min(end), key.max(end)),
+    };
     match random.below(3) {
         0 => client.put(written, "value", None).await.map(drop),
         1 => {
             let options = DeleteOptions::new().with_range(end);
             client.delete(key, Some(options)).await.map(drop)
         }
-        _ if !checks_ranges => {
+        _ if !is_3_7 => {
             let compare = Compare::version(key, CompareOp::Greater, -1).with_range(end);
             let txn = Txn::new()
                 .when([compare])
@@ -91,7 +97,7 @@ async fn members_of_both_kinds_judge_users_alike() {
     }
 
     // Before 3.7, only the member that was asked checks the ranges of a transaction, so etcd's own members diverge.
-    let checks_ranges = cluster.status(1).await.unwrap().version().starts_with("3.7.");
+    let is_3_7 = cluster.status(1).await.unwrap().version().starts_with("3.7.");
     let mut random = SplitMix64(7);
     for leader in [0, 1] {
         move_leader(&mut cluster, leader).await;
@@ -110,8 +116,8 @@ async fn members_of_both_kinds_judge_users_alike() {
             users.push(connect(user).await);
         }
         let (mut accepted, mut denied) = (0, 0);
-        for number in 0..600 {
-            match step(&mut random, &mut root, &mut users, checks_ranges).await {
+        for number in 0..1500 {
+            match step(&mut random, &mut root, &mut users, is_3_7).await {
                 Ok(()) => accepted += 1,
                 Err(Error::GRpcStatus(status)) => {
                     let message = status.message();
