@@ -2,13 +2,14 @@
 //! files.
 //!
 //! ```text
-//! current   user key                         -> KeyValue, trailer: the newest version; or, of a large value,
+//! current   user key                         -> KeyValue, trailer: the newest version; or, if `log` has the value,
 //!                                               KeyValue without value, full KeyValue length (4), separated (8), 0x7f
 //! log       main (8), sub (8)                -> replaced, Event, trailer
 //! versions  escaped user key, !main, !sub    -> 0 put | 1 delete: all versions but the newest
 //! counts    'f', first key of the chunk      -> number of live keys (8)
 //! meta      "mvcc/head"                      -> format (1), revision, compacted, previous, written, allocated (8 each)
 //! meta      "mvcc/sweep"                     -> finished, target, next main, next sub, reclaimed (8 each)
+//! meta      "mvcc/separated"                 -> lowest user key whose small value may be in `log` only
 //!
 //! KeyValue  mvccpb.KeyValue as on the wire; of a delete only key and mod_revision
 //! Event     mvccpb.Event around the KeyValue, without prev_kv
@@ -192,6 +193,13 @@ impl<'a> Row<'a> {
         self.separated_kv_len.map_or(self.kv.len() as u64, u64::from)
     }
 
+    /// Returns whether the value is in `log` only, although it has less than `large` bytes.
+    pub fn lacks_small_value(&self, large: usize) -> bool {
+        let large_field = 1 + encoded_len_varint(large as u64) + large;
+        self.separated_kv_len
+            .is_some_and(|len| (len as usize) < self.kv.len() + large_field)
+    }
+
     pub fn is_live(&self) -> bool {
         self.kind == EventKind::Put
     }
@@ -281,6 +289,14 @@ pub(crate) fn current_row(row: &Bytes, large: usize) -> Result<Bytes> {
     out.put_u64(parsed.sub as u64 | VALUE_SEPARATED);
     out.put_u8(SUB_WIDE);
     Ok(out.freeze())
+}
+
+/// Returns the row of `current` for a live version, including its value.
+pub(crate) fn row_with_value(kv: &[u8], sub: i64) -> Bytes {
+    let mut out = BytesMut::with_capacity(kv.len() + SEPARATED_TRAILER_LEN);
+    out.put_slice(kv);
+    put_trailer(&mut out, EventKind::Put, sub);
+    out.freeze()
 }
 
 /// Decodes the key of a `log` row.

@@ -23,6 +23,7 @@ mod meta;
 mod overlay;
 mod range;
 mod reader;
+mod row_cache;
 mod version_key;
 
 mod count_index;

@@ -63,7 +63,7 @@ impl Overlay {
     }
 
     /// Iterates over the newest row of each key, in key order.
-    pub fn rows(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
+    pub fn rows(&self) -> impl ExactSizeIterator<Item = (&Bytes, &Bytes)> {
         self.keys
             .iter()
             .map(|(key, versions)| (key, &versions.newest.row))

@@ -398,11 +398,13 @@ impl<'a> History<'a> {
 
 /// Reads a version that must be in the log.
 pub(crate) fn read_from_log(snapshot: &dyn Snapshot, at: RevisionKey) -> Result<Bytes> {
-    let log = snapshot.get(ColumnFamily::Log, &at.encode())?.ok_or_else(|| {
-        let RevisionKey { main, sub } = at;
-        Error::Corrupt(format!("revision {main}/{sub} is missing in log"))
-    })?;
-    log_kv(&log)
+    let log = snapshot.get(ColumnFamily::Log, &at.encode())?;
+    log_kv(&log.ok_or_else(|| missing_in_log(at))?)
+}
+
+/// Returns the error for a version that another row refers to.
+pub(crate) fn missing_in_log(RevisionKey { main, sub }: RevisionKey) -> Error {
+    Error::Corrupt(format!("revision {main}/{sub} is missing in log"))
 }
 
 /// Returns the KeyValue of a log row, without a copy.

@@ -5,6 +5,7 @@ use crate::count_index::KeyCountIndex;
 use crate::hash::HashCache;
 use crate::meta::{COMPACTION_PROGRESS_KEY, CompactionProgress, STORE_META_KEY, StoreMeta};
 use crate::page_count_cache::PageCountCache;
+use crate::row_cache::CachedBackend;
 use crate::{Error, Result, View, Writer, count_index_rows};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -13,6 +14,10 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use storage::{Backend, Batch, ColumnFamily};
+
+/// Size from which storing a value twice, and again with each compaction of its key, costs more than an extra lookup
+/// for each read.
+const LARGE_VALUE_BYTES: u32 = 2 << 10;
 
 /// Tuning options.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -25,6 +30,15 @@ pub struct Options {
     pub large_value_bytes: Option<u32>,
     /// Whether each compaction computes etcd's compaction hash, which costs a pass over all live keys.
     pub compaction_hash: bool,
+    /// Memory for the newest version of every key, without large values. A store that needs more has no such cache.
+    /// May change each time the store is opened.
+    pub row_cache_bytes: usize,
+}
+
+impl Options {
+    pub(crate) fn large_value(&self) -> usize {
+        self.large_value_bytes.unwrap_or(LARGE_VALUE_BYTES) as usize
+    }
 }
 
 /// Handle to the store: newest view, compaction, hashes, sizes. All clones refer to the same store.
@@ -41,13 +55,14 @@ pub(crate) struct Shared {
     pub waiters: Waiters,
     allocated: AtomicU64,
     in_use: AtomicU64,
+    row_cache_bytes: AtomicU64,
     finished_compact_revision: AtomicI64,
 }
 
 /// Writer-side state. Hold the lock from deciding what to write until the batch is written and the new view is
 /// published, so that commits and compaction steps never interleave.
 pub(crate) struct WriterState {
-    pub backend: Arc<dyn Backend>,
+    pub backend: CachedBackend,
     pub meta: StoreMeta,
     pub compaction: CompactionProgress,
     /// Incremented when the backend is replaced, so that a compaction step begun on the old one is not applied to the
@@ -91,11 +106,11 @@ impl Sizes {
 }
 
 impl Store {
-    /// Opens the store in `backend`, which may be empty. Reads a few rows and the key counts, but not the keys.
+    /// Opens the store in `backend`, which may be empty. Reads the keys only if they may fit into the row cache.
     ///
     /// Fails if the rows are corrupt or of a newer format.
     pub fn open(backend: Arc<dyn Backend>, options: Options) -> Result<(Store, Writer)> {
-        let (state, view) = WriterState::load(backend)?;
+        let (state, view) = WriterState::load(backend, options)?;
         let shared = Arc::new(Shared {
             options,
             view: ArcSwap::from_pointee(view),
@@ -103,6 +118,7 @@ impl Store {
             waiters: Waiters::default(),
             allocated: AtomicU64::new(0),
             in_use: AtomicU64::new(0),
+            row_cache_bytes: AtomicU64::new(0),
             finished_compact_revision: AtomicI64::new(0),
             state: Mutex::new(state),
         });
@@ -123,6 +139,11 @@ impl Store {
             self.shared.allocated.load(Ordering::Relaxed),
             self.shared.in_use.load(Ordering::Relaxed),
         )
+    }
+
+    /// Returns the memory of the row cache; 0 if the store is too large for it.
+    pub fn row_cache_bytes(&self) -> u64 {
+        self.shared.row_cache_bytes.load(Ordering::Relaxed)
     }
 
     /// Splits the key space at `starts`, which must be in order, and counts the changes of live keys in each part. Begins
@@ -154,6 +175,8 @@ impl Shared {
     /// writes.
     pub fn update_stats(&self, state: &WriterState) {
         self.allocated.store(state.meta.allocated, Ordering::Relaxed);
+        self.row_cache_bytes
+            .store(state.backend.cached_bytes() as u64, Ordering::Relaxed);
         self.in_use.store(state.in_use(), Ordering::Relaxed);
         self.finished_compact_revision
             .store(state.compaction.finished.0, Ordering::Release);
@@ -165,7 +188,7 @@ impl Shared {
 }
 
 impl WriterState {
-    pub fn load(backend: Arc<dyn Backend>) -> Result<(WriterState, View)> {
+    pub fn load(backend: Arc<dyn Backend>, options: Options) -> Result<(WriterState, View)> {
         let snapshot = backend.snapshot()?;
         let meta = match snapshot.get(ColumnFamily::Meta, STORE_META_KEY)? {
             Some(row) => StoreMeta::decode(&row)?,
@@ -180,9 +203,11 @@ impl WriterState {
                 "compaction progress is beyond the compacted revision".into(),
             ));
         }
+        let counts = KeyCountIndex::new(count_index_rows::load(&*snapshot)?);
+        let backend = CachedBackend::open(backend, counts.total(), options)?;
         let view = View {
-            counts: KeyCountIndex::new(count_index_rows::load(&*snapshot)?),
-            snapshot,
+            counts,
+            snapshot: backend.snapshot()?,
             revision: meta.revision,
             compacted: meta.compacted,
             page_counts: Arc::new(PageCountCache::default()),

@@ -14,7 +14,7 @@ impl Store {
     /// long on a large store, but little memory, and does not block other operations.
     pub fn verify(&self) -> Result<()> {
         let state = self.shared.state.lock();
-        let snapshot = state.backend.snapshot()?;
+        let snapshot = state.backend.engine_snapshot()?;
         drop(state);
         Verify::new(&*snapshot)?.run()
     }

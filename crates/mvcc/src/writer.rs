@@ -2,7 +2,7 @@
 
 use crate::change::{KeyChange, RevisionChanges};
 use crate::count_index::KeyCountIndex;
-use crate::format::{EncodedChange, ReplacedRow, current_row, version_kind};
+use crate::format::{EncodedChange, ReplacedRow, version_kind};
 use crate::meta::{STORE_META_KEY, StoreMeta};
 use crate::overlay::{Overlay, Version};
 use crate::reader::Reader;
@@ -13,10 +13,6 @@ use model::{EventKind, Rejection, Revision, RevisionKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily};
-
-/// Size from which storing a value twice, and again with each compaction of its key, costs more than an extra lookup
-/// for each read.
-const LARGE_VALUE_BYTES: u32 = 2 << 10;
 
 /// Collects the changes of many requests and commits them as one batch. Each store has one writer, owned by the apply
 /// thread. After an error other than a rejection it rejects all writes, and the store must be reopened.
@@ -142,11 +138,6 @@ impl Writer {
         }
         let base = self.base();
         let mut batch = std::mem::take(&mut self.batch);
-        let large = self.shared.options.large_value_bytes.unwrap_or(LARGE_VALUE_BYTES) as usize;
-        // Only the newest row of each key, in key order, which is the fastest for an LSM tree to ingest.
-        for (key, row) in self.overlay.rows() {
-            batch.put(ColumnFamily::Current, key.clone(), current_row(row, large)?);
-        }
         let touched = std::mem::take(&mut self.touched);
         if !touched.is_empty() {
             let chunk_keys = self.chunk_keys();
@@ -173,7 +164,8 @@ impl Writer {
             batch.put(ColumnFamily::Meta, STORE_META_KEY, meta.encode());
         }
         failpoint::point!("storeBeforeWrite");
-        state.backend.write(batch)?;
+        // Only the newest row of each key, in key order, which is the fastest for an LSM tree to ingest.
+        state.backend.commit(batch, self.overlay.rows())?;
         failpoint::point!("storeAfterWrite");
         if let Some(starts) = &state.usage_starts {
             let counted = self.usage.as_ref().map(|(_, request)| request);
@@ -209,7 +201,7 @@ impl Writer {
     /// Replaces the backend, for example by an installed snapshot, and drops uncommitted changes. Existing handles stay
     /// valid and return the new state with their next view. Views taken before still show the old state.
     pub fn restore(&mut self, backend: Arc<dyn Backend>) -> Result<()> {
-        let (new, view) = WriterState::load(backend)?;
+        let (new, view) = WriterState::load(backend, self.shared.options)?;
         let view = Arc::new(view);
         let mut state = self.shared.state.lock();
         let epoch = state.epoch + 1;

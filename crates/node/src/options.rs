@@ -71,6 +71,8 @@ pub struct Options {
     pub compaction_hash: bool,
     /// Values of at least this many bytes are stored only in the version log; `None` for the default.
     pub large_value_bytes: Option<u32>,
+    /// Memory for the newest version of every key; see [`mvcc::Options::row_cache_bytes`].
+    pub row_cache_bytes: usize,
     /// Settings of the watch hub.
     pub watch: watch::Options,
     /// Replicate the remaining TTL of long leases, so that a new leader does not restart them with the full TTL.

@@ -282,6 +282,7 @@ fn machine_options(options: &Options, cluster: ClusterId) -> apply::Options {
         mvcc: mvcc::Options {
             compaction_hash: options.compaction_hash,
             large_value_bytes: options.large_value_bytes,
+            row_cache_bytes: options.row_cache_bytes,
             ..mvcc::Options::default()
         },
         lease: lease::Options {

@@ -309,6 +309,7 @@ fn node_options(
         defrag_threshold: config.defrag_threshold,
         compaction_hash: config.features.is_enabled("CompactHashCheck"),
         large_value_bytes: None,
+        row_cache_bytes: store::row_cache_bytes(config.storage),
         watch: watch::Options {
             progress_interval: config.progress_interval,
             ..watch::Options::default()

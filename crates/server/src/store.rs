@@ -17,6 +17,16 @@ pub fn opener(storage: Storage, open_files_max: u16) -> anyhow::Result<StoreOpen
     }
 }
 
+/// Returns the size of the row cache. Only RocksDB gives up its own memory for it.
+pub fn row_cache_bytes(storage: Storage) -> usize {
+    /// A member fills the cache before it serves, so this limits the time of a start.
+    const BYTES_MAX: u64 = 512 << 20;
+    match storage.engine {
+        Engine::RocksDb => (storage.memory_bytes / 2).min(BYTES_MAX) as usize,
+        Engine::Fjall | Engine::Memory => 0,
+    }
+}
+
 #[cfg(feature = "rocksdb")]
 fn rocksdb(memory_bytes: u64, open_files_max: u16) -> anyhow::Result<StoreOpener> {
     let options = storage_rocksdb::Options {

@@ -29,6 +29,8 @@ const ROW_OVERHEAD_BYTES: usize = 12;
 struct Engine {
     db: Arc<Db>,
     cache: Cache,
+    /// Capacity of `cache` without a reservation.
+    cache_bytes: usize,
     read: ReadOptions,
     /// Ignores memtables.
     read_durable: ReadOptions,
@@ -60,6 +62,7 @@ fn open_with(path: &Path, settings: Settings) -> Result<Arc<dyn Backend>> {
     Ok(Arc::new(Engine {
         db: Arc::new(Db::new(rocks)?),
         cache: settings.cache,
+        cache_bytes: settings.cache_bytes,
         read: ReadOptions::default(),
         read_durable,
         write,
@@ -201,6 +204,13 @@ impl Backend for Engine {
                 .compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
         }
         Ok(())
+    }
+
+    fn reserve_memory(&self, bytes: usize) {
+        // Memtables, indexes and filters need the other half. Clones refer to the same cache.
+        self.cache
+            .clone()
+            .set_capacity(self.cache_bytes - bytes.min(self.cache_bytes / 2));
     }
 
     fn sizes(&self) -> Result<Sizes> {

@@ -40,6 +40,7 @@ impl Default for Options {
 /// Resources shared by all column families, and the settings derived from them.
 pub struct Settings {
     pub cache: Cache,
+    pub cache_bytes: usize,
     write_buffers: WriteBufferManager,
     write_buffers_bytes: usize,
     /// Whether new files get indexes and filters in blocks of 4 KiB instead of one block each of some 200 KiB.
@@ -83,6 +84,7 @@ impl Settings {
         );
         Settings {
             cache,
+            cache_bytes: memory,
             write_buffers,
             write_buffers_bytes,
             partitioned: files_bytes / PARTITIONED_MIN_BUDGETS > memory as u64,

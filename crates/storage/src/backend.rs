@@ -43,6 +43,10 @@ pub trait Backend: Send + Sync + 'static {
     /// Returns the space used on disk and in memory.
     fn sizes(&self) -> Result<Sizes>;
 
+    /// Reports that the caller now caches `bytes` of the rows itself. An engine that can resize its cache uses that much
+    /// less memory.
+    fn reserve_memory(&self, _bytes: usize) {}
+
     /// Returns the maximum length of a key in bytes. A longer key makes the write fail like a disk error does, so
     /// callers must reject it before.
     fn key_bytes_max(&self) -> usize {

@@ -16,6 +16,7 @@ impl Fixture {
         let options = Options {
             chunk_keys: Some(8),
             large_value_bytes: Some(100),
+            row_cache_bytes: 1 << 20,
             ..Options::default()
         };
         let (store, writer) = Store::open(Arc::new(MemoryBackend::new()), options).unwrap();

@@ -186,6 +186,7 @@ fn node_options(data: &TempDir, registry: prometheus::Registry) -> node::Options
         defrag_threshold: None,
         compaction_hash: true,
         large_value_bytes: None,
+        row_cache_bytes: 1 << 20,
         watch: watch::Options::default(),
         lease_checkpoints: false,
         version: "3.7.1".into(),

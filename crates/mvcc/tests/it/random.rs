@@ -95,7 +95,7 @@ impl<E: Engine> Run<E> {
         let model = Model::new();
         Run {
             random: SplitMix64(seed),
-            fixture: Fixture::open(E::new()),
+            fixture: Fixture::open_with(E::new(), options(&mut SplitMix64(seed))),
             committed: model.clone(),
             durable: vec![model.clone()],
             model,
@@ -202,7 +202,7 @@ impl<E: Engine> Run<E> {
             1
         };
         let batches = self.random.below(most) as usize;
-        self.fixture.crash(batches);
+        self.fixture = Fixture::open_with(self.fixture.backend.crash(batches), options(&mut self.random));
         self.committed = self.durable[batches].clone();
         self.model = self.committed.clone();
         self.durable = vec![self.committed.clone()];
@@ -407,5 +407,13 @@ fn rejection(result: Result<(), Error>) -> Result<(), Rejection> {
         Ok(()) => Ok(()),
         Err(Error::Rejected(rejection)) => Err(rejection),
         Err(error) => panic!("{error}"),
+    }
+}
+
+/// Returns options without a row cache, with one that the store outgrows, or with one that holds all keys.
+fn options(random: &mut SplitMix64) -> mvcc::Options {
+    mvcc::Options {
+        row_cache_bytes: random.pick(&[0, 2 << 10, 1 << 20]),
+        ..crate::support::OPTIONS
     }
 }

@@ -13,6 +13,7 @@ pub const OPTIONS: Options = Options {
     chunk_keys: Some(4),
     large_value_bytes: Some(2),
     compaction_hash: true,
+    row_cache_bytes: 0,
 };
 
 /// A store on an engine that can simulate a crash.
@@ -30,8 +31,12 @@ impl Fixture {
 
 impl<E: Engine> Fixture<E> {
     pub fn open(engine: E) -> Fixture<E> {
+        Fixture::open_with(engine, OPTIONS)
+    }
+
+    pub fn open_with(engine: E, options: Options) -> Fixture<E> {
         let backend = Arc::new(engine);
-        let (store, writer) = Store::open(E::handle(&backend), OPTIONS).unwrap();
+        let (store, writer) = Store::open(E::handle(&backend), options).unwrap();
         Fixture {
             backend,
             store,

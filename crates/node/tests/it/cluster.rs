@@ -134,6 +134,7 @@ impl Cluster {
             defrag_threshold: None,
             compaction_hash: false,
             large_value_bytes: Some(1),
+            row_cache_bytes: 1 << 20,
             watch: watch::Options::default(),
             lease_checkpoints: false,
             version: "3.7.1".to_owned(),

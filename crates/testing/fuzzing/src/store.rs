@@ -61,6 +61,7 @@ pub(crate) fn options() -> Options {
         mvcc: mvcc::Options {
             compaction_hash: true,
             large_value_bytes: Some(2),
+            row_cache_bytes: 4 << 10,
             ..mvcc::Options::default()
         },
         lease: lease::Options::default(),

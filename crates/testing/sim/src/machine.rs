@@ -155,7 +155,9 @@ impl Machine {
             defrag_threshold: None,
             compaction_hash: true,
             // Half of the seeds store their small values the way that large ones are stored.
-            large_value_bytes: (config.compaction_batch < 100).then_some(1),
+            large_value_bytes: Some(if config.compaction_batch < 100 { 1 } else { 30 }),
+            // From a cache that the first keys outgrow to one that holds all of them.
+            row_cache_bytes: 16 * config.compaction_batch,
             watch: watch::Options {
                 ring_revisions_max: config.ring_revisions,
                 queue_responses_max: config.watch_queue,

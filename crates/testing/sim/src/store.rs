@@ -343,7 +343,10 @@ fn check_auth_separate(batch: &Batch) -> Result<()> {
 fn is_replicated(family: ColumnFamily, key: &[u8]) -> bool {
     match family {
         ColumnFamily::Lease | ColumnFamily::LeaseKeys | ColumnFamily::Auth | ColumnFamily::Members => true,
-        ColumnFamily::Meta => !matches!(key, b"mvcc/sweep" | b"applied_index" | b"applied_term"),
+        ColumnFamily::Meta => !matches!(
+            key,
+            b"mvcc/sweep" | b"mvcc/separated" | b"applied_index" | b"applied_term"
+        ),
         ColumnFamily::Current | ColumnFamily::Log | ColumnFamily::Versions | ColumnFamily::Counts => false,
     }
 }

@@ -1,0 +1,185 @@
+//! Reads of one state of the store. Rows that have not changed since come from the cache, all others from the engine.
+
+use super::table::{Entry, Page, Table};
+use crate::reader::Bounds;
+use bytes::Bytes;
+use parking_lot::RwLock;
+use std::ops::{Bound, Range};
+use std::sync::Arc;
+use storage::{ColumnFamily, Cursor, Result, Snapshot, ValueVisitor};
+
+/// A snapshot of the engine, and the cache in front of it.
+pub(super) struct CachedSnapshot {
+    pub engine: Arc<dyn Snapshot>,
+    pub table: Arc<RwLock<Table>>,
+    /// The last batch that `engine` contains.
+    pub batch: u64,
+}
+
+enum Lookup {
+    Found(Arc<[u8]>),
+    Absent,
+    /// The key may have changed after the snapshot.
+    Changed,
+}
+
+impl CachedSnapshot {
+    fn lookup(&self, key: &[u8]) -> Lookup {
+        let table = self.table.read();
+        let (_, page) = table.page(Bound::Included(key));
+        match page.find(key).map(|at| &page.entries[at]) {
+            Ok(entry) if entry.written <= self.batch => Lookup::Found(entry.row.clone()),
+            Err(_) if page.removed <= self.batch => Lookup::Absent,
+            _ => Lookup::Changed,
+        }
+    }
+
+    /// Returns the rows in `[start, end)`, which must be within `page`, as a page and positions in it.
+    fn rows(&self, page: Arc<Page>, start: &[u8], end: Option<&[u8]>) -> Result<(Arc<Page>, Range<usize>)> {
+        let position = |key| page.find(key).unwrap_or_else(|at| at);
+        let within = position(start)..end.map_or(page.entries.len(), position);
+        let cached = &page.entries[within.clone()];
+        let mut entries = Vec::new();
+        if page.removed > self.batch {
+            let bounds = (
+                Bound::Included(start),
+                end.map_or(Bound::Unbounded, Bound::Excluded),
+            );
+            let mut cursor = self.engine.scan(ColumnFamily::Current, bounds)?;
+            while let Some((key, row)) = cursor.next()? {
+                entries.push(Entry::new(key, row, 0)?);
+            }
+        } else if cached.iter().all(|entry| entry.written <= self.batch) {
+            return Ok((page, within));
+        } else {
+            for entry in cached {
+                if entry.written <= self.batch {
+                    entries.push(entry.clone());
+                } else if let Some(row) = self.engine.get(ColumnFamily::Current, entry.key())? {
+                    entries.push(Entry::new(entry.key(), &row, 0)?);
+                }
+            }
+        }
+        let all = 0..entries.len();
+        Ok((
+            Arc::new(Page {
+                entries,
+                ..Page::default()
+            }),
+            all,
+        ))
+    }
+}
+
+impl Snapshot for CachedSnapshot {
+    fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
+        if family != ColumnFamily::Current {
+            return self.engine.get(family, key);
+        }
+        match self.lookup(key) {
+            Lookup::Found(row) => Ok(Some(Bytes::from_owner(row))),
+            Lookup::Absent => Ok(None),
+            Lookup::Changed => self.engine.get(family, key),
+        }
+    }
+
+    fn get_many(&self, family: ColumnFamily, keys: &[&[u8]], visit: &mut ValueVisitor<'_>) {
+        if family != ColumnFamily::Current {
+            return self.engine.get_many(family, keys, visit);
+        }
+        for (position, key) in keys.iter().enumerate() {
+            match self.lookup(key) {
+                Lookup::Found(row) => visit(position, Ok(Some(&row))),
+                Lookup::Absent => visit(position, Ok(None)),
+                Lookup::Changed => self
+                    .engine
+                    .get_many(family, &[key], &mut |_, row| visit(position, row)),
+            }
+        }
+    }
+
+    fn scan(&self, family: ColumnFamily, bounds: Bounds<'_>) -> Result<Box<dyn Cursor + '_>> {
+        if family != ColumnFamily::Current {
+            return self.engine.scan(family, bounds);
+        }
+        let after = |key: &[u8]| Bytes::from([key, &[0]].concat());
+        let low = match bounds.0 {
+            Bound::Unbounded => Bytes::new(),
+            Bound::Included(key) => Bytes::copy_from_slice(key),
+            Bound::Excluded(key) => after(key),
+        };
+        let end = match bounds.1 {
+            Bound::Unbounded => None,
+            Bound::Included(key) => Some(after(key)),
+            Bound::Excluded(key) => Some(Bytes::copy_from_slice(key)),
+        };
+        Ok(Box::new(PageCursor {
+            snapshot: self,
+            start: Some(low.clone()),
+            low,
+            end,
+            page: Arc::default(),
+            unread: 0..0,
+        }))
+    }
+}
+
+/// Reads one page at a time. It finds the next one by key, because pages are split and merged meanwhile.
+struct PageCursor<'a> {
+    snapshot: &'a CachedSnapshot,
+    /// Lowest key of the scan.
+    low: Bytes,
+    /// The keys in `[start, end)` are not loaded yet. `None` is after all keys.
+    start: Option<Bytes>,
+    end: Option<Bytes>,
+    page: Arc<Page>,
+    unread: Range<usize>,
+}
+
+impl PageCursor<'_> {
+    /// Returns `start`, unless all keys were loaded.
+    fn remaining(&self) -> Option<Bytes> {
+        self.start
+            .clone()
+            .filter(|start| self.end.as_ref().is_none_or(|end| start < end))
+    }
+
+    fn row(&self, at: usize) -> (&[u8], &[u8]) {
+        let entry = &self.page.entries[at];
+        (entry.key(), &entry.row)
+    }
+}
+
+impl Cursor for PageCursor<'_> {
+    fn next(&mut self) -> Result<Option<(&[u8], &[u8])>> {
+        while self.unread.is_empty()
+            && let Some(start) = self.remaining()
+        {
+            let page = self.snapshot.table.read().page(Bound::Included(&start)).1.clone();
+            let end = page.end.iter().chain(&self.end).min().cloned();
+            (self.page, self.unread) = self.snapshot.rows(page, &start, end.as_deref())?;
+            self.start = end;
+        }
+        Ok(self.unread.next().map(|at| self.row(at)))
+    }
+
+    fn prev(&mut self) -> Result<Option<(&[u8], &[u8])>> {
+        while self.unread.is_empty()
+            && let Some(start) = self.remaining()
+        {
+            let table = self.snapshot.table.read();
+            let (fence, page) = table.page(self.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded));
+            let (start, page) = (start.max(fence.cloned().unwrap_or_default()), page.clone());
+            drop(table);
+            (self.page, self.unread) = self.snapshot.rows(page, &start, self.end.as_deref())?;
+            self.end = Some(start);
+        }
+        Ok(self.unread.next_back().map(|at| self.row(at)))
+    }
+
+    fn seek(&mut self, key: &[u8]) -> Result<()> {
+        self.start = Some(Bytes::copy_from_slice(key.max(&self.low)));
+        self.unread = 0..0;
+        Ok(())
+    }
+}
