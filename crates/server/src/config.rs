@@ -347,7 +347,7 @@ impl Config {
             reuse_port: flag("socket-reuse-port"),
             unsafe_no_fsync: flag("unsafe-no-fsync"),
             force_new_cluster: flag("force-new-cluster"),
-            features: Features::parse(settings.get("feature-gates"))?,
+            features: Features::parse(&settings.feature_gates())?,
             storage: Storage {
                 engine: match settings.get("storage-backend") {
                     "fjall" => Engine::Fjall,

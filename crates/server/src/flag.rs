@@ -1,5 +1,6 @@
 //! Command-line flags: their names, value types and keys in a configuration file.
 
+pub(crate) mod experimental;
 mod table;
 
 use std::borrow::Cow;
@@ -82,12 +83,18 @@ impl Flag {
 
 /// Returns the flag with this name.
 pub fn find(name: &str) -> Option<&'static Flag> {
-    FLAGS.iter().find(|flag| flag.name == name)
+    FLAGS
+        .iter()
+        .find(|flag| flag.name == name)
+        .or_else(|| experimental::find(name))
 }
 
 /// Returns the flag that this key of a configuration file sets.
 pub fn find_key(key: &str) -> Option<&'static Flag> {
-    FLAGS.iter().find(|flag| !key.is_empty() && flag.key == key)
+    FLAGS
+        .iter()
+        .find(|flag| !key.is_empty() && flag.key == key)
+        .or_else(|| experimental::find(key))
 }
 
 /// Flags from etcd's first years that are still accepted and do nothing.

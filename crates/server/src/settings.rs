@@ -160,6 +160,14 @@ impl Settings {
         }
     }
 
+    /// Returns `--feature-gates`, after the gates that flags of older versions set. The last value of a gate counts.
+    pub(crate) fn feature_gates(&self) -> String {
+        let old = flag::experimental::GATES.iter();
+        let old = old.filter_map(|(flag, gate)| Some(format!("{gate}={}", self.values.get(flag.name)?)));
+        let gates: Vec<_> = old.chain(self.values.get("feature-gates").cloned()).collect();
+        gates.join(",")
+    }
+
     /// Returns whether the flag is set.
     pub fn is_set(&self, name: &str) -> bool {
         self.values.contains_key(name)
