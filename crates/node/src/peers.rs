@@ -34,11 +34,13 @@ pub trait Peers: Send + Sync + 'static {
         request: pb::etcdserverpb::LeaseTimeToLiveRequest,
     ) -> BoxFuture<Result<pb::etcdserverpb::LeaseTimeToLiveResponse>>;
 
-    /// Asks the leader to promote a learner. Returns all members after the change.
+    /// Asks the leader to promote a learner. Returns all members after the change. A leader that runs etcd checks
+    /// the client's `token` again.
     fn promote(
         &self,
         leader: MemberId,
         learner: MemberId,
+        token: Option<String>,
     ) -> BoxFuture<Result<Vec<pb::etcdserverpb::Member>>>;
 
     /// Returns the server version of a member such as `3.7.1`; `None` if it does not respond.

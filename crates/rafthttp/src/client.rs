@@ -36,6 +36,8 @@ pub(crate) struct Connection {
     sender: SendRequest<RequestBody>,
     url: Url,
     client: Client,
+    /// Token of the user on whose behalf requests are sent.
+    pub token: Option<String>,
 }
 
 /// Response to a request whose body was read.
@@ -74,6 +76,7 @@ impl Client {
             sender,
             url,
             client: self.clone(),
+            token: None,
         })
     }
 
@@ -99,10 +102,13 @@ impl Connection {
         content_type: &'static str,
         body: RequestBody,
     ) -> Result<Response<Incoming>, String> {
-        let request = Request::builder()
+        let mut request = Request::builder()
             .method(method)
             .uri(path)
             .header(CONTENT_TYPE, content_type);
+        if let Some(token) = &self.token {
+            request = request.header(http::header::AUTHORIZATION, token);
+        }
         let request = headers::sign(request, &self.client.identity, self.client.to, &self.url);
         let request = request.body(body).map_err(|error| error.to_string())?;
         self.sender.ready().await.map_err(|error| error.to_string())?;

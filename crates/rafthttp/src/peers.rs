@@ -172,13 +172,18 @@ impl Peers {
     }
 
     /// Promotes a learner at `leader`. Returns the members.
-    pub async fn promote(&self, leader: MemberId, learner: MemberId) -> Result<Vec<pb::Member>, Error> {
+    pub async fn promote(
+        &self,
+        leader: MemberId,
+        learner: MemberId,
+        token: Option<String>,
+    ) -> Result<Vec<pb::Member>, Error> {
         let Some((shared, member)) = self.etcd(leader) else {
             let request = pb::MemberPromoteRequest { id: learner.0 };
             return Ok(self.quorate.promote(leader, request).await?.members);
         };
         let (client, urls) = (shared.client(leader), member.urls());
-        limit(&shared, leader, client.promote(&urls, learner)).await
+        limit(&shared, leader, client.promote(&urls, learner, token)).await
     }
 
     /// Queries a member for the hash of its keys.

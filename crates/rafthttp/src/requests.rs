@@ -122,8 +122,14 @@ impl Client {
     }
 
     /// Promotes a learner.
-    pub async fn promote(&self, urls: &[String], learner: MemberId) -> Result<Vec<pb::Member>, Error> {
+    pub async fn promote(
+        &self,
+        urls: &[String],
+        learner: MemberId,
+        token: Option<String>,
+    ) -> Result<Vec<pb::Member>, Error> {
         let mut connection = self.open(urls).await?;
+        connection.token = token;
         let path = format!("/members/promote/{}", learner.0);
         let answer = self
             .ask(&mut connection, Method::POST, &path, JSON, Vec::new())

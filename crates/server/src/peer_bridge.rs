@@ -40,9 +40,14 @@ impl node::Peers for PeerClient {
         Box::pin(async move { peers.time_to_live(leader, request).await.map_err(to_node_error) })
     }
 
-    fn promote(&self, leader: MemberId, learner: MemberId) -> BoxFuture<node::Result<Vec<pb::Member>>> {
+    fn promote(
+        &self,
+        leader: MemberId,
+        learner: MemberId,
+        token: Option<String>,
+    ) -> BoxFuture<node::Result<Vec<pb::Member>>> {
         let peers = self.peers.clone();
-        Box::pin(async move { peers.promote(leader, learner).await.map_err(to_node_error) })
+        Box::pin(async move { peers.promote(leader, learner, token).await.map_err(to_node_error) })
     }
 
     fn version(&self, member: MemberId) -> BoxFuture<Option<String>> {

@@ -1,5 +1,6 @@
 //! Cluster membership.
 
+use crate::caller::Credentials;
 use crate::shared::Shared;
 use crate::status;
 use api::etcdserverpb::cluster_server;
@@ -99,7 +100,16 @@ impl cluster_server::Cluster for Cluster {
     ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
         let caller = self.0.caller(&request).await?;
         let id = MemberId(request.get_ref().id);
-        let change = self.0.node.member_promote(id, &caller).await.map_err(status)?;
+        let token = match Credentials::of(&request) {
+            Credentials::Token(token) => Some(token),
+            Credentials::None | Credentials::Certificate(_) => None,
+        };
+        let change = self
+            .0
+            .node
+            .member_promote(id, &caller, token)
+            .await
+            .map_err(status)?;
         Ok(Response::new(pb::MemberPromoteResponse {
             header: self.header(),
             members: change.members,

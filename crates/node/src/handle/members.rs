@@ -73,15 +73,20 @@ impl Handle {
         self.change(Change::Update(id, peer_urls)).await
     }
 
-    /// Promotes a learner to voter. Any member accepts the request; the leader decides.
-    pub async fn member_promote(&self, id: MemberId, caller: &Caller) -> Result<MemberChange> {
+    /// Promotes a learner to voter. Any member accepts the request; the leader decides. `token` is the caller's.
+    pub async fn member_promote(
+        &self,
+        id: MemberId,
+        caller: &Caller,
+        token: Option<String>,
+    ) -> Result<MemberChange> {
         self.node.require_voter()?;
         self.authorize_root(caller)?;
         let result = self
             .forward_to_leader(
                 || self.member_promote_as_leader(id),
                 |leader| {
-                    let promoted = self.node.options.peers.promote(leader, id);
+                    let promoted = self.node.options.peers.promote(leader, id, token.clone());
                     async move {
                         let members = promoted.await?;
                         let member = members.iter().find(|member| member.id == id.0).cloned();

@@ -111,7 +111,12 @@ impl Peers for Link {
         Box::pin(async move { peer?.time_to_live_as_leader(request).await })
     }
 
-    fn promote(&self, leader: MemberId, learner: MemberId) -> BoxFuture<Result<Vec<pb::Member>>> {
+    fn promote(
+        &self,
+        leader: MemberId,
+        learner: MemberId,
+        _: Option<String>,
+    ) -> BoxFuture<Result<Vec<pb::Member>>> {
         let peer = self.peer(leader);
         Box::pin(async move { Ok(peer?.member_promote_as_leader(learner).await?.members) })
     }

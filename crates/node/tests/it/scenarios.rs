@@ -166,7 +166,7 @@ async fn a_cluster_grows_by_a_learner_that_is_promoted() {
         too_many.map(|_| ()),
         Err(Error::Rejected(Rejection::TooManyLearners))
     );
-    let early = within(first.member_promote(MemberId(id), &caller)).await;
+    let early = within(first.member_promote(MemberId(id), &caller, None)).await;
     assert_eq!(
         early.map(|_| ()),
         Err(Error::Rejected(Rejection::LearnerNotReady))
@@ -180,13 +180,15 @@ async fn a_cluster_grows_by_a_learner_that_is_promoted() {
     assert_eq!(result, Err(Error::Rejected(Rejection::NotSupportedForLearner)));
 
     eventually("the promotion", async || {
-        within(first.member_promote(MemberId(id), &caller)).await.is_ok()
+        within(first.member_promote(MemberId(id), &caller, None))
+            .await
+            .is_ok()
     })
     .await;
     eventually("a voter", async || !learner.is_learner()).await;
     put(&learner, "a", "2").await.unwrap();
     assert_eq!(get(&first, "a").await, Ok(Some("2".into())));
-    let voter = within(first.member_promote(MemberId(id), &caller)).await;
+    let voter = within(first.member_promote(MemberId(id), &caller, None)).await;
     assert_eq!(
         voter.map(|_| ()),
         Err(Error::Rejected(Rejection::MemberNotLearner))

@@ -57,14 +57,18 @@ async fn the_time_to_live_has_a_header() {
 #[tokio::test]
 async fn promotions_return_the_members_or_the_reason() {
     let (a, b) = pair().await;
-    let members = a.peers.promote(b.id, MemberId(u64::MAX)).await.expect("promoted");
+    let members = a
+        .peers
+        .promote(b.id, MemberId(u64::MAX), None)
+        .await
+        .expect("promoted");
     assert_eq!((members.len(), members[0].id), (1, u64::MAX));
     for (id, expected) in [
         (404, Rejection::MemberNotFound),
         (1, Rejection::MemberNotLearner),
         (2, Rejection::LearnerNotReady),
     ] {
-        let rejected = a.peers.promote(b.id, MemberId(id)).await;
+        let rejected = a.peers.promote(b.id, MemberId(id), None).await;
         assert!(
             matches!(rejected, Err(Error::Rejected(rejection)) if rejection == expected),
             "{rejected:?}"

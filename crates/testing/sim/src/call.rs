@@ -159,7 +159,7 @@ pub async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallRes
             CallResponse::Members(change.member, change.members)
         }
         Call::MemberPromote(id) => {
-            let change = node.member_promote(id, caller).await?;
+            let change = node.member_promote(id, caller, None).await?;
             CallResponse::Members(change.member, change.members)
         }
         Call::MemberList => CallResponse::Members(None, node.members(true, caller).await?),

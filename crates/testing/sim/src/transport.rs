@@ -247,7 +247,12 @@ impl Peers for SimTransport {
         })
     }
 
-    fn promote(&self, leader: MemberId, learner: MemberId) -> BoxFuture<Result<Vec<pb::Member>>> {
+    fn promote(
+        &self,
+        leader: MemberId,
+        learner: MemberId,
+        _: Option<String>,
+    ) -> BoxFuture<Result<Vec<pb::Member>>> {
         let response = self.request(leader, PeerRequest::Promote(learner));
         Box::pin(async move {
             match response.await? {

@@ -1,7 +1,7 @@
 //! Authentication in clusters of etcd and Quorate. Needs `ETCD_BIN`, like the other tests of mixed clusters.
 
 use crate::mixed_cluster::{etcd_binary, move_leader, set_program};
-use e2e_tests::Setup;
+use e2e_tests::{Setup, eventually};
 use etcd_client::{
     Client, Compare, CompareOp, ConnectOptions, DeleteOptions, Error, GetOptions, Permission, PermissionType,
     Txn, TxnOp,
@@ -144,4 +144,30 @@ async fn members_of_both_kinds_judge_users_alike() {
         cluster.wait_ready().await;
         cluster.assert_same_hash().await;
     }
+}
+
+/// Catches a follower that forwards a promotion without the token, which an etcd leader rejects.
+#[tokio::test(flavor = "multi_thread")]
+async fn root_promotes_a_learner_through_a_follower_of_etcd() {
+    let Some(etcd) = etcd_binary() else { return };
+    let mut cluster = Setup::default().flag("--bcrypt-cost=4").prepare(2);
+    set_program(&mut cluster, 1, Some(&etcd));
+    cluster.start_all();
+    cluster.wait_ready().await;
+    move_leader(&mut cluster, 1).await;
+    let learner = cluster.add_member(true).await;
+    cluster.members[learner].start();
+    let id = cluster.member_id(learner).await;
+    let mut admin = cluster.client_of(0).await;
+    admin.user_add("root", "root", None).await.expect("a user");
+    admin.user_grant_role("root", "root").await.expect("granted");
+    admin.auth_enable().await.expect("authentication is on");
+    let options = ConnectOptions::new().with_user("root", "root");
+    let root = Client::connect(&cluster.endpoints()[..1], Some(options))
+        .await
+        .expect("a login");
+    eventually(Duration::from_secs(30), || async {
+        Ok(root.clone().member_promote(id).await?)
+    })
+    .await;
 }

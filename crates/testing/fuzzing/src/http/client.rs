@@ -122,7 +122,12 @@ impl Peers for NoPeers {
         Box::pin(async { Err(Rejection::NoLeader.into()) })
     }
 
-    fn promote(&self, _: MemberId, _: MemberId) -> BoxFuture<node::Result<Vec<pb::Member>>> {
+    fn promote(
+        &self,
+        _: MemberId,
+        _: MemberId,
+        _: Option<String>,
+    ) -> BoxFuture<node::Result<Vec<pb::Member>>> {
         Box::pin(async { Err(Rejection::NoLeader.into()) })
     }
 
