@@ -31,6 +31,8 @@ pub struct Writer {
     touched: BTreeSet<Bytes>,
     overlay: Overlay,
     batch: Batch,
+    /// Keys in `versions` of the live versions that uncommitted changes replace.
+    replaced_versions: Vec<Bytes>,
     /// Tombstones that uncommitted puts replace, with their keys in `versions`. The commit moves them there, unless
     /// compaction has removed them meanwhile.
     replaced_tombstones: Vec<(Bytes, RevisionKey)>,
@@ -56,6 +58,7 @@ impl Writer {
             touched: BTreeSet::new(),
             overlay: Overlay::default(),
             batch: Batch::new(),
+            replaced_versions: Vec::new(),
             replaced_tombstones: Vec::new(),
             changes: Vec::new(),
             last_import: RevisionKey::default(),
@@ -138,6 +141,11 @@ impl Writer {
         }
         let base = self.base();
         let mut batch = std::mem::take(&mut self.batch);
+        // In key order, each insert into the engine follows much of the path of the one before.
+        self.replaced_versions.sort_unstable();
+        for key in self.replaced_versions.drain(..) {
+            batch.put(ColumnFamily::Versions, key, version_kind(EventKind::Put));
+        }
         let touched = std::mem::take(&mut self.touched);
         if !touched.is_empty() {
             let chunk_keys = self.chunk_keys();
@@ -280,13 +288,7 @@ impl Writer {
         self.batch.put(ColumnFamily::Log, encoded.log_key, encoded.log);
         match superseded {
             None => {}
-            Some(ReplacedRow::Version(_)) => {
-                self.batch.put(
-                    ColumnFamily::Versions,
-                    encoded.version_key,
-                    version_kind(EventKind::Put),
-                );
-            }
+            Some(ReplacedRow::Version(_)) => self.replaced_versions.push(encoded.version_key),
             Some(ReplacedRow::Tombstone(tombstone)) => {
                 self.replaced_tombstones.push((encoded.version_key, tombstone))
             }

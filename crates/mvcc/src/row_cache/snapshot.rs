@@ -28,16 +28,19 @@ impl CachedSnapshot {
         let table = self.table.read();
         let (_, page) = table.page(Bound::Included(key));
         match page.find(key).map(|at| &page.entries[at]) {
-            Ok(entry) if entry.written <= self.batch => Lookup::Found(entry.row.clone()),
-            Err(_) if page.removed <= self.batch => Lookup::Absent,
+            Some(entry) if entry.written <= self.batch => Lookup::Found(entry.row.clone()),
+            None if page.removed <= self.batch => Lookup::Absent,
             _ => Lookup::Changed,
         }
     }
 
     /// Returns the rows in `[start, end)`, which must be within `page`, as a page and positions in it.
     fn rows(&self, page: Arc<Page>, start: &[u8], end: Option<&[u8]>) -> Result<(Arc<Page>, Range<usize>)> {
-        let position = |key| page.find(key).unwrap_or_else(|at| at);
-        let within = position(start)..end.map_or(page.entries.len(), position);
+        // Most pages of a scan are read completely, and need no search.
+        let is_whole = page.entries.first().is_some_and(|first| first.key() >= start);
+        let first = if is_whole { 0 } else { page.rank(start) };
+        let inner_end = end.filter(|_| end != page.end.as_deref());
+        let within = first..inner_end.map_or(page.entries.len(), |end| page.rank(end));
         let cached = &page.entries[within.clone()];
         let mut entries = Vec::new();
         if page.removed > self.batch {
@@ -50,6 +53,10 @@ impl CachedSnapshot {
                 entries.push(Entry::new(key, row, 0)?);
             }
         } else if cached.iter().all(|entry| entry.written <= self.batch) {
+            // Rows are scattered in memory. In this short loop, the processor waits for many of them at once.
+            for entry in cached {
+                std::hint::black_box((entry.row.first().copied(), entry.row.last().copied()));
+            }
             return Ok((page, within));
         } else {
             for entry in cached {
@@ -61,13 +68,7 @@ impl CachedSnapshot {
             }
         }
         let all = 0..entries.len();
-        Ok((
-            Arc::new(Page {
-                entries,
-                ..Page::default()
-            }),
-            all,
-        ))
+        Ok((Arc::new(Page::for_scan(entries)), all))
     }
 }
 

@@ -14,7 +14,7 @@ const PAGE_ROWS_MAX: usize = if cfg!(test) { 4 } else { 64 };
 /// Memory of a row besides its bytes: its entry in a page that is partly full, reference counts, and rounding.
 pub(super) const ROW_OVERHEAD_BYTES: usize = 96;
 /// Memory of a page besides its fence and entries.
-const PAGE_OVERHEAD_BYTES: usize = 128;
+const PAGE_OVERHEAD_BYTES: usize = 256;
 
 /// A row of `current`.
 #[derive(Clone)]
@@ -54,20 +54,52 @@ impl Entry {
 }
 
 /// The rows from one fence to the next.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(super) struct Page {
     pub entries: Vec<Entry>,
+    /// A hash of each entry's key. With it, a lookup reads one row from memory, where a binary search reads five.
+    tags: [u8; PAGE_ROWS_MAX],
     /// The last batch that removed a row between the fences.
     pub removed: u64,
     /// Fence of the next page.
     pub end: Option<Bytes>,
 }
 
-impl Page {
-    /// Returns the position of `key`, or where it belongs.
-    pub fn find(&self, key: &[u8]) -> Result<usize, usize> {
-        self.entries.binary_search_by(|entry| entry.key().cmp(key))
+impl Default for Page {
+    fn default() -> Page {
+        Page::for_scan(Vec::new())
     }
+}
+
+impl Page {
+    /// Returns a page of any length that does not support [`Page::find`].
+    pub fn for_scan(entries: Vec<Entry>) -> Page {
+        Page {
+            entries,
+            tags: [0; PAGE_ROWS_MAX],
+            removed: 0,
+            end: None,
+        }
+    }
+
+    /// Returns the position of `key`.
+    pub fn find(&self, key: &[u8]) -> Option<usize> {
+        let wanted = tag(key);
+        self.tags
+            .iter()
+            .zip(&self.entries)
+            .position(|(tag, entry)| *tag == wanted && entry.key() == key)
+    }
+
+    /// Returns the number of keys below `key`.
+    pub fn rank(&self, key: &[u8]) -> usize {
+        self.entries.partition_point(|entry| entry.key() < key)
+    }
+}
+
+/// Keys that were chosen to collide cost at most one comparison with each row of a page.
+fn tag(key: &[u8]) -> u8 {
+    crc32c::crc32c(key) as u8
 }
 
 /// All rows of `current`.
@@ -103,19 +135,23 @@ impl Table {
     pub fn insert(&mut self, entry: Entry) {
         self.bytes += entry.bytes();
         let page = self.page_mut(entry.key());
-        match page.find(entry.key()) {
-            Ok(at) => {
-                let replaced = std::mem::replace(&mut page.entries[at], entry);
-                self.bytes -= replaced.bytes();
-                return;
-            }
-            Err(at) => page.entries.insert(at, entry),
+        if let Some(at) = page.find(entry.key()) {
+            let replaced = std::mem::replace(&mut page.entries[at], entry);
+            self.bytes -= replaced.bytes();
+            return;
         }
+        let at = page.rank(entry.key());
+        page.tags.copy_within(at..page.entries.len(), at + 1);
+        page.tags[at] = tag(entry.key());
+        page.entries.insert(at, entry);
         if page.entries.len() == PAGE_ROWS_MAX {
             let entries = page.entries.split_off(PAGE_ROWS_MAX / 2);
             page.entries.shrink_to_fit();
             let fence = Bytes::copy_from_slice(entries[0].key());
+            let mut tags = page.tags;
+            tags.copy_within(PAGE_ROWS_MAX / 2.., 0);
             let upper = Page {
+                tags,
                 entries,
                 removed: page.removed,
                 end: page.end.replace(fence.clone()),
@@ -127,7 +163,8 @@ impl Table {
 
     pub fn remove(&mut self, key: &[u8], batch: u64) {
         let page = self.page_mut(key);
-        let Ok(at) = page.find(key) else { return };
+        let Some(at) = page.find(key) else { return };
+        page.tags.copy_within(at + 1.., at);
         page.removed = batch;
         let removed = page.entries.remove(at);
         page.entries.shrink_to(2 * page.entries.len());
