@@ -12,6 +12,7 @@
 //! - The log is kept as long as followers need it, and no longer (`retention`).
 //! - A leader that removes itself, or whose disk stalls, transfers leadership (`leadership`).
 
+mod acknowledgements;
 mod conf_history;
 mod event;
 mod invariants;
@@ -106,6 +107,7 @@ pub struct RaftCore {
     snapshot_retry_tick: u64,
     /// Tick of the last warning about a commit index beyond the log.
     last_warning_tick: Cell<Option<u64>>,
+    last_acknowledgement: Option<acknowledgements::Acknowledgement>,
     effects: Effects,
 }
 
@@ -237,6 +239,7 @@ impl RaftCore {
                 self.effects.rejected_snapshot_files.extend(files);
                 self.handle_forwarded_proposal(message);
             }
+            (MessageType::MsgAppend, None) => self.step_append(message),
             (_, files) => {
                 self.effects.rejected_snapshot_files.extend(files);
                 self.step(message);

@@ -152,6 +152,7 @@ impl RaftCore {
             pending_snapshot: None,
             making_snapshot: false,
             snapshot_retry_tick: 0,
+            last_acknowledgement: None,
             last_warning_tick: Cell::new(None),
             effects: Effects::default(),
             options,
