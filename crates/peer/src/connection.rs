@@ -1,12 +1,13 @@
 //! Connection to one member, reopened whenever it is lost, and the stream of raft messages on it.
 
 use crate::checksum;
+use crate::direct::{self, DirectSender};
 use crate::identity::{CLUSTER_MISMATCH, REMOVED};
 use crate::metrics::PeerMetrics;
 use crate::outbox::Outbox;
 use crate::peers::Shared;
 use crate::routes::{ReverseReceiver, Routes};
-use crate::{Connector, Error};
+use crate::{BoxIo, Connector, Error};
 use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::{ProbeRequest, RaftBatch};
 use bytes::Bytes;
@@ -33,7 +34,7 @@ pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Longest pause between two batches on a stream of raft messages. An empty batch is sent if there are no messages.
-const BATCH_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const BATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Timeout for the next batch on a stream. A corrupted length prefix makes everything that follows count as part of one
 /// message, perhaps for hours, while HTTP/2 pings are still acknowledged.
@@ -60,6 +61,7 @@ const REJECTED_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) struct PeerConnection {
     pub(crate) id: MemberId,
     pub(crate) outbox: Outbox,
+    pub(crate) direct: DirectSender,
     metrics: PeerMetrics,
     state: Mutex<State>,
     /// Ends the backoff: the URLs changed, or the peer is probably reachable again.
@@ -97,6 +99,7 @@ impl PeerConnection {
         let peer = Arc::new(Self {
             id,
             outbox: Outbox::default(),
+            direct: DirectSender::default(),
             metrics: shared.metrics.peer(id),
             state: Mutex::new(State {
                 urls,
@@ -195,9 +198,13 @@ impl PeerConnection {
     /// Waits for messages and returns up to one batch of them. Supports only one caller at a time.
     pub(crate) async fn messages(&self) -> Vec<Bytes> {
         let messages = self.outbox.batch().await;
+        self.count_sent(&messages);
+        messages
+    }
+
+    pub(crate) fn count_sent(&self, messages: &[Bytes]) {
         let bytes: usize = messages.iter().map(Bytes::len).sum();
         self.metrics.sent.inc_by(bytes as u64);
-        messages
     }
 
     fn target(&self, attempt: usize) -> (Option<String>, u64) {
@@ -260,7 +267,7 @@ enum StreamEnd {
 
 async fn run_stream(peer: &Arc<PeerConnection>, shared: &Shared, url: &str, version: u64) -> StreamEnd {
     let opened = tokio::time::timeout(shared.connect_timeout, open(peer, shared, url)).await;
-    let (channel, mut response) = match opened {
+    let (channel, mut response, direct) = match opened {
         Ok(Ok(opened)) => opened,
         Ok(Err(OpenError::Rejected(status))) => return on_rejection(peer, shared, url, &status),
         Ok(Err(OpenError::Unreachable(reason))) => {
@@ -272,15 +279,17 @@ async fn run_stream(peer: &Arc<PeerConnection>, shared: &Shared, url: &str, vers
             return StreamEnd::Unreachable;
         }
     };
-    tracing::info!(peer = %peer.id, url, "peer became active");
+    tracing::info!(peer = %peer.id, url, direct = direct.is_some(), "peer became active");
     peer.state.lock().last_error.clear();
     let since = Instant::now();
     peer.connected(channel.clone(), since);
     let mut probing = pin!(probe(peer, shared, channel));
+    let mut direct = pin!(direct::run(peer, direct));
     let reverse = ReverseReceiver::new(peer.id, shared);
     let mut last_received = since;
     let end = loop {
         tokio::select! {
+            error = &mut direct => break Some(Status::unavailable(error.to_string())),
             never = &mut probing => match never {},
             response = tokio::time::timeout_at(last_received + BATCH_TIMEOUT, response.message()) => match response {
                 Ok(Ok(Some(batch))) => {
@@ -344,16 +353,22 @@ async fn open(
     peer: &Arc<PeerConnection>,
     shared: &Shared,
     url: &str,
-) -> Result<(Channel, Streaming<RaftBatch>), OpenError> {
-    let channel = connect(&shared.connector, url, shared.connect_timeout).await;
+) -> Result<(Channel, Streaming<RaftBatch>, Option<BoxIo>), OpenError> {
+    let direct = tokio::time::timeout(shared.connect_timeout / 2, direct::connect(shared, peer.id, url));
+    let (channel, direct) = tokio::join!(connect(&shared.connector, url, shared.connect_timeout), direct);
+    // The gRPC stream reports every error that matters.
+    let direct = direct.ok().and_then(Result::ok);
     let channel = channel.map_err(|error| OpenError::Unreachable(error.to_string()))?;
-    let mut request = Request::new(Batches::new(peer.clone()));
+    let mut request = Request::new(match direct {
+        Some(_) => Batches::empty(),
+        None => Batches::new(peer.clone()),
+    });
     shared
         .identity
         .add_sender_headers(request.metadata_mut(), peer.id);
     let mut client = PeerClient::new(channel.clone()).max_decoding_message_size(shared.message_bytes_max);
     match client.raft(request).await {
-        Ok(response) => Ok((channel, response.into_inner())),
+        Ok(response) => Ok((channel, response.into_inner(), direct)),
         Err(status) if is_rejection(&status) => Err(OpenError::Rejected(status)),
         Err(status) => Err(OpenError::Unreachable(status.message().to_owned())),
     }
@@ -375,6 +390,14 @@ pub(crate) async fn batch(messages: impl Future<Output = Vec<Bytes>>) -> RaftBat
 struct Batches(BoxStream<'static, RaftBatch>);
 
 impl Batches {
+    fn empty() -> Self {
+        Self(
+            futures::stream::repeat(())
+                .then(|()| batch(std::future::pending()))
+                .boxed(),
+        )
+    }
+
     fn new(peer: Arc<PeerConnection>) -> Self {
         let next = |peer: Arc<PeerConnection>| async move {
             let batch = batch(peer.messages()).await;

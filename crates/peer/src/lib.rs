@@ -1,4 +1,4 @@
-//! Transport between members over gRPC on the peer URLs: raft messages, snapshots and forwarded requests.
+//! Transport between members on the peer URLs: raft messages, snapshots and forwarded requests.
 //!
 //! This crate does not interpret raft messages, keys or certificates. Messages are bytes with a sender, and snapshots
 //! are directories of files. Connections come from a [`Connector`] and from an accept loop, both of which may add TLS.
@@ -10,6 +10,7 @@ mod peers;
 
 mod checksum;
 mod connection;
+mod direct;
 mod metrics;
 mod outbox;
 mod routes;

@@ -75,6 +75,15 @@ impl Outbox {
         queue.messages.drain(..count).collect()
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.queue.lock().messages.is_empty()
+    }
+
+    /// Completes after a push.
+    pub(crate) fn filled(&self) -> Notified<'_> {
+        self.filled.notified()
+    }
+
     /// Completes when messages were dropped.
     pub fn overflowed(&self) -> Notified<'_> {
         self.overflowed.notified()

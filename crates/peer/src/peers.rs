@@ -326,7 +326,7 @@ fn rejection(status: &Status) -> Option<Rejection> {
 impl Transport for Peers {
     fn send(&self, to: u64, messages: Vec<Bytes>) {
         if let Some(peer) = self.shared.peer(MemberId(to)) {
-            peer.outbox.push(messages);
+            peer.direct.send(&peer, messages);
         }
     }
 
@@ -396,24 +396,28 @@ impl Shared {
     }
 
     /// Steps a batch of one member's messages into raft.
-    pub(crate) fn step(&self, from: MemberId, batch: RaftBatch) -> Result<(), Status> {
-        if batch.crc != checksum::of_batch(&batch) {
-            tracing::warn!(peer = %from, "checksum mismatch in raft messages; closing stream");
-            return Err(Status::data_loss("checksum mismatch in raft messages"));
+    pub(crate) fn step(
+        &self,
+        from: MemberId,
+        batches: impl IntoIterator<Item = RaftBatch>,
+    ) -> Result<(), Status> {
+        let mut messages = Vec::new();
+        for batch in batches {
+            if batch.crc != checksum::of_batch(&batch) {
+                tracing::warn!(peer = %from, "checksum mismatch in raft messages; closing stream");
+                return Err(Status::data_loss("checksum mismatch in raft messages"));
+            }
+            messages.extend(batch.messages);
         }
-        if !batch
-            .messages
-            .iter()
-            .all(|message| sender_of(message) == Some(from))
-        {
+        if !messages.iter().all(|message| sender_of(message) == Some(from)) {
             return Err(Status::invalid_argument(
                 "sender of raft message does not match sender of stream",
             ));
         }
-        let Some(inbox) = self.inbox().filter(|_| !batch.messages.is_empty()) else {
+        let Some(inbox) = self.inbox().filter(|_| !messages.is_empty()) else {
             return Ok(());
         };
-        match inbox.step_all(batch.messages) {
+        match inbox.step_all(messages) {
             // Messages that do not fit into the inbox are dropped: raft resends them.
             Ok(()) | Err(StepError::Overloaded) => Ok(()),
             Err(error @ (StepError::Malformed(_) | StepError::WrongMember)) => {

@@ -128,7 +128,7 @@ impl<'a> ReverseReceiver<'a> {
     pub(crate) fn receive(&self, batch: RaftBatch) -> Result<(), Status> {
         let bytes: usize = batch.messages.iter().map(Bytes::len).sum();
         self.metrics.received.inc_by(bytes as u64);
-        let result = self.shared.step(self.from, batch);
+        let result = self.shared.step(self.from, [batch]);
         if result.is_err() {
             self.metrics.failures.inc();
         }

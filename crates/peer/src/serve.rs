@@ -2,18 +2,19 @@
 
 use crate::connection::{CONNECTION_WINDOW_BYTES, PROBE_INTERVAL, PROBE_TIMEOUT, STREAM_WINDOW_BYTES};
 use crate::etcd::is_etcd_path;
-use crate::peers::Shared;
 use crate::service::Service;
-use crate::{BoxIo, IncomingConnection, Requests, http, join};
+use crate::{BoxIo, IncomingConnection, Requests, direct, http, join};
 use ::http::header::{CONTENT_TYPE, ORIGIN};
 use ::http::{Method, Request, Response, StatusCode, Version};
 use api::quorate::peer::peer_server::PeerServer;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use model::ClusterId;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
@@ -53,6 +54,8 @@ pub struct ConnectionHandle(Arc<ConnectionState>);
 struct ConnectionState {
     authenticated: AtomicBool,
     close: Notify,
+    /// Serves the connection after an upgrade.
+    upgraded: Mutex<Option<BoxFuture<'static, ()>>>,
 }
 
 impl ConnectionHandle {
@@ -65,6 +68,11 @@ impl ConnectionHandle {
     /// Closes the connection without waiting for requests or for data that the client does not read.
     pub fn close(&self) {
         self.0.close.notify_one();
+    }
+
+    /// Runs `upgraded` when HTTP has ended. The connection still counts for the limit, and is closed with the listener.
+    pub(crate) fn continue_with(&self, upgraded: BoxFuture<'static, ()>) {
+        *self.0.upgraded.lock() = Some(upgraded);
     }
 
     fn is_authenticated(&self) -> bool {
@@ -81,7 +89,7 @@ pub(crate) async fn run(
 ) {
     let router = Router {
         cluster: service.cluster(),
-        shared: service.shared().clone(),
+        service: service.clone(),
         grpc: PeerServer::new(service).max_decoding_message_size(limits.message_bytes),
         requests,
     };
@@ -146,7 +154,7 @@ fn is_prunable((task, handle): &(AbortHandle, ConnectionHandle)) -> bool {
 
 #[derive(Clone)]
 struct Router {
-    shared: Arc<Shared>,
+    service: Service,
     grpc: PeerServer<Service>,
     cluster: ClusterId,
     requests: Arc<dyn Requests>,
@@ -171,10 +179,13 @@ impl Router {
             let response = join::respond(request, &*self.requests).await;
             return http::with_cluster_id(response, self.cluster).map(Body::new);
         }
+        if request.uri().path() == direct::PATH {
+            return direct::accept(self.service, request);
+        }
         if is_etcd_path(request.uri().path()) {
-            match self.shared.etcd_protocol() {
+            match self.service.shared().etcd_protocol() {
                 Some(protocol) => return protocol.serve(request).await.map(Body::new),
-                None => self.shared.warn_about_etcd(),
+                None => self.service.shared().warn_about_etcd(),
             }
         }
         http::respond(
@@ -226,10 +237,20 @@ async fn serve(connection: IncomingConnection, router: Router, handle: Connectio
         .max_concurrent_streams(STREAMS_MAX)
         .keep_alive_interval(PROBE_INTERVAL)
         .keep_alive_timeout(PROBE_TIMEOUT);
+    let serving = async {
+        if let Err(error) = builder
+            .serve_connection_with_upgrades(TokioIo::new(io), service)
+            .await
+        {
+            return tracing::debug!(%error, "connection on peer endpoint ended");
+        }
+        let upgraded = handle.0.upgraded.lock().take();
+        if let Some(upgraded) = upgraded {
+            upgraded.await;
+        }
+    };
     tokio::select! {
-        ended = builder.serve_connection(TokioIo::new(io), service) => if let Err(error) = ended {
-            tracing::debug!(%error, "connection on peer endpoint ended");
-        },
+        () = serving => {}
         () = handle.0.close.notified() => {}
     }
 }

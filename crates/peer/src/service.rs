@@ -42,7 +42,7 @@ impl Service {
     }
 
     /// Checks the sender of a request and marks its connection as authenticated.
-    fn authenticate<T>(&self, request: &Request<T>) -> Result<Sender, Status> {
+    pub(crate) fn authenticate<T>(&self, request: &Request<T>) -> Result<Sender, Status> {
         let sender = self.shared.identity.check(request.metadata())?;
         if self.requests.is_removed(sender.member) {
             tracing::warn!(peer = %sender.member, "rejected request from removed member");
@@ -54,12 +54,16 @@ impl Service {
         Ok(sender)
     }
 
-    /// Steps a batch into raft unless the sender was removed meanwhile.
-    fn step(&self, sender: &Sender, batch: RaftBatch) -> Result<(), Status> {
+    /// Steps batches into raft unless the sender was removed meanwhile.
+    pub(crate) fn step(
+        &self,
+        sender: &Sender,
+        batches: impl IntoIterator<Item = RaftBatch>,
+    ) -> Result<(), Status> {
         if self.requests.is_removed(sender.member) {
             return Err(Status::failed_precondition(REMOVED));
         }
-        self.shared.step(sender.member, batch)
+        self.shared.step(sender.member, batches)
     }
 }
 
@@ -89,7 +93,7 @@ impl Peer for Service {
                     Ok(Some(batch)) => {
                         let bytes: usize = batch.messages.iter().map(bytes::Bytes::len).sum();
                         metrics.received.inc_by(bytes as u64);
-                        if let Err(status) = service.step(&sender, batch) {
+                        if let Err(status) = service.step(&sender, [batch]) {
                             break Some(status);
                         }
                     }

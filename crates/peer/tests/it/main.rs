@@ -1,5 +1,6 @@
 //! Tests of members that exchange messages within one process.
 
+mod direct;
 mod http;
 mod messages;
 mod rejections;

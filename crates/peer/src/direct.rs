@@ -1,0 +1,18 @@
+//! The direct stream: raft messages to one member on a connection without HTTP/2 (docs/decisions/0023).
+//!
+//! It begins as an HTTP/1.1 upgrade. Then the sender writes frames: a length (4 bytes, big endian) and a `RaftBatch`. The
+//! receiver writes one byte each second, to show that it is alive. The gRPC stream stays open next to it. That one
+//! carries rejections, and the messages if the upgrade fails.
+
+mod receive;
+mod send;
+
+pub(crate) use receive::accept;
+pub(crate) use send::{DirectSender, connect, run};
+
+/// Path of the upgrade request.
+pub(crate) const PATH: &str = "/quorate/raft";
+/// Value of its `Upgrade` header.
+const PROTOCOL: &str = "quorate-raft/1";
+/// Bytes before each batch.
+const PREFIX_LEN: usize = 4;

@@ -1,0 +1,176 @@
+//! The sending side. The raft loop writes small batches to an idle socket itself, and a task writes all others.
+
+use super::{PATH, PREFIX_LEN, PROTOCOL};
+use crate::connection::{BATCH_INTERVAL, BATCH_TIMEOUT, PeerConnection};
+use crate::peers::Shared;
+use crate::{BoxIo, checksum};
+use api::quorate::peer::RaftBatch;
+use bytes::{Buf, BufMut, Bytes};
+use http::header::{CONNECTION, HOST, UPGRADE};
+use http::{Request, StatusCode};
+use http_body_util::Empty;
+use hyper_util::rt::TokioIo;
+use model::MemberId;
+use parking_lot::Mutex;
+use prost::Message;
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker, ready};
+use tokio::io::{AsyncReadExt, AsyncWrite, ReadHalf, WriteHalf};
+use tokio::time::MissedTickBehavior;
+use tonic::metadata::MetadataMap;
+
+/// Largest batch that the raft loop writes itself. Copying and encrypting more would delay it longer than a wake-up.
+const INLINE_BYTES_MAX: usize = 2 << 10;
+
+/// The socket of a direct stream, while there is one. Messages leave the outbox only under this lock, so they stay in
+/// order.
+#[derive(Default)]
+pub(crate) struct DirectSender(Mutex<Option<Writer>>);
+
+struct Writer {
+    socket: WriteHalf<BoxIo>,
+    /// The rest of the current frame; empty while it is flushed, and `None` after that.
+    unsent: Option<Bytes>,
+    /// Error of a write by the raft loop.
+    error: Option<io::Error>,
+    task: Waker,
+}
+
+impl DirectSender {
+    /// Writes messages to the socket, or else queues them. Never blocks.
+    pub(crate) fn send(&self, peer: &PeerConnection, messages: Vec<Bytes>) {
+        if messages.iter().map(Bytes::len).sum::<usize>() <= INLINE_BYTES_MAX
+            && let Some(mut writer) = self.0.try_lock()
+            && let Some(writer) = writer.as_mut().filter(|writer| writer.unsent.is_none())
+            && peer.outbox.is_empty()
+        {
+            writer.begin(peer, messages);
+            let task = writer.task.clone();
+            match writer.poll_finish(&mut Context::from_waker(&task)) {
+                Poll::Ready(Ok(())) => return,
+                Poll::Ready(Err(error)) => writer.error = Some(error),
+                Poll::Pending => {}
+            }
+            // Wakes the task, which finishes the frame.
+            return peer.outbox.push(Vec::new());
+        }
+        peer.outbox.push(messages);
+    }
+}
+
+impl Writer {
+    fn begin(&mut self, peer: &PeerConnection, messages: Vec<Bytes>) {
+        peer.count_sent(&messages);
+        let mut batch = RaftBatch { messages, crc: 0 };
+        batch.crc = checksum::of_batch(&batch);
+        let len = batch.encoded_len();
+        let mut frame = Vec::with_capacity(PREFIX_LEN + len);
+        frame.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
+        batch.encode_raw(&mut frame);
+        self.unsent = Some(frame.into());
+    }
+
+    fn poll_finish(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if let Some(error) = self.error.take() {
+            return Poll::Ready(Err(error));
+        }
+        if let Some(unsent) = &mut self.unsent {
+            while !unsent.is_empty() {
+                match ready!(Pin::new(&mut self.socket).poll_write(context, unsent))? {
+                    0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                    written => unsent.advance(written),
+                }
+            }
+            ready!(Pin::new(&mut self.socket).poll_flush(context))?;
+            self.unsent = None;
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// Opens a direct stream. Fails with an older member, and behind a proxy that does not pass upgrades on.
+pub(crate) async fn connect(shared: &Shared, to: MemberId, url: &str) -> io::Result<BoxIo> {
+    let socket = shared
+        .connector
+        .connect(url.parse().map_err(io::Error::other)?)
+        .await?;
+    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(socket));
+    let (mut client, connection) = handshake.await.map_err(io::Error::other)?;
+    let request = Request::get(PATH)
+        .header(HOST, "peer")
+        .header(CONNECTION, "upgrade")
+        .header(UPGRADE, PROTOCOL);
+    let mut request = request.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
+    let mut identity = MetadataMap::new();
+    shared.identity.add_sender_headers(&mut identity, to);
+    request.headers_mut().extend(identity.into_headers());
+    let upgrade = async {
+        let response = client.send_request(request).await.map_err(io::Error::other)?;
+        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            return Err(io::Error::other(format!("status {}", response.status())));
+        }
+        hyper::upgrade::on(response).await.map_err(io::Error::other)
+    };
+    let connection = async { connection.with_upgrades().await.map_err(io::Error::other) };
+    let (socket, ()) = tokio::try_join!(upgrade, connection)?;
+    Ok(Box::new(TokioIo::new(socket)))
+}
+
+/// Sends the member's messages until the connection fails. Without a connection, it never completes.
+pub(crate) async fn run(peer: &PeerConnection, socket: Option<BoxIo>) -> io::Error {
+    struct CloseOnDrop<'a>(&'a DirectSender);
+    impl Drop for CloseOnDrop<'_> {
+        fn drop(&mut self) {
+            *self.0.0.lock() = None;
+        }
+    }
+
+    let Some(socket) = socket else {
+        return std::future::pending().await;
+    };
+    let (reader, socket) = tokio::io::split(socket);
+    let task = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
+    *peer.direct.0.lock() = Some(Writer {
+        socket,
+        unsent: None,
+        error: None,
+        task,
+    });
+    let _close = CloseOnDrop(&peer.direct);
+    let Err(error) = tokio::try_join!(write_queued(peer), watch_receiver(reader));
+    error
+}
+
+async fn write_queued(peer: &PeerConnection) -> io::Result<Infallible> {
+    let mut interval = tokio::time::interval(BATCH_INTERVAL);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let mut is_due = tokio::select! {
+            () = peer.outbox.filled() => false,
+            _ = interval.tick() => true,
+        };
+        poll_fn(|context| {
+            let mut writer = peer.direct.0.lock();
+            let writer = writer.as_mut().ok_or(io::ErrorKind::NotConnected)?;
+            loop {
+                ready!(writer.poll_finish(context))?;
+                let messages = peer.outbox.take();
+                if !std::mem::take(&mut is_due) && messages.is_empty() {
+                    return Poll::Ready(io::Result::Ok(()));
+                }
+                writer.begin(peer, messages);
+            }
+        })
+        .await?;
+    }
+}
+
+/// Fails when the receiver is silent. Writes alone would succeed for minutes after a firewall has dropped the connection.
+async fn watch_receiver(mut reader: ReadHalf<BoxIo>) -> io::Result<Infallible> {
+    loop {
+        tokio::time::timeout(BATCH_TIMEOUT, reader.read_u8()).await??;
+    }
+}
