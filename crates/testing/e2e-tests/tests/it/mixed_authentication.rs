@@ -115,6 +115,12 @@ async fn members_of_both_kinds_judge_users_alike() {
         for user in USERS {
             users.push(connect(user).await);
         }
+        // etcd waits only for the entry before a login, and then rejects its token. One more login through each member
+        // makes sure that all have applied the ones above.
+        for endpoint in &endpoints {
+            let options = ConnectOptions::new().with_user("root", "root");
+            Client::connect([endpoint], Some(options)).await.expect("a login");
+        }
         let (mut accepted, mut denied) = (0, 0);
         for number in 0..1500 {
             match step(&mut random, &mut root, &mut users, is_3_7).await {
