@@ -7,7 +7,9 @@
 use crate::message::{Entry, Message, kind};
 use bytes::Bytes;
 use membership::{Change, ChangeKind, Version, check_urls, convert_v2_request};
+use model::pb::etcdserverpb::RequestHeader;
 use model::{MemberId, V2Request};
+use prost::Message as _;
 use raft_engine::ConfChange;
 use raft_engine::wire::{Fields, Malformed};
 
@@ -108,11 +110,10 @@ fn check_request(data: Bytes, etcd: Version) -> Result<(), Reason> {
     while let Some((number, value)) = fields.next_field()? {
         match number {
             field::ID => has_id |= value.number()? != 0,
+            // The ID in a header may be 0. It is for entries without a client, such as the expiry of a lease.
             field::HEADER => {
-                let mut header = Fields::new(value.bytes()?);
-                while let Some((number, value)) = header.next_field()? {
-                    has_id |= number == 1 && value.number()? != 0;
-                }
+                RequestHeader::decode(value.bytes()?).map_err(|_| "invalid request header")?;
+                has_id = true;
             }
             field::V2 => return Err("request of the v2 API"),
             _ => {

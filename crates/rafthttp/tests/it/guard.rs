@@ -2,7 +2,7 @@
 
 use crate::util::{entry, message, request};
 use membership::{Change, Member, Version};
-use model::MemberId;
+use model::{Command, MemberId, Request};
 use raft_engine::wire::{put_bytes, put_number};
 use rafthttp::guard::check;
 
@@ -55,7 +55,7 @@ fn entries_that_stop_an_etcd_are_rejected() {
         ("conf change of several steps", 2, Vec::new()),
         ("unknown entry type", 3, request(1)),
         ("request without a header", 0, field(4, b"")),
-        ("request with ID 0", 0, [field(100, b""), field(4, b"")].concat()),
+        ("truncated header", 0, [field(100, &[8]), field(4, b"")].concat()),
         ("no request", 0, field(100, &[8, 1])),
         ("unknown request", 0, request_of(77, b"")),
         ("request of the v2 API", 0, request_of(2, b"")),
@@ -88,6 +88,13 @@ fn entries_that_members_write_are_accepted() {
     for (kind, data) in [
         (0, Vec::new()),
         (0, request(1)),
+        // The expiry of a lease. Rejecting it would block the log of every etcd member for good.
+        (
+            0,
+            Command::new(0, Request::LeaseRevoke(Default::default()))
+                .encode()
+                .to_vec(),
+        ),
         // etcd's older form of the ID.
         (0, [vec![8, 1], field(4, b"")].concat()),
         (0, request_of(1300, &field(1, b"3.7.0"))),

@@ -28,6 +28,7 @@ mod lagging;
 mod languages;
 mod locks;
 mod mixed_authentication;
+mod mixed_background;
 mod mixed_cluster;
 mod mixed_faults;
 mod network;

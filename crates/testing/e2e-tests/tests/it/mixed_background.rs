@@ -1,0 +1,79 @@
+//! Log entries that members propose without a client, in clusters of etcd and Quorate. Needs `ETCD_BIN`.
+
+use crate::mixed_cluster::{etcd_binary, move_leader, set_program};
+use anyhow::ensure;
+use e2e_tests::{Setup, eventually};
+use etcd_client::{AlarmAction, AlarmType, Client, ConnectOptions, GetOptions, PutOptions};
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Catches an entry that etcd members never receive, which stops their replication, or that they apply differently.
+#[tokio::test(flavor = "multi_thread")]
+async fn expiry_compaction_and_alarms_reach_every_member() {
+    let Some(etcd) = etcd_binary() else { return };
+    for (leader, has_users) in [(0, false), (0, true), (1, false), (1, true)] {
+        let setup = Setup::default()
+            .flag("--bcrypt-cost=4")
+            .flag("--auto-compaction-retention=1s");
+        let setup = setup
+            .own_flag(0, "--quota-backend-bytes=100000")
+            .own_flag(0, "--quota-alarm-clear-delay=2s");
+        let mut cluster = setup.prepare(3);
+        for member in 0..3 {
+            set_program(&mut cluster, member, (member != 0).then_some(&etcd));
+        }
+        cluster.start_all();
+        cluster.wait_ready().await;
+        move_leader(&mut cluster, leader).await;
+        if has_users {
+            let mut admin = cluster.client().await;
+            admin.user_add("root", "root", None).await.unwrap();
+            admin.user_grant_role("root", "root").await.unwrap();
+            admin.auth_enable().await.unwrap();
+        }
+        let mut clients = Vec::new();
+        for endpoint in cluster.endpoints() {
+            let options = has_users.then(|| ConnectOptions::new().with_user("root", "root"));
+            clients.push(Client::connect([endpoint], options).await.unwrap());
+        }
+
+        let lease = clients[0].lease_grant(2, None).await.unwrap().id();
+        let put = clients[0]
+            .put("key", "", Some(PutOptions::new().with_lease(lease)))
+            .await
+            .unwrap();
+        let written = GetOptions::new().with_revision(put.header().unwrap().revision());
+        for client in &clients {
+            eventually(TIMEOUT, || async {
+                ensure!(client.clone().get("key", None).await?.count() == 0, "not expired");
+                let old = client.clone().get("key", Some(written.clone())).await;
+                ensure!(
+                    old.is_err_and(|error| error.to_string().contains("compacted")),
+                    "not compacted"
+                );
+                Ok(())
+            })
+            .await;
+        }
+
+        clients[0]
+            .put("key", vec![0; 100_000], None)
+            .await
+            .expect_err("no space");
+        for expected in [1, 0] {
+            eventually(TIMEOUT, || async {
+                let alarms = clients[2]
+                    .clone()
+                    .alarm(AlarmAction::Get, AlarmType::None, None)
+                    .await?;
+                ensure!(alarms.alarms().len() == expected, "{alarms:?}");
+                Ok(())
+            })
+            .await;
+        }
+        for client in &mut clients {
+            client.put("key", "", None).await.unwrap();
+        }
+    }
+}
