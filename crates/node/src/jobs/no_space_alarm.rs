@@ -59,6 +59,7 @@ impl NoSpaceAlarm {
             return;
         }
         self.next_proposal = now + PROPOSAL_INTERVAL_MIN;
+        self.free_space = FreeSpace::default();
         tracing::warn!(
             quota = node.options.quota_bytes,
             size = node.state.store.sizes().allocated,
@@ -71,7 +72,7 @@ impl NoSpaceAlarm {
 
     /// Returns whether the store has space again. If compaction has freed it, makes it available to writes, which takes
     /// a defragmentation otherwise.
-    fn reclaim(&self) -> bool {
+    fn reclaim(&mut self, now: Duration) -> bool {
         let Some(quota) = self.node.options.quota_bytes else {
             return true;
         };
@@ -80,17 +81,21 @@ impl NoSpaceAlarm {
         if sizes.in_use > limit {
             return false;
         }
-        if sizes.allocated > limit
-            && let Err(error) = store.reset_allocated_size()
-        {
-            self.node.fail(format!("store: {error}"));
-            return false;
+        if sizes.allocated > limit {
+            if let Err(error) = store.reset_allocated_size() {
+                self.node.fail(format!("store: {error}"));
+                return false;
+            }
+            // Writes may have been rejected only because this space was not reclaimed yet. They raise no alarm.
+            if store.sizes().allocated < sizes.allocated {
+                self.next_proposal = now + PROPOSAL_INTERVAL_MIN;
+            }
         }
         true
     }
 
     fn clear(&mut self, now: Duration, delay: Duration) {
-        let is_available = self.reclaim();
+        let is_available = self.reclaim(now);
         if !self.free_space.lasts(is_available, now, delay) {
             return;
         }
@@ -135,8 +140,7 @@ impl Job for NoSpaceAlarm {
             return NEVER;
         };
         self.clear(now, delay);
-        // The write may have been rejected only because freed space was not reclaimed yet.
-        if is_requested && !self.reclaim() {
+        if is_requested {
             self.raise(now);
         }
         now + (delay / 4).clamp(PROPOSAL_INTERVAL_MIN, CHECK_INTERVAL_MAX)

@@ -233,6 +233,19 @@ async fn the_alarm_is_cleared_once_compaction_has_freed_space() {
     eventually("the end of the alarm", async || !node.alarms().no_space()).await;
 }
 
+/// Catches a rejected write without an alarm, in a store that counts as having space.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_write_raises_the_alarm() {
+    let cluster = Cluster::start_with(1, |options| {
+        options.quota_bytes = Some(13 * 4096);
+        options.space.alarm_clear_delay = Some(Duration::from_secs(3600));
+    })
+    .await;
+    let node = cluster.node(1);
+    while put(node, "a", &"x".repeat(4096)).await.is_ok() {}
+    eventually("the alarm", async || node.alarms().no_space()).await;
+}
+
 /// Catches a stop that waits for the pause between two compaction steps.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stop_ends_the_pause_of_a_compaction() {
