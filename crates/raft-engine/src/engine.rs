@@ -224,7 +224,7 @@ fn recover(
     if behind && files.is_dir() {
         tracing::info!(
             index = marker.index,
-            "finishing interrupted snapshot installation"
+            "Recovering from snapshot backend: finishing an interrupted installation"
         );
         applier::install(machine, &files, &start).map_err(Error::Machine)?;
     }
