@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use seeded_bugs::SeededBug;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use storage::{Batch, ColumnFamily, Snapshot};
 
 /// Result of a compaction step.
@@ -60,7 +61,7 @@ impl Store {
             return Ok(Progress::Idle);
         };
         if task.starts
-            && self.shared.options.compaction_hash
+            && self.shared.compaction_hash.load(Ordering::Relaxed)
             && task.previous == task.finished
             && let Some(hash) = hash::compaction_hash(&task.view, task.finished, task.job.target)?
         {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use model::Revision;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use storage::{Backend, Batch, ColumnFamily};
 
 /// Size from which storing a value twice, and again with each compaction of its key, costs more than an extra lookup
@@ -52,6 +52,7 @@ pub(crate) struct Shared {
     pub view: ArcSwap<View>,
     pub state: Mutex<WriterState>,
     pub hashes: HashCache,
+    pub compaction_hash: AtomicBool,
     pub waiters: Waiters,
     allocated: AtomicU64,
     in_use: AtomicU64,
@@ -115,6 +116,7 @@ impl Store {
             options,
             view: ArcSwap::from_pointee(view),
             hashes: HashCache::default(),
+            compaction_hash: AtomicBool::new(options.compaction_hash),
             waiters: Waiters::default(),
             allocated: AtomicU64::new(0),
             in_use: AtomicU64::new(0),
@@ -139,6 +141,11 @@ impl Store {
             self.shared.allocated.load(Ordering::Relaxed),
             self.shared.in_use.load(Ordering::Relaxed),
         )
+    }
+
+    /// Changes [`Options::compaction_hash`] for the compactions that have not begun.
+    pub fn set_compaction_hash(&self, enabled: bool) {
+        self.shared.compaction_hash.store(enabled, Ordering::Relaxed);
     }
 
     /// Returns the memory of the row cache; 0 if the store is too large for it.

@@ -69,6 +69,11 @@ pub trait Peers: Send + Sync + 'static {
     /// Returns for how long the member has been connected without interruption; `None` if it is not connected.
     fn connected_for(&self, member: MemberId) -> Option<Duration>;
 
+    /// Returns whether another member is known to run etcd.
+    fn has_etcd_members(&self) -> bool {
+        false
+    }
+
     /// Reports the current members, including this one: connect to new ones and disconnect from removed ones. Called
     /// from the apply thread, and once at start: must not block.
     fn members_changed(&self, members: &[pb::etcdserverpb::Member]);

@@ -81,6 +81,10 @@ impl node::Peers for PeerClient {
         self.peers.connected_for(member)
     }
 
+    fn has_etcd_members(&self) -> bool {
+        self.peers.etcd_members() > 0
+    }
+
     fn members_changed(&self, members: &[pb::Member]) {
         for known in self.peers.members() {
             if !members.iter().any(|member| member.id == known.0) {

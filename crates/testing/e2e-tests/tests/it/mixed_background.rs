@@ -1,9 +1,11 @@
-//! Log entries that members propose without a client, in clusters of etcd and Quorate. Needs `ETCD_BIN`.
+//! Work that members do in the background, in clusters of etcd and Quorate. Needs `ETCD_BIN`.
 
 use crate::mixed_cluster::{etcd_binary, move_leader, set_program};
 use anyhow::ensure;
 use e2e_tests::{Setup, eventually};
-use etcd_client::{AlarmAction, AlarmType, Client, ConnectOptions, GetOptions, PutOptions};
+use etcd_client::{
+    AlarmAction, AlarmType, Client, CompactionOptions, ConnectOptions, GetOptions, PutOptions,
+};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -75,5 +77,40 @@ async fn expiry_compaction_and_alarms_reach_every_member() {
         for client in &mut clients {
             client.put("key", "", None).await.unwrap();
         }
+    }
+}
+
+/// Catches hashes that differ between healthy members, which an operator would take for corruption.
+#[tokio::test(flavor = "multi_thread")]
+async fn hashes_at_the_compacted_revision_are_equal() {
+    let Some(etcd) = etcd_binary() else { return };
+    let mut cluster = Setup::default().prepare(2);
+    set_program(&mut cluster, 0, None);
+    set_program(&mut cluster, 1, Some(&etcd));
+    cluster.start_all();
+    cluster.wait_ready().await;
+    let mut client = cluster.client().await;
+    let mut previous = -1;
+    for _ in 0..2 {
+        client.put("key", "old", None).await.unwrap();
+        let put = client.put("key", "new", None).await.unwrap();
+        let revision = put.header().unwrap().revision();
+        let physical = CompactionOptions::new().with_physical();
+        client.compact(revision, Some(physical)).await.unwrap();
+        eventually(TIMEOUT, || async {
+            let mut hashes = Vec::new();
+            for endpoint in cluster.endpoints() {
+                let mut member = Client::connect([endpoint], None).await?;
+                // A linearizable read waits until the member has applied the compaction.
+                member.get("key", None).await?;
+                let hash = member.hash_kv(revision).await?;
+                ensure!(hash.compact_version() == previous, "{hash:?}");
+                hashes.push(hash.hash());
+            }
+            ensure!(hashes[0] == hashes[1], "{hashes:?}");
+            Ok(())
+        })
+        .await;
+        previous = revision;
     }
 }
