@@ -181,7 +181,7 @@ limits:
 # --- Audit log --------------------------------------------------------------------------------------------------------
 # Who requested what, as JSON lines. See docs/audit.md.
 audit:
-  # File name, or stdout. Empty: no audit log.
+  # File name, stdout, or otlp://HOST:PORT of an OpenTelemetry collector. Empty: no audit log.
   output: ""
   # Begin a new file at this size, and keep this number of old files.
   max-file-megabytes: 100

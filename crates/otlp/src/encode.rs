@@ -23,8 +23,18 @@ pub(crate) fn request(resource: &pb::Resource, spans: &[Span]) -> pb::ExportTrac
     }
 }
 
+/// Describes this process.
+pub(crate) fn resource(options: &crate::Options) -> pb::Resource {
+    pb::Resource {
+        attributes: vec![
+            text("service.name", &options.service_name),
+            text("service.instance.id", &options.instance_id),
+        ],
+    }
+}
+
 /// Creates an attribute with a text.
-pub(crate) fn text(key: &str, value: &str) -> pb::KeyValue {
+pub fn text(key: &str, value: &str) -> pb::KeyValue {
     attribute(key, pb::Value::Text(value.to_owned()))
 }
 

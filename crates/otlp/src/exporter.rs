@@ -1,31 +1,27 @@
 //! The task that sends spans to the collector.
 
 use crate::encode;
-use crate::messages::{EXPORT, ExportTraceServiceRequest, ExportTraceServiceResponse, Resource};
+use crate::grpc::{call, chain, endpoint, is_retryable};
+use crate::messages::{EXPORT, ExportTraceServiceResponse, Resource};
 use distributed_tracing::{Span, Tracer};
-use http::uri::PathAndQuery;
 use prometheus::core::Collector;
 use prometheus::{IntCounter, Registry};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::client::Grpc;
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Status};
-use tonic_prost::ProstCodec;
+use tonic::transport::Channel;
 
 /// Maximum time that a span waits for others, which are sent with it.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of spans in a request. Collectors accept 4 MiB by default.
 const BATCH_MAX: usize = 1024;
-/// Time limit for a request, as in OpenTelemetry's SDKs.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause after a request that can be repeated.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Time for the last spans when the member stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Destination of the spans, and name of their sender.
+/// Address of the collector, and name of the sender.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Host and port of the collector.
@@ -76,12 +72,7 @@ impl Exporter {
         registry.register(Box::new(exported.clone()))?;
         registry.register(Box::new(rejected.clone()))?;
         registry.register(Box::new(DroppedSpans::new(Arc::clone(&tracer))?))?;
-        let resource = Resource {
-            attributes: vec![
-                encode::text("service.name", &options.service_name),
-                encode::text("service.instance.id", &options.instance_id),
-            ],
-        };
+        let resource = encode::resource(options);
         Ok(Exporter {
             tracer,
             client: Grpc::new(endpoint.connect_lazy()),
@@ -130,9 +121,9 @@ impl Exporter {
     /// Sends the batch. Returns false if it must be sent again.
     async fn send(&mut self) -> bool {
         let request = encode::request(&self.resource, &self.batch);
-        let sent = tokio::time::timeout(REQUEST_TIMEOUT, call(&mut self.client, request)).await;
+        let sent = call::<ExportTraceServiceResponse>(&mut self.client, EXPORT, request).await;
         let spans = self.batch.len() as u64;
-        match sent.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response from the collector"))) {
+        match sent {
             Ok(response) => {
                 if std::mem::take(&mut self.is_failing) {
                     tracing::info!("exporting trace spans again");
@@ -172,52 +163,6 @@ impl Exporter {
             );
         }
     }
-}
-
-/// Returns the endpoint for `host:port`. A scheme is allowed if it is that of connections without TLS.
-fn endpoint(address: &str) -> Option<Endpoint> {
-    let authority = address.strip_prefix("http://").unwrap_or(address);
-    let authority: http::uri::Authority = authority.parse().ok()?;
-    authority.port()?;
-    let endpoint = Endpoint::from_shared(format!("http://{authority}")).ok()?;
-    Some(endpoint.connect_timeout(REQUEST_TIMEOUT))
-}
-
-async fn call(
-    client: &mut Grpc<Channel>,
-    request: ExportTraceServiceRequest,
-) -> Result<ExportTraceServiceResponse, Status> {
-    let ready = client.ready().await;
-    ready.map_err(|error| Status::unavailable(chain(&error)))?;
-    let codec = ProstCodec::<ExportTraceServiceRequest, ExportTraceServiceResponse>::default();
-    let request = tonic::Request::new(request);
-    let response = client.unary(request, PathAndQuery::from_static(EXPORT), codec);
-    Ok(response.await?.into_inner())
-}
-
-/// Returns whether a request can succeed later, according to the specification of OTLP.
-fn is_retryable(code: Code) -> bool {
-    matches!(
-        code,
-        Code::Cancelled
-            | Code::DeadlineExceeded
-            | Code::ResourceExhausted
-            | Code::Aborted
-            | Code::OutOfRange
-            | Code::Unavailable
-            | Code::DataLoss
-    )
-}
-
-/// Joins the messages of an error and its causes.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text = format!("{text}: {cause}");
-        source = cause.source();
-    }
-    text
 }
 
 /// Metric for the spans that the tracer has dropped.

@@ -1,5 +1,6 @@
 //! The section `audit` of a configuration file.
 
+use crate::audit_otlp::CollectorOutput;
 use crate::rotation::{RotatingFile, Rotation};
 use crate::settings::SettingsError;
 use gateway::audit::{Level, OpenOutput, Options, Policy, RequestType, Rule};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 /// Settings of the audit log.
 #[derive(Clone, PartialEq, Debug)]
 pub struct AuditSettings {
-    /// A file name, or `stdout`. Empty: no audit log.
+    /// A file name, `stdout`, or `otlp://HOST:PORT`. Empty: no audit log.
     pub output: String,
     /// Size from which on a new file is begun.
     pub max_file_megabytes: u64,
@@ -67,23 +68,40 @@ pub fn default_rules() -> Vec<RuleSettings> {
 }
 
 impl AuditSettings {
-    /// Rejects rules that cannot have an effect.
+    /// Rejects invalid URLs, and rules that cannot have an effect.
     pub fn check(&self) -> Result<(), SettingsError> {
         if self.output.is_empty() && self.rules != default_rules() {
             return Err(SettingsError(
-                "audit.rules has no effect without audit.output, which must be a file name or stdout"
-                    .to_owned(),
+                "audit.rules has no effect without audit.output".to_owned(),
             ));
+        }
+        if self.output.contains("://") && !self.collector().is_some_and(otlp::is_address) {
+            return Err(SettingsError(format!(
+                "audit.output is {:?}, but must be a file name, stdout or otlp://HOST:PORT",
+                self.output
+            )));
         }
         Ok(())
     }
 
+    fn collector(&self) -> Option<&str> {
+        self.output.strip_prefix("otlp://")
+    }
+
     /// Returns the options of the gateway, or `None` if there is no audit log.
-    pub fn options(&self) -> Option<Options> {
-        let open: OpenOutput = match &*self.output {
-            "" => return None,
-            "stdout" => Arc::new(|| Ok(Box::new(io::stdout()))),
-            path => {
+    pub fn options(&self, member_name: &str) -> Option<Options> {
+        let open: OpenOutput = match (&*self.output, self.collector()) {
+            ("", _) => return None,
+            ("stdout", _) => Arc::new(|| Ok(Box::new(io::stdout()))),
+            (_, Some(address)) => {
+                let options = otlp::Options {
+                    address: address.to_owned(),
+                    service_name: "quorate".to_owned(),
+                    instance_id: member_name.to_owned(),
+                };
+                Arc::new(move || Ok(Box::new(CollectorOutput::new(&options)?)))
+            }
+            (path, None) => {
                 let (path, rotation) = (
                     path.to_owned(),
                     Rotation::by_size(self.max_file_megabytes, self.max_files),
@@ -136,7 +154,7 @@ mod tests {
         let yaml = "audit:\n  output: /audit.log\n  rules:\n  - {level: none, users: [monitor, '']}\n  \
                     - {level: values, prefixes: [/config/], requests: [write]}\n";
         let config = |yaml| Config::from_settings(&Settings::from_yaml(yaml).unwrap()).unwrap();
-        let options = config(yaml).audit.options().unwrap();
+        let options = config(yaml).audit.options("m1").unwrap();
         let [first, second] = &options.policy.0[..] else {
             panic!("two rules");
         };
@@ -149,7 +167,7 @@ mod tests {
             (Level::Values, &[RequestType::Write][..])
         );
         assert_eq!(second.prefixes, [b"/config/"]);
-        assert!(config("").audit.options().is_none());
+        assert!(config("").audit.options("m1").is_none());
     }
 
     /// Fault: a misspelled rule is ignored, and accesses are missing in the log.
@@ -163,5 +181,8 @@ mod tests {
         let message = error("audit:\n  output: stdout\n  rules:\n  - level: all\n");
         assert!(message.contains("metadata"), "{message}");
         assert!(error("audit:\n  rules: []\n").contains("audit.output"));
+        for url in ["otlp://collector", "https://collector:4317"] {
+            assert!(error(&format!("audit:\n  output: {url}\n")).contains("otlp://HOST:PORT"));
+        }
     }
 }

@@ -13,6 +13,7 @@ pub mod run;
 mod suggest;
 mod system_memory;
 
+mod audit_otlp;
 mod audit_settings;
 pub mod config;
 mod config_file;

@@ -366,7 +366,7 @@ fn gateway_options(config: &Config) -> gateway::Options {
         certificate_users: config.security.client.has_users(),
         not_serving_on_defragment: config.features.is_enabled("StopGRPCServiceOnDefrag"),
         snapshot_writer: Some(Arc::new(snapshot)),
-        audit: config.audit.options(),
+        audit: config.audit.options(&config.name),
         client_limits: config.limits.clone(),
         version: ETCD_VERSION.to_owned(),
         ..default

@@ -270,7 +270,7 @@ flags! {
 
     "Audit log (a configuration file can have rules for it)" {
         "audit-output" Text, "FILE", "" at "audit.output" => Full,
-            "Record requests except reads; stdout: no file [off]";
+            "File, stdout or otlp://HOST:PORT for records [off]";
         "audit-max-file-megabytes" Unsigned, "MB", "100" at "audit.max-file-megabytes" => Full,
             "Size at which a new file begins";
         "audit-max-files" Unsigned, "N", "10" at "audit.max-files" => Full,

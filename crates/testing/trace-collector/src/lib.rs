@@ -1,4 +1,6 @@
-//! An OpenTelemetry collector for tests. Keeps the received spans in memory.
+//! An OpenTelemetry collector for tests. Keeps the received spans and log records in memory.
+
+mod logs;
 
 use http::{Request, Response};
 use otlp::messages::{EXPORT, ExportTraceServiceRequest, ExportTraceServiceResponse, Span, Value};
@@ -12,10 +14,11 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::TcpListenerStream;
-use tonic::Status;
 use tonic::body::Body;
 use tonic::server::{Grpc, NamedService, UnaryService};
 use tonic_prost::ProstCodec;
+
+pub use tonic::{Code, Status};
 
 /// A received span, and the process that sent it.
 #[derive(Clone, Debug)]
@@ -40,6 +43,7 @@ pub struct Collector {
     /// Address on which it listens.
     pub address: SocketAddr,
     service: Service,
+    logs: logs::Service,
     task: JoinHandle<()>,
 }
 
@@ -61,15 +65,23 @@ impl Collector {
             received: watch::Sender::new(()),
             respond,
         };
+        let logs = logs::Service::new(service.respond.clone());
         let server = tonic::transport::Server::builder()
             .add_service(service.clone())
+            .add_service(logs.clone())
             .serve_with_incoming(TcpListenerStream::new(listener));
         let task = tokio::spawn(async move { server.await.expect("the collector runs") });
         Collector {
             address,
             service,
+            logs,
             task,
         }
+    }
+
+    /// Returns the bodies of all log records so far.
+    pub fn logs(&self) -> Vec<String> {
+        self.logs.bodies.lock().clone()
     }
 
     /// Returns all spans so far.

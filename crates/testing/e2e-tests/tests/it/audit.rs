@@ -1,10 +1,13 @@
-//! The audit log of a real member, on disks that work and that do not.
+//! The audit log of a real member, on disks and collectors that work and that do not.
 
 use e2e_tests::{Cluster, Setup, eventually, get};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
+use trace_collector::{Code, Collector, Status};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -80,4 +83,49 @@ async fn a_blocked_file_delays_nothing() {
         client.put("key", "value", None).await.unwrap();
     }
     cluster.members[0].stop().await;
+}
+
+/// Starts a member with a collector that fails its first two requests.
+async fn start_with_collector(code: Code) -> (Cluster, Collector) {
+    let requests = AtomicU32::new(0);
+    let respond = move || match requests.fetch_add(1, Ordering::Relaxed) {
+        0 | 1 => Err(Status::new(code, "not now")),
+        _ => Ok(Default::default()),
+    };
+    let collector = Collector::start_with(Arc::new(respond)).await;
+    let url = format!("otlp://{}", collector.address);
+    (start(Path::new(&url)).await, collector)
+}
+
+/// Fault: a short outage of the collector loses or reorders records.
+#[tokio::test]
+async fn a_collector_receives_all_writes_after_an_outage() {
+    let (cluster, collector) = start_with_collector(Code::Unavailable).await;
+    let mut client = cluster.client().await;
+    for number in 0..100 {
+        client.put(format!("key/{number}"), "", None).await.unwrap();
+    }
+    eventually(TIMEOUT, async || {
+        anyhow::ensure!(collector.logs().len() == 100, "{:?}", collector.logs());
+        Ok(())
+    })
+    .await;
+    for (number, body) in collector.logs().iter().enumerate() {
+        let record: serde_json::Value = serde_json::from_str(body).unwrap();
+        assert_eq!(record["parameters"]["key"], format!("key/{number}"));
+    }
+}
+
+/// Fault: rejected records stop the log for good, or are lost without a trace.
+#[tokio::test]
+async fn records_that_a_collector_rejects_are_reported() {
+    let (cluster, collector) = start_with_collector(Code::InvalidArgument).await;
+    let client = cluster.client().await;
+    eventually(TIMEOUT, async || {
+        client.clone().put("key", "", None).await?;
+        anyhow::ensure!(collector.logs().concat().contains("records dropped"), "no report");
+        Ok(())
+    })
+    .await;
+    assert!(cluster.members[0].log().contains("not now"));
 }
