@@ -63,9 +63,8 @@ impl Store {
         if task.starts
             && self.shared.compaction_hash.load(Ordering::Relaxed)
             && task.previous == task.finished
-            && let Some(hash) = hash::compaction_hash(&task.view, task.finished, task.job.target)?
         {
-            self.shared.hashes.begin(hash);
+            hash::hash_compaction(&self.shared.hashes, &task.view, task.finished, task.job.target)?;
         }
         let garbage = GarbageBatch::find(&*task.view.snapshot, task.finished, task.job, max.max(1))?;
         self.remove(task, garbage)

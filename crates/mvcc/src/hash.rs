@@ -109,18 +109,26 @@ impl View {
     }
 }
 
-/// Returns the hash that etcd computes while it compacts from `previous` to `target`, of the history before the
+/// Caches the hash that etcd computes while it compacts from `previous` to `target`, of the history before the
 /// compaction.
 ///
-/// Returns `None` if `target` deleted the last keys. In that case etcd's compaction includes these deletions in the
-/// hash, and its HashKV does not. Members before and after the compaction would disagree about the same history, and
-/// healthy members would be reported as corrupt.
-pub(crate) fn compaction_hash(view: &View, previous: Revision, target: Revision) -> Result<Option<HashKv>> {
+/// Only clients get it if `target` deleted the last keys. In that case etcd's compaction and its HashKV include different
+/// rows. Members before and after the compaction would disagree about the same history, and healthy members would be
+/// reported as corrupt.
+pub(crate) fn hash_compaction(
+    hashes: &HashCache,
+    view: &View,
+    previous: Revision,
+    target: Revision,
+) -> Result<()> {
     let any_kept = has_live_keys(view, target)?;
-    if !any_kept && deletes_any_at(&*view.snapshot, target)? {
-        return Ok(None);
+    if any_kept || !deletes_any_at(&*view.snapshot, target)? {
+        hashes.begin(history(view, previous, target, any_kept)?);
+    } else if hashes.cached_response(target).is_none() {
+        // etcd's compaction counts the deletions as kept.
+        hashes.remember(history(view, previous, target, true)?);
     }
-    history(view, previous, target, any_kept).map(Some)
+    Ok(())
 }
 
 /// Cache of hashes from compactions and of responses to clients.
@@ -143,7 +151,7 @@ impl HashCache {
     /// Maximum number of hashes; the same as in etcd.
     const LEN_MAX: usize = 10;
 
-    pub fn begin(&self, hash: HashKv) {
+    fn begin(&self, hash: HashKv) {
         self.cached.lock().in_progress = Some(hash);
     }
 

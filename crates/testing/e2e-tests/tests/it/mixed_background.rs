@@ -91,10 +91,14 @@ async fn hashes_at_the_compacted_revision_are_equal() {
     cluster.wait_ready().await;
     let mut client = cluster.client().await;
     let mut previous = -1;
-    for _ in 0..2 {
+    for empties_store in [false, false, true] {
         client.put("key", "old", None).await.unwrap();
         let put = client.put("key", "new", None).await.unwrap();
-        let revision = put.header().unwrap().revision();
+        let mut revision = put.header().unwrap().revision();
+        if empties_store {
+            client.delete("key", None).await.unwrap();
+            revision += 1;
+        }
         let physical = CompactionOptions::new().with_physical();
         client.compact(revision, Some(physical)).await.unwrap();
         eventually(TIMEOUT, || async {
