@@ -112,9 +112,9 @@ impl View {
 /// Caches the hash that etcd computes while it compacts from `previous` to `target`, of the history before the
 /// compaction.
 ///
-/// Only clients get it if `target` deleted the last keys. In that case etcd's compaction and its HashKV include different
-/// rows. Members before and after the compaction would disagree about the same history, and healthy members would be
-/// reported as corrupt.
+/// If `target` deleted the last keys, clients get this hash, but the corruption checks do not. In that case etcd's
+/// compaction and its HashKV include different rows. Members before and after the compaction would disagree about the
+/// same history, and healthy members would be reported as corrupt.
 pub(crate) fn hash_compaction(
     hashes: &HashCache,
     view: &View,
