@@ -33,6 +33,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// Time limit for the upload of the last entries when the member stops.
 const LAST_UPLOAD_TIMEOUT: Duration = Duration::from_secs(3);
 /// Nice value of the thread that reads a base snapshot. Clients wait for writes, but not for the backup.
+#[cfg(target_os = "linux")]
 const BACKGROUND_PRIORITY: i32 = 10;
 
 /// Settings of continuous backup.
@@ -443,7 +444,9 @@ fn read_snapshot(snapshot: Snapshot, path: String, key: Option<Key>) -> mpsc::Re
     let (sender, receiver) = mpsc::channel(1);
     let parts = sender.clone();
     let write = move || {
-        // Without permission to change the priority, the backup only slows other work more.
+        // Without permission to change the priority, the backup only slows other work more. Other systems than Linux
+        // use this crate only to restore.
+        #[cfg(target_os = "linux")]
         let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), BACKGROUND_PRIORITY);
         let result = write_parts(snapshot, &path, key.as_ref(), &parts);
         let _ = parts.blocking_send(result.map(|()| Bytes::new()));
