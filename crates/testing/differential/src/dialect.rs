@@ -12,7 +12,7 @@ pub enum ApiVersion {
     /// etcd 3.7 with the whole API.
     #[value(name = "3.7")]
     V37,
-    /// etcd 3.4, as in Debian 12. Requests that it lacks or handles differently are omitted.
+    /// etcd 3.4 to 3.6, as in distributions. Requests that 3.4 lacks or handles differently are omitted.
     #[value(name = "3.4")]
     V34,
 }
@@ -26,14 +26,21 @@ impl ApiVersion {
             .with_context(|| format!("running {} --version", binary.display()))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let version = text.lines().find_map(|line| line.strip_prefix("etcd Version: "));
-        match version {
-            Some(version) if version.starts_with("3.7.") => Ok(ApiVersion::V37),
-            Some(version) if version.starts_with("3.4.") => Ok(ApiVersion::V34),
-            Some(version) => bail!("etcd {version} is not supported; use 3.7 or 3.4"),
-            None => bail!(
+        let version = version.with_context(|| {
+            format!(
                 "{} is not etcd: --version prints no etcd version",
                 binary.display()
-            ),
+            )
+        })?;
+        ApiVersion::of_release(version)
+    }
+
+    /// Returns the API version of a release such as `3.5.16`.
+    fn of_release(version: &str) -> anyhow::Result<ApiVersion> {
+        match version.split('.').collect::<Vec<_>>()[..] {
+            ["3", "7", ..] => Ok(ApiVersion::V37),
+            ["3", "4" | "5" | "6", ..] => Ok(ApiVersion::V34),
+            _ => bail!("etcd {version} is not supported; use 3.4 to 3.7"),
         }
     }
 
@@ -125,5 +132,20 @@ fn undefined(field: &FieldDescriptor, value: &Value) -> bool {
     match (field.kind(), value) {
         (Kind::Enum(of), Value::EnumNumber(number)) => of.get_value(*number).is_none(),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ApiVersion;
+
+    /// Fault: the tests fail on a distribution whose etcd is newer than that of Debian 12.
+    #[test]
+    fn releases_of_distributions_are_supported() {
+        for release in ["3.4.23", "3.5.16", "3.6.14"] {
+            assert_eq!(ApiVersion::of_release(release).unwrap(), ApiVersion::V34);
+        }
+        assert_eq!(ApiVersion::of_release("3.7.0-rc.0").unwrap(), ApiVersion::V37);
+        assert!(ApiVersion::of_release("3.3.25").is_err());
     }
 }

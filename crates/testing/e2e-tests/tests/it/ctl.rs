@@ -1,4 +1,4 @@
-//! Command line clients: Debian's etcdctl 3.4 and quoratectl, with the same tests.
+//! Command line clients: etcdctl 3.4 or newer and quoratectl, with the same tests.
 
 use e2e_tests::{Cluster, eventually};
 use std::io::Write;
@@ -14,10 +14,6 @@ pub struct Ctl {
 impl Ctl {
     fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
-        // Clients before 3.4 use API version 2 by default. Those of 3.7 warn about the variable.
-        if self.binary.as_os_str() == "etcdctl" {
-            command.env("ETCDCTL_API", "3");
-        }
         command.arg(format!("--endpoints={}", self.endpoints)).args(args);
         command
     }

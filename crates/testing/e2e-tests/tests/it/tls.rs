@@ -11,11 +11,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Runs a client. Returns whether it succeeded, and its output.
 fn run(binary: impl Into<PathBuf>, args: &[String]) -> (bool, String) {
     let binary = binary.into();
-    let mut command = Command::new(&binary);
-    if binary.as_os_str() == "etcdctl" {
-        command.env("ETCDCTL_API", "3");
-    }
-    let output = command.args(args).output();
+    let output = Command::new(&binary).args(args).output();
     let output = output.unwrap_or_else(|error| panic!("{}: {error}", binary.display()));
     let text = [output.stdout, output.stderr].concat();
     (
