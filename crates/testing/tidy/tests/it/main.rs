@@ -6,6 +6,7 @@ mod files;
 mod language;
 mod links;
 mod names;
+mod scripts;
 mod tutorials;
 
 use std::path::{Path, PathBuf};

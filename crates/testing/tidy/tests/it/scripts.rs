@@ -1,0 +1,99 @@
+//! The build scripts on machines that differ from this one. Shell functions stand in for the system's programs.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+/// Runs bash in the root of the repository, with this build cache. Returns whether it succeeded, and its output.
+fn bash(cache: &Path, script: &str) -> (bool, String) {
+    let output = Command::new("bash")
+        .args(["-c", script])
+        .current_dir(crate::root())
+        .env("QUORATE_CACHE", cache)
+        .env_remove("CARGO_TARGET_DIR")
+        .output()
+        .expect("bash starts");
+    let text = [output.stdout, output.stderr].concat();
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&text).into_owned(),
+    )
+}
+
+/// Asks for packages on a system that has only this package manager, and no `sudo`. The manager prints its arguments
+/// and ends with `status`.
+fn install(manager: &str, user: u32, status: u8, packages: &str) -> (bool, String) {
+    let cache = tempfile::tempdir().unwrap();
+    let script = format!(
+        r#". scripts/prepare
+        command() {{ [ "$2" = {manager} ]; }}
+        id() {{ echo {user}; }}
+        env() {{ echo "${{*:2}}"; return {status}; }}
+        MISSING=({packages})
+        install_missing
+        cat "$CACHE/install.log""#
+    );
+    bash(cache.path(), &script)
+}
+
+/// Fault: Fedora or Arch is asked for a package by Debian's name, or for no package at all.
+#[test]
+fn packages_have_the_names_of_the_distribution() {
+    let packages = "g++ libclang-dev etcd-client etcd-server make";
+    for (manager, command) in [
+        ("dnf", "dnf install -y clang-devel etcd gcc-c++ make\n"),
+        ("pacman", "pacman -S --needed --noconfirm clang etcd gcc make\n"),
+    ] {
+        let (success, text) = install(manager, 0, 0, packages);
+        assert!(success && text.ends_with(command), "{text}");
+    }
+}
+
+/// Fault: a user who cannot install packages is not told what to do.
+#[test]
+fn failed_installation_names_the_command() {
+    for (manager, user, advice) in [
+        ("dnf", 1000, "run `dnf install gcc-c++` as root"),
+        ("pacman", 0, "run `pacman -Syu --needed gcc` as root"),
+        (
+            "zypper",
+            0,
+            "install g++ (Debian's names) with your system's package manager",
+        ),
+    ] {
+        let (success, text) = install(manager, user, 1, "g++");
+        assert!(!success && text.contains(advice), "{text}");
+    }
+}
+
+/// Fault: the scripts begin to build a server on macOS, and fail minutes later in a compiler.
+#[test]
+fn other_systems_are_sent_to_the_client() {
+    let cache = tempfile::tempdir().unwrap();
+    let (success, text) = bash(cache.path(), "uname() { echo Darwin; }; . scripts/prepare");
+    assert!(!success && text.contains("--path crates/ctl"), "{text}");
+}
+
+/// Fault: the parts that failed on a full disk make the next run fail as well.
+#[test]
+fn rocksdb_continues_after_a_full_disk() {
+    let cache = tempfile::tempdir().unwrap();
+    let compiler = cache.path().join("compiler");
+    // The last argument is the object file.
+    let program = "#!/usr/bin/env bash\n[ \"$1\" = --version ] || { [ \"$FREE\" != 0 ] && : >\"${!#}\"; }\n";
+    std::fs::write(&compiler, program).unwrap();
+    std::fs::set_permissions(&compiler, std::fs::Permissions::from_mode(0o755)).unwrap();
+    let compile = |free_kilobytes: u32| {
+        let script = format!(
+            r#"df() {{ printf '\n- - - %s\n' "$FREE"; }}
+            nproc() {{ echo 8; }}
+            export -f df nproc
+            FREE={free_kilobytes} CXX=$QUORATE_CACHE/compiler scripts/rocksdb"#
+        );
+        bash(cache.path(), &script)
+    };
+    let (success, text) = compile(0);
+    assert!(!success && text.contains("is full: free 4 GB"), "{text}");
+    let (success, text) = compile(9_000_000);
+    assert!(success && text.contains("RocksDB compiled"), "{text}");
+}
