@@ -30,6 +30,19 @@ jobs:
       - run: rustup update --no-self-update stable
       - run: scripts/test
 
+  # The server runs only on Linux, but its tools also run on the laptops of operators.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+      - run: rustup update --no-self-update stable
+      - run: cargo build --locked -p ctl -p utl --no-default-features --features utl/fjall,utl/cloud
+
   workflows:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
