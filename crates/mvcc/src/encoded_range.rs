@@ -81,13 +81,17 @@ impl KvsEncoder {
             self.end_piece();
             self.piece = BytesMut::with_capacity(wanted.max(needed));
         }
-        self.piece.put_u8(TAG);
-        let mut rest = len as u64;
-        while rest >= 0x80 {
-            self.piece.put_u8(rest as u8 | 0x80);
-            rest >>= 7;
+        // Each append checks the capacity, so lengths below 16 KiB take only one.
+        match len {
+            ..0x80 => self.piece.extend_from_slice(&[TAG, len as u8]),
+            0x80..0x4000 => self
+                .piece
+                .extend_from_slice(&[TAG, len as u8 | 0x80, (len >> 7) as u8]),
+            _ => {
+                self.piece.put_u8(TAG);
+                prost::encoding::encode_varint(len as u64, &mut self.piece);
+            }
         }
-        self.piece.put_u8(rest as u8);
     }
 
     fn end_piece(&mut self) {
