@@ -7,6 +7,7 @@ use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use prost::Message;
 use std::hint::black_box;
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use wal::{Record, Wal};
@@ -83,8 +84,10 @@ fn put_request(number: usize) -> Bytes {
     request.encode_to_vec().into()
 }
 
-fn filled() -> Result<Member, Failure> {
-    let mut member = Member::new()?;
+/// Returns a member with all keys. It is never freed: the instructions for that depend on the count and on the C
+/// library, and would distort the difference between two runs.
+fn filled() -> Result<ManuallyDrop<Member>, Failure> {
+    let mut member = ManuallyDrop::new(Member::new()?);
     for number in 0..KEYS {
         let request = pb::PutRequest {
             key: key(number),
@@ -194,7 +197,9 @@ fn event(count: usize) -> Result<(), Failure> {
     }
     let mut context = Context::from_waker(Waker::noop());
     let mut events = 0;
-    for changes in groups.into_iter().take(count / GROUP) {
+    // The groups that remain are not freed either.
+    let mut groups = ManuallyDrop::new(groups.into_iter());
+    for changes in groups.by_ref().take(count / GROUP) {
         member.hub().publish(changes);
         while let Poll::Ready(Some(mut response)) = responses.poll_encoded(&mut context) {
             fill(&mut response.message.header);
