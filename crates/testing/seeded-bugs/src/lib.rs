@@ -2,11 +2,16 @@
 //!
 //! Product code calls [`SeededBug::is_on`] where the bug would be. The feature `on` is enabled only by the simulator.
 //! Without it, the result is the constant `false`, and the compiler removes the bug.
+//!
+//! A crate with a model of its own lists its bugs with [`declare!`], and checks the model with [`test_detection!`].
 
 #[cfg(all(feature = "on", not(debug_assertions)))]
 compile_error!(
     "seeded bugs are for the simulator: the feature `seeded-bugs/on` must be off in release builds"
 );
+
+#[doc(hidden)]
+pub mod local;
 
 #[cfg(feature = "on")]
 use std::cell::Cell;

@@ -1,0 +1,108 @@
+//! Bugs that a crate declares itself, for a model of its own instead of the cluster simulator.
+
+#[cfg(feature = "on")]
+thread_local! {
+    /// Path of the active bug. One per thread, because each test runs in its own thread.
+    static ACTIVE: std::cell::Cell<Option<&'static str>> = const { std::cell::Cell::new(None) };
+}
+
+/// Returns whether the bug with this path is active in this thread.
+#[cfg(feature = "on")]
+#[doc(hidden)]
+pub fn is_active(path: &'static str) -> bool {
+    ACTIVE.get() == Some(path)
+}
+
+/// Returns false: seeded bugs are not compiled into this build.
+#[cfg(not(feature = "on"))]
+#[doc(hidden)]
+#[inline(always)]
+pub const fn is_active(_path: &'static str) -> bool {
+    false
+}
+
+/// Runs `detects` once with each bug active, and returns the bugs for which it returned false.
+#[cfg(feature = "on")]
+#[doc(hidden)]
+pub fn undetected(
+    paths: impl Iterator<Item = &'static str>,
+    mut detects: impl FnMut() -> bool,
+) -> Vec<&'static str> {
+    let missed = paths.filter(|path| {
+        ACTIVE.set(Some(path));
+        let detected = detects();
+        ACTIVE.set(None);
+        !detected
+    });
+    missed.collect()
+}
+
+/// Panics: seeded bugs are not compiled into this build.
+#[cfg(not(feature = "on"))]
+#[doc(hidden)]
+pub fn undetected(_: impl Iterator<Item = &'static str>, _: impl FnMut() -> bool) -> Vec<&'static str> {
+    panic!("seeded bugs need the feature seeded-bugs/on")
+}
+
+/// Declares an enum of seeded bugs. Product code calls `is_on()` on a variant where the bug would be.
+#[macro_export]
+macro_rules! declare {
+    ($(#[$doc:meta])* pub enum $bugs:ident { $($(#[$what:meta])* $name:ident,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        pub enum $bugs {
+            $($(#[$what])* $name,)*
+        }
+
+        impl $bugs {
+            /// All of these bugs.
+            pub const ALL: &[$bugs] = &[$($bugs::$name,)*];
+
+            /// Returns the names of the enum and the variant.
+            pub const fn path(self) -> &'static str {
+                match self { $($bugs::$name => concat!(stringify!($bugs), "::", stringify!($name)),)* }
+            }
+
+            /// Returns whether the bug is active in this thread.
+            #[inline(always)]
+            pub fn is_on(self) -> bool {
+                $crate::local::is_active(self.path())
+            }
+        }
+    };
+}
+
+/// Declares the test `$test`, in which the closure `$detects` must return true with each of `$bugs` active.
+///
+/// In a build without seeded bugs, the test runner lists the test as ignored.
+#[macro_export]
+macro_rules! test_detection {
+    ($test:ident, $bugs:ty, $detects:expr) => {
+        $crate::ignored_unless_on! {
+            #[test]
+            fn $test() {
+                let missed = $crate::local::undetected(<$bugs>::ALL.iter().map(|bug| bug.path()), $detects);
+                assert!(missed.is_empty(), "seeded bugs were not detected: {missed:?}");
+            }
+        }
+    };
+}
+
+#[cfg(feature = "on")]
+#[doc(hidden)]
+#[macro_export]
+macro_rules! ignored_unless_on {
+    ($test:item) => {
+        $test
+    };
+}
+
+#[cfg(not(feature = "on"))]
+#[doc(hidden)]
+#[macro_export]
+macro_rules! ignored_unless_on {
+    ($test:item) => {
+        #[ignore = "needs the feature seeded-bugs/on"]
+        $test
+    };
+}
