@@ -1,4 +1,4 @@
-//! A log that etcd can continue. It cannot continue ours: reused files have old records after the last one.
+//! A log that etcd can continue. It cannot always continue ours: reused files have old records after the last one.
 
 use crate::frame::{RecordType, push_plain};
 use crate::record::encode_entry_header;

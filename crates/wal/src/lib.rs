@@ -14,6 +14,7 @@ mod wal;
 
 mod export;
 mod frame;
+mod inspect;
 mod reader;
 mod recovery;
 mod replay;
@@ -26,8 +27,19 @@ mod error;
 
 pub use dir::{CrashPolicy, Dir, Disk, FaultyDir, File, MemoryDir};
 pub use error::{Error, Result};
+pub use inspect::Inspection;
 pub use options::{Options, Stats};
 pub use reader::Reader;
 pub use record::{Entry, Metadata, Record, SnapshotMarker};
 pub use recovery::{Recovered, TornTail};
 pub use wal::Wal;
+
+seeded_bugs::declare! {
+    /// Bugs in reading what etcd wrote. The model of the crate `data-dir` must find them.
+    pub enum WalBug {
+        /// Records that etcd appended to a segment of ours count as a torn write.
+        EtcdFramesTruncated,
+        /// A snapshot marker counts although etcd crashed before it accepted the snapshot.
+        UncommittedMarkerUsed,
+    }
+}

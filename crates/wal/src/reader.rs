@@ -87,7 +87,7 @@ fn read(segment: &Segment, start: u64, offsets: &[u64], first: u64, bytes_max: u
     let mut running_crc = None;
     while entries.len() < offsets.len() {
         let frame = window.frame(at)?;
-        let valid = match (frame.checksum, segment.seed) {
+        let valid = match (frame.checksum, segment.seed_at(at)) {
             (Some(seal), Some(salt)) => seal.verify(salt, at),
             (None, None) => true,
             _ => false,

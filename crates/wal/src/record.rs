@@ -156,6 +156,15 @@ impl Metadata {
     }
 }
 
+/// Returns the commit index in a hard state that etcd wrote; 0 if it has none.
+pub(crate) fn commit_index(hard_state: &[u8]) -> u64 {
+    let commit = Fields::new(hard_state).find_map(|field| match field {
+        Some((3, Value::Number(commit))) => Some(commit),
+        _ => None,
+    });
+    commit.unwrap_or(0)
+}
+
 fn put_field(buf: &mut Vec<u8>, number: u8, value: u64) {
     buf.push(number << 3 | VARINT);
     put_varint(buf, value);

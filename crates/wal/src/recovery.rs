@@ -11,10 +11,10 @@ use crate::dir::{Dir, File};
 use crate::frame::{ALIGN, ChecksumSeed, Frame, FrameError, RecordType};
 use crate::replay::ReplayState;
 use crate::segment::{self, Index, SEGMENT_BYTES_MAX, Segment};
-use crate::{Entry, Error, Result, SnapshotMarker};
+use crate::{Entry, Error, Result, SnapshotMarker, WalBug};
 use bytes::Bytes;
 use seeded_bugs::SeededBug;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// Unit of a torn write according to etcd.
 const SECTOR: usize = 512;
@@ -214,22 +214,30 @@ impl Scan<'_> {
         if before.is_some_and(|before| before != first.crc) {
             return Err(self.corrupt(0, "its checksum does not continue that of the previous segment"));
         }
-        let segment = Segment {
+        let segment = Arc::new(Segment {
             sequence: self.sequence,
             name: self.name.to_owned(),
             seed,
+            continued_by_etcd: OnceLock::new(),
             file,
-        };
-        log.begin_segment(Arc::new(segment));
+        });
+        log.begin_segment(segment.clone());
 
         let mut running_crc = first.crc;
         let mut at = first.bytes;
         let torn = loop {
+            let seed = segment.seed_at(at as u64);
             match self.next(at, seed, &mut running_crc) {
                 Ok(frame) => {
                     log.record(&frame, at as u64)
                         .map_err(|reason| self.corrupt(at, reason))?;
                     at += frame.bytes;
+                }
+                // etcd can read our frames, and appends its own. It may have acknowledged them.
+                Err(FrameError::Malformed(_))
+                    if seed.is_some() && log.header_complete && self.is_etcd_frame(at, running_crc) =>
+                {
+                    segment.continued_by_etcd.get_or_init(|| at as u64);
                 }
                 Err(FrameError::End) if !self.last => break None,
                 Err(error) => break self.classify_tail(at, error, seed)?,
@@ -265,6 +273,11 @@ impl Scan<'_> {
         }
         *running_crc = crc;
         Ok(frame)
+    }
+
+    /// Returns whether the frame at `at` has etcd's format and continues the running CRC.
+    fn is_etcd_frame(&self, at: usize, mut running_crc: u32) -> bool {
+        !WalBug::EtcdFramesTruncated.is_on() && self.next(at, None, &mut running_crc).is_ok()
     }
 
     /// Classifies the end of the readable part: `None` for a clean end, a torn write, or an error for corruption.

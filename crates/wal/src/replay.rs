@@ -1,9 +1,9 @@
 //! State of the log, built record by record.
 
 use crate::frame::{Frame, RecordType};
-use crate::record::EntryView;
+use crate::record::{EntryView, commit_index};
 use crate::segment::{Index, Segment};
-use crate::{Entry, SnapshotMarker};
+use crate::{Entry, SnapshotMarker, WalBug};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -19,6 +19,9 @@ pub(crate) struct ReplayState {
     pub(crate) header_complete: bool,
     /// Whether the current segment was not written by etcd. Then its header ends with a marker.
     has_full_header: bool,
+    /// A marker of etcd beyond the commit index. etcd writes the marker of a received snapshot before its hard state,
+    /// and ignores it after a crash in between.
+    uncommitted_marker: Option<SnapshotMarker>,
 }
 
 impl ReplayState {
@@ -31,11 +34,15 @@ impl ReplayState {
             index: Index::new(1),
             header_complete: false,
             has_full_header: false,
+            uncommitted_marker: None,
         }
     }
 
     pub(crate) fn begin_segment(&mut self, segment: Arc<Segment>) {
         self.has_full_header = segment.seed.is_some();
+        if self.has_full_header {
+            self.uncommitted_marker = None;
+        }
         self.index.push_segment(segment);
         self.header_complete = false;
     }
@@ -49,20 +56,46 @@ impl ReplayState {
                 Some(_) => {}
                 None => self.metadata = Some(Bytes::copy_from_slice(frame.data)),
             },
-            RecordType::State => self.state = Bytes::copy_from_slice(frame.data),
+            RecordType::State => {
+                self.state = Bytes::copy_from_slice(frame.data);
+                self.take_committed_marker()?;
+            }
             RecordType::Marker => {
                 let marker =
                     SnapshotMarker::decode(frame.data).ok_or("a snapshot marker cannot be decoded")?;
-                self.marker(marker)?;
+                if frame.checksum.is_some() || WalBug::UncommittedMarkerUsed.is_on() {
+                    self.marker(marker)?;
+                } else if self
+                    .marker
+                    .as_ref()
+                    .is_none_or(|before| marker.index > before.index)
+                {
+                    self.uncommitted_marker = Some(marker);
+                    self.take_committed_marker()?;
+                }
                 self.header_complete = true;
             }
             RecordType::Entry => {
                 let entry = EntryView::decode(frame.data).ok_or("an entry cannot be decoded")?;
+                // Entries continue either the snapshot, or the log as it was before.
+                if let Some(marker) = self.uncommitted_marker.take()
+                    && entry.index > marker.index
+                {
+                    self.marker(marker)?;
+                }
                 self.entry(entry, offset)?;
             }
             RecordType::Crc => return Err("a checksum record within a segment".to_owned()),
         }
         Ok(())
+    }
+
+    fn take_committed_marker(&mut self) -> Result<(), String> {
+        let is_committed = |marker: &mut SnapshotMarker| marker.index <= commit_index(&self.state);
+        match self.uncommitted_marker.take_if(is_committed) {
+            Some(marker) => self.marker(marker),
+            None => Ok(()),
+        }
     }
 
     fn entry(&mut self, entry: EntryView<'_>, offset: u64) -> Result<(), String> {

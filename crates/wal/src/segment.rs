@@ -3,7 +3,7 @@
 use crate::dir::File;
 use crate::frame::ChecksumSeed;
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// Maximum size of a segment: offsets are stored in 32 bits.
 pub(crate) const SEGMENT_BYTES_MAX: u64 = u32::MAX as u64;
@@ -15,7 +15,22 @@ pub(crate) struct Segment {
     pub(crate) name: String,
     /// Seed of its header checksums; `None` if etcd wrote the segment.
     pub(crate) seed: Option<ChecksumSeed>,
+    /// Offset from which etcd has continued a segment of ours, with frames in its own format.
+    pub(crate) continued_by_etcd: OnceLock<u64>,
     pub(crate) file: Arc<dyn File>,
+}
+
+impl Segment {
+    /// Returns the seed of the frame at `offset`; `None` if etcd wrote that frame.
+    pub(crate) fn seed_at(&self, offset: u64) -> Option<ChecksumSeed> {
+        let is_etcds = self.continued_by_etcd.get().is_some_and(|from| offset >= *from);
+        self.seed.filter(|_| !is_etcds)
+    }
+
+    /// Returns whether etcd wrote the last frame.
+    pub(crate) fn ends_with_etcd_frame(&self) -> bool {
+        self.seed_at(u64::MAX).is_none()
+    }
 }
 
 /// Returns the file name of a segment: its number, and the expected index of its first new entry.

@@ -60,6 +60,7 @@ impl SegmentHeader<'_> {
             sequence: self.sequence,
             name,
             seed: Some(salt),
+            continued_by_etcd: std::sync::OnceLock::new(),
             file: preallocated.file.clone(),
         };
         sync_file(&segment)?;

@@ -323,5 +323,8 @@ fn error_chain(error: &Error) -> String {
 
 /// Returns whether a file belongs to the pool. After a crash such files are unfinished or unused.
 pub(crate) fn is_spare(name: &str) -> bool {
-    name.starts_with("spare-") && name.ends_with(".tmp")
+    let number = name
+        .strip_prefix("spare-")
+        .and_then(|rest| rest.strip_suffix(".tmp"));
+    number.is_some_and(|number| number.parse::<u64>().is_ok())
 }

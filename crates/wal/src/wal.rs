@@ -183,7 +183,7 @@ impl Wal {
             start: replay.end,
             synced: replay.end,
         };
-        let made_by_etcd = tail.seed.is_none();
+        let made_by_etcd = tail.ends_with_etcd_frame();
         let mut wal = Wal {
             segment_pool: SegmentPool::start(dir.clone(), segment_bytes, options.background)?,
             dir,
@@ -206,7 +206,7 @@ impl Wal {
             stats: Stats::default(),
         };
         if made_by_etcd {
-            // etcd's frames lack two fields of ours, and a segment must not mix both formats.
+            // etcd's frames lack two fields of ours, and ours must not follow them in a segment.
             wal.rotate(0)?;
         }
         wal.debug_check();

@@ -1,0 +1,43 @@
+//! Reads a log without changing it, for tools that convert a data directory.
+
+use crate::dir::Dir;
+use crate::recovery::replay;
+use crate::segment_pool::is_spare;
+use crate::{Error, Recovered, Result, Wal, segment};
+
+/// A log, and the files that it consists of.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Inspection {
+    /// Contents of the log.
+    pub recovered: Recovered,
+    /// Whether the last record has etcd's format. Opening a log for writing ends that.
+    pub written_last_by_etcd: bool,
+    /// Names of all segments and spare files. Other files in the directory do not belong to the log.
+    pub files: Vec<String>,
+    /// Name for a segment that replaces the whole log. Its number leaves a gap, and segments before a gap are ignored.
+    pub replacement_name: String,
+}
+
+impl Wal {
+    /// Reads the log in `dir` and changes nothing. Returns `None` if it has no segments.
+    pub fn inspect(dir: &dyn Dir) -> Result<Option<Inspection>> {
+        let Some(replay) = replay(dir)? else {
+            return Ok(None);
+        };
+        let Some(tail) = replay.index.tail() else {
+            return Ok(None);
+        };
+        let mut files = dir
+            .list()
+            .map_err(|source| Error::io("list", dir.path(), source))?;
+        files.retain(|name| segment::parse_name(name).is_some() || is_spare(name));
+        files.sort();
+        Ok(Some(Inspection {
+            written_last_by_etcd: tail.ends_with_etcd_frame(),
+            replacement_name: segment::name(tail.sequence.saturating_add(2), 0),
+            recovered: replay.recovered,
+            files,
+        }))
+    }
+}
