@@ -64,7 +64,7 @@ impl BboltReader {
             .flatten()
             .max_by_key(|(_, meta)| meta.transaction);
         let Some((page_bytes, meta)) = newest else {
-            return Err(Error::NoDatabase);
+            return Err(crate::placeholder::explain(&file).unwrap_or(Error::NoDatabase));
         };
         let needed = meta.pages.checked_mul(page_bytes as u64);
         if needed.is_none_or(|needed| needed > len) {

@@ -56,6 +56,16 @@ impl BboltReader {
         Ok(status)
     }
 
+    /// Calls `visit` with every version and its encoded `KeyValue`, in the order of their revisions.
+    pub fn versions(&self, mut visit: impl FnMut(RevisionKey, EventKind, &[u8])) -> Result<()> {
+        let mut rows = self.rows("key")?;
+        while let Some((key, value)) = rows.next()? {
+            let (at, kind) = parse_version_key(key)?;
+            visit(at, kind, value);
+        }
+        Ok(())
+    }
+
     /// Returns the storage version, if one is stored.
     pub fn storage_version(&self) -> Result<Option<String>> {
         let version = self.get("meta", b"storageVersion")?;

@@ -17,7 +17,7 @@ use storage::{Backend, Batch, ColumnFamily};
 pub fn etcd_database(data_dir: &Path) -> io::Result<Option<PathBuf>> {
     let member = data_dir.join("member");
     let database = member.join("snap/db");
-    if !database.is_file() {
+    if !database.is_file() || crate::is_placeholder(&fs::File::open(&database)?)? {
         return Ok(None);
     }
     for entry in fs::read_dir(&member)? {
@@ -44,6 +44,9 @@ impl BboltReader {
 
     /// Fills an empty store with the whole database, including the members and the position in the raft log, so that
     /// the member can continue from there. The store is durable when this returns.
+    ///
+    /// Takes the voters from the row `confState`, which is reliable only in a database that Quorate wrote. The crate
+    /// `data-dir` imports those of etcd.
     pub fn import_data_dir(&self, backend: Arc<dyn Backend>) -> Result<Restored> {
         let mut rows = Batch::new();
         self.members(&mut rows)?;
@@ -56,6 +59,13 @@ impl BboltReader {
             rows.put(ColumnFamily::Meta, key, value);
         }
         self.restore(backend, 0, rows)
+    }
+
+    /// Returns the members and the removed members as rows of a store.
+    pub fn member_rows(&self) -> Result<Batch> {
+        let mut rows = Batch::new();
+        self.members(&mut rows)?;
+        Ok(rows)
     }
 
     fn members(&self, batch: &mut Batch) -> Result<()> {

@@ -13,6 +13,18 @@ pub trait Databases: Send + Sync + 'static {
     /// entry that it includes. Blocks for as long as it reads and writes.
     fn import(&self, database: &Path, dir: &Path) -> io::Result<(u64, u64)>;
 
+    /// Like [`Databases::import`], with the parts of the snapshot's message that define the members: an encoded
+    /// `raftpb.ConfState`, and the store of the v2 API. The members in the database may be outdated.
+    fn import_snapshot(
+        &self,
+        database: &Path,
+        dir: &Path,
+        _configuration: &[u8],
+        _v2_store: &[u8],
+    ) -> io::Result<(u64, u64)> {
+        self.import(database, dir)
+    }
+
     /// Returns the current state of the store as a database.
     fn export(&self) -> BoxFuture<'static, io::Result<Export>>;
 }

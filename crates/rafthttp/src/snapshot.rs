@@ -6,7 +6,7 @@ use crate::message::Message;
 use crate::remote_member::RemoteMember;
 use crate::shared::Shared;
 use crate::snapshot_body::{
-    SnapshotMetadata, decode_message, encode_message, metadata, with_snapshot, without_data,
+    SnapshotMetadata, data, decode_message, encode_message, metadata, with_snapshot, without_data,
 };
 use bytes::{Bytes, BytesMut};
 use http::{Method, StatusCode};
@@ -193,7 +193,7 @@ pub(crate) async fn receive_snapshot(
         .await
         .map_err(|error| format!("cannot save the database: {error}"))?;
     let store = TempPath(shared.snapshot_dir.join(format!("{from}-{number}")));
-    let store = import(shared, database, store, &metadata).await?;
+    let store = import(shared, database, store, &metadata, data(&message)?).await?;
     let inbox = shared.inbox.get().ok_or("raft is not started yet")?;
     let message = without_data(&message)?;
     inbox
@@ -233,10 +233,11 @@ async fn import(
     database: TempPath,
     mut store: TempPath,
     expected: &SnapshotMetadata,
+    v2_store: Bytes,
 ) -> Result<PathBuf, String> {
-    let databases = shared.databases.clone();
+    let (databases, configuration) = (shared.databases.clone(), expected.configuration.clone());
     let converted = tokio::task::spawn_blocking(move || {
-        let position = databases.import(&database.0, &store.0)?;
+        let position = databases.import_snapshot(&database.0, &store.0, &configuration, &v2_store)?;
         Ok::<_, io::Error>((position, std::mem::take(&mut store.0)))
     });
     let ((index, term), store) = converted

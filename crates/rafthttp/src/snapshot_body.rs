@@ -64,7 +64,18 @@ pub fn metadata(message: &Message) -> Result<SnapshotMetadata, Malformed> {
     Ok(metadata)
 }
 
-/// Returns the message without its data, which this member has no use for.
+/// Returns the data of a snapshot message.
+pub fn data(message: &Message) -> Result<Bytes, Malformed> {
+    let mut snapshot = Fields::new(message.snapshot.clone());
+    while let Some((field, value)) = snapshot.next_field()? {
+        if field == 1 {
+            return value.bytes();
+        }
+    }
+    Ok(Bytes::new())
+}
+
+/// Returns the message without its data, which raft has no use for.
 pub fn without_data(message: &Message) -> Result<Bytes, Malformed> {
     let mut snapshot = Vec::new();
     copy_except(message.snapshot.clone(), 1, &mut snapshot)?;

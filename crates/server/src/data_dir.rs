@@ -36,11 +36,21 @@ pub fn prepare(config: &Config) -> anyhow::Result<()> {
             }
         }
         // Includes `member`, which belongs to root after a single start as root.
-        for dir in [dir.as_path(), &dir.join("member"), &dir.join("member/wal")] {
-            check_writable(dir, flag)?;
+        for below in ["", "member", "member/wal", "member/snap"] {
+            check_writable(dir.join(below).components().as_path(), flag)?;
         }
     }
     Ok(())
+}
+
+/// Locks the data directory, and finds out whether it belongs to etcd.
+pub fn open(config: &Config, open_store: node::StoreOpener) -> anyhow::Result<::data_dir::DataDir> {
+    Ok(::data_dir::DataDir::open(::data_dir::Options {
+        data_dir: &config.data_dir,
+        wal_dir: config.wal_dir.as_deref(),
+        open_store,
+        disk: ::data_dir::Disk::default(),
+    })?)
 }
 
 fn check_writable(dir: &Path, flag: &str) -> anyhow::Result<()> {

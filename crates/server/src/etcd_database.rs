@@ -1,6 +1,5 @@
 //! Conversion between the store and etcd's database files, for snapshots to clients and to members that run etcd.
 
-use backup::BboltReader;
 use futures::future::BoxFuture;
 use node::{SnapshotSource, StoreOpener, WeakHandle};
 use rafthttp::snapshot_body::SnapshotMetadata;
@@ -19,18 +18,6 @@ pub fn backup_source(source: &SnapshotSource) -> backup::Source<'_> {
     }
 }
 
-/// Checks a whole database, because etcd sends and stores it without checksums.
-pub fn check(database: &BboltReader) -> anyhow::Result<()> {
-    let violations = database.check()?;
-    if let Some(first) = violations.first() {
-        anyhow::bail!(
-            "the database is corrupt: {first}, and {} more errors",
-            violations.len() - 1
-        );
-    }
-    Ok(())
-}
-
 /// Converts snapshots from and for members that run etcd.
 pub struct Converter {
     open_store: StoreOpener,
@@ -47,18 +34,18 @@ impl Converter {
 
 impl Databases for Converter {
     fn import(&self, database: &Path, dir: &Path) -> io::Result<(u64, u64)> {
-        let database = BboltReader::open(database).map_err(io::Error::other)?;
-        check(&database).map_err(io::Error::other)?;
-        let (index, term) = database.applied().map_err(io::Error::other)?;
-        let restored = database.import_data_dir((self.open_store)(dir).map_err(io::Error::other)?);
-        let restored = restored.map_err(io::Error::other)?;
-        tracing::info!(
-            revision = restored.revision.0,
-            keys = restored.keys,
-            index = index.0,
-            "converted etcd's database to a store"
-        );
-        Ok((index.0, term.0))
+        self.import_snapshot(database, dir, &[], &[])
+    }
+
+    fn import_snapshot(
+        &self,
+        database: &Path,
+        dir: &Path,
+        configuration: &[u8],
+        v2_store: &[u8],
+    ) -> io::Result<(u64, u64)> {
+        data_dir::import_received_snapshot(database, configuration, v2_store, || (self.open_store)(dir))
+            .map_err(io::Error::other)
     }
 
     fn export(&self) -> BoxFuture<'static, io::Result<Export>> {

@@ -5,13 +5,14 @@ use model::{ClusterId, MemberId};
 use std::path::Path;
 use wal::{Metadata, Wal};
 
-/// Returns the member and cluster IDs stored in a raft log. `None` if there is no log, or an empty one.
+/// Returns the member and cluster IDs stored in a raft log. `None` if there is no log, or an empty one. Changes
+/// nothing, because the log may still belong to etcd.
 pub fn stored(log: &Path) -> anyhow::Result<Option<(MemberId, ClusterId)>> {
     let opening = || format!("cannot open the raft log in {}", log.display());
     if !Wal::exists(log).with_context(opening)? {
         return Ok(None);
     }
-    let (_, recovered) = match Wal::open(log, wal::Options::default()) {
+    let recovered = match Wal::read(log) {
         Err(wal::Error::Locked { path }) => {
             return Err(anyhow!(
                 "{path} is in use by another process: another member is running on this data directory; stop it, or \
@@ -19,6 +20,9 @@ pub fn stored(log: &Path) -> anyhow::Result<Option<(MemberId, ClusterId)>> {
             ));
         }
         opened => opened.with_context(opening)?,
+    };
+    let Some(recovered) = recovered else {
+        return Ok(None);
     };
     let untouched =
         recovered.marker.index == 0 && recovered.entries.is_empty() && recovered.hard_state.is_empty();

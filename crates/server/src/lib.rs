@@ -45,7 +45,6 @@ mod etcd_database;
 mod fd_budget;
 mod go_metrics;
 mod identity;
-mod import_etcd;
 pub mod logging;
 mod metrics;
 mod mixed_cluster;

@@ -1,11 +1,11 @@
 //! Conditions for members that run etcd and Quorate in one cluster.
 
 use crate::config::Config;
-use crate::discover;
-use anyhow::{anyhow, bail};
-use membership::{InitialCluster, Version};
+use anyhow::{Context, anyhow, bail};
+use data_dir::KnownMembers;
+use membership::Version;
 use node::{Bootstrap, Handle};
-use peer::{Connector, version_of};
+use peer::{Connector, members_of, version_of};
 use rafthttp::{Peers, SUPPORTED_ETCD, is_supported};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,6 +18,9 @@ pub const GATE: &str = "MixedCluster";
 /// Timeout for asking a member for its version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A member that has just started lists earlier members until it has replayed its log, so a difference must last.
+const COMPARE_VOTERS_ATTEMPTS: u32 = 4;
+
 /// Interval between comparisons of all data with the other members. Each reads all keys, so large stores are compared
 /// less often: [`COMPARE_SHARE`] times as long passes as a comparison takes.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(60);
@@ -26,24 +29,31 @@ const COMPARE_SHARE: u32 = 20;
 /// Versions of the members that run etcd, with the number of members of each.
 type Etcds = BTreeMap<Version, usize>;
 
-/// Checks the other members of `--initial-cluster` before etcd's database in `data_dir` is imported. An etcd can continue
-/// on this directory only until then.
-pub async fn check_before_import(config: &Config, connector: &dyn Connector) -> anyhow::Result<()> {
-    if backup::etcd_database(&config.data_dir)?.is_none() {
+/// Checks the running members before etcd's data is imported: they must run a supported version, and agree on the voters.
+pub async fn check_before_import(
+    config: &Config,
+    known: &KnownMembers,
+    connector: &dyn Connector,
+) -> anyhow::Result<()> {
+    let others = || known.peers().map(|member| member.peer_urls.clone());
+    check_etcds(config, &find_etcds(others(), connector).await)?;
+    if config.force_new_cluster {
         return Ok(());
     }
-    if config.discovery != discover::Source::Flag {
-        return Ok(());
+    let mut attempts = 1..COMPARE_VOTERS_ATTEMPTS;
+    loop {
+        let asked = others().flatten().map(|url| async move {
+            tokio::time::timeout(VERSION_TIMEOUT, members_of(connector, &url))
+                .await
+                .ok()?
+                .ok()
+        });
+        let running = futures::future::join_all(asked).await.into_iter().flatten();
+        match known.compare(running.map(|running| (running.cluster, running.members))) {
+            Err(_) if attempts.next().is_some() => tokio::time::sleep(VERSION_TIMEOUT).await,
+            compared => return compared.context("cannot import etcd's data directory"),
+        }
     }
-    let Ok(initial) = InitialCluster::parse(&config.initial_cluster) else {
-        return Ok(());
-    };
-    let others = initial
-        .members
-        .into_iter()
-        .filter(|(name, _)| *name != config.name);
-    let etcds = find_etcds(others.map(|(_, urls)| urls), connector).await;
-    check_etcds(config, &etcds)
 }
 
 /// Checks all other members known to the node. Completes when they are acceptable.

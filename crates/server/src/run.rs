@@ -15,7 +15,7 @@ use crate::peer_bridge::{PeerClient, PeerRequestHandler, StatusBridge};
 use crate::replacement::JoinHandler;
 use crate::signal;
 use crate::traces::TraceExport;
-use crate::{data_dir, import_etcd, mixed_cluster, store, system_memory};
+use crate::{data_dir, mixed_cluster, store, system_memory};
 use anyhow::Context;
 use futures::StreamExt;
 use node::SnapshotSource;
@@ -61,20 +61,42 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
     let fd_budget = FdBudget::allocate(process.members())?;
     let listeners = Listeners::open(config)?;
     let open_store = store::opener(config.storage, fd_budget.store)?;
-    mixed_cluster::check_before_import(config, listeners.connector.as_ref()).await?;
-    {
-        // Importing gigabytes from etcd takes longer than systemd's start timeout.
-        let _extension = service.extend_start();
-        import_etcd::import_etcd_data_dir(&config.data_dir, &config.log_dir(), &open_store)?;
+    let tokens = Arc::new(auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?);
+    let registry = metrics::registry(config)?;
+    let backup = config.backup.as_ref();
+    let backup = backup
+        .map(|settings| ContinuousBackup::new(settings, &registry))
+        .transpose()?;
+    let mut gateway_options = gateway_options(config);
+    if let Some(audit) = &gateway_options.audit {
+        drop((audit.open)().context("cannot open the audit log")?);
     }
+    // Reading and importing gigabytes from etcd takes longer than systemd's start timeout.
+    let extension = service.extend_start();
+    let directory = data_dir::open(config, open_store.clone())?;
+    if let Some(members) = directory.etcd_members()? {
+        mixed_cluster::check_before_import(config, members, listeners.connector.as_ref()).await?;
+    }
+    drop(extension);
     service.status("contacting the other members");
     let connector = listeners.connector;
     let mut incoming = futures::stream::select_all(listeners.peers).boxed();
     let bootstrapped = bootstrap::run(config, connector.as_ref(), &mut incoming)
         .await
         .context("bootstrap failed")?;
+    let traces = config.tracing.as_ref();
+    let traces = traces
+        .map(|settings| TraceExport::start(settings, bootstrapped.member, &registry))
+        .transpose()?;
 
-    let registry = metrics::registry(config)?;
+    // Everything that can reject the configuration comes before this, so that such a start leaves the data as it was.
+    let identity = ::data_dir::Identity {
+        member: bootstrapped.member,
+        cluster: bootstrapped.cluster,
+    };
+    let extension = service.extend_start();
+    let mut directory = directory.take_over(identity, config.force_new_cluster)?;
+    drop(extension);
     let weak_node = Arc::new(OnceLock::new());
     let is_mixed = config.features.is_enabled(mixed_cluster::GATE);
     let mixed = is_mixed.then(|| MixedOptions {
@@ -98,20 +120,23 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
         registry: registry.clone(),
     };
     let peers = Peers::new(options, mixed).context("cannot prepare the directory for received snapshots")?;
-    let mut options = node_options(config, &bootstrapped, &peers, open_store, registry.clone())?;
+    let mut options = node_options(
+        config,
+        &bootstrapped,
+        &peers,
+        open_store,
+        tokens,
+        registry.clone(),
+    );
     process.adapt_log(&mut options.wal);
-    let backup = config.backup.as_ref();
-    let backup = backup
-        .map(|settings| ContinuousBackup::new(settings, &registry))
-        .transpose()?;
     options.archive = backup.as_ref().map(ContinuousBackup::log_archive);
-    let traces = config.tracing.as_ref();
-    let traces = traces
-        .map(|settings| TraceExport::start(settings, bootstrapped.member, &registry))
-        .transpose()?;
     let tracer = traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
     options.tracer.clone_from(&tracer);
     let node = node::Handle::start(options)?;
+    if let Err(error) = directory.record_log() {
+        node.halt().await;
+        return Err(error.into());
+    }
     let _ = weak_node.set(node.weak());
     let backup = backup.map(|backup| backup.start(node.clone()));
     peers.attach(Arc::new(node.raft().clone()));
@@ -170,7 +195,6 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
         compactions: Some(config.compact_hash_check_interval)
             .filter(|_| config.features.is_enabled("CompactHashCheck")),
     });
-    let mut gateway_options = gateway_options(config);
     gateway_options.console = gateway::ConsoleOptions {
         enabled: config.console,
         descriptors,
@@ -273,9 +297,10 @@ fn node_options(
     bootstrapped: &bootstrap::BootstrapResult,
     peers: &Peers,
     open_store: node::StoreOpener,
+    tokens: Arc<auth::Tokens>,
     registry: prometheus::Registry,
-) -> anyhow::Result<node::Options> {
-    Ok(node::Options {
+) -> node::Options {
+    node::Options {
         data_dir: config.data_dir.clone(),
         wal_dir: config.wal_dir.clone(),
         wal_files: None,
@@ -316,7 +341,7 @@ fn node_options(
         },
         lease_checkpoints: config.features.is_enabled("LeaseCheckpoint"),
         version: ETCD_VERSION.to_owned(),
-        tokens: Arc::new(auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?),
+        tokens,
         bcrypt_cost: config.bcrypt_cost,
         wal: wal::Options {
             fsync: !config.unsafe_no_fsync,
@@ -331,7 +356,7 @@ fn node_options(
         archive: None,
         tracer: None,
         registry,
-    })
+    }
 }
 
 fn gateway_options(config: &Config) -> gateway::Options {

@@ -49,23 +49,19 @@ impl Directory {
             return Ok(Directory::Etcd { database });
         }
         let member = data_dir.join("member");
-        // A symbolic link to the current store.
-        let Ok(path) = member.join("store").canonicalize() else {
+        let Ok(Some(path)) = data_dir::current_store(data_dir) else {
             return Err(Failure::error(format!(
                 "stat {}: no such file or directory",
-                member.join("snap/db").display()
+                member
+                    .join(if member.join("snap/db").exists() {
+                        "store"
+                    } else {
+                        "snap/db"
+                    })
+                    .display()
             )));
         };
-        let engine = if path.join("CURRENT").exists() {
-            Engine::RocksDb
-        } else if path.join("keyspaces").exists() {
-            Engine::Fjall
-        } else {
-            return Err(Failure::error(format!(
-                "{} does not contain a store of RocksDB or fjall",
-                path.display()
-            )));
-        };
+        let engine = Engine::of(&path).map_err(Failure::error)?;
         Ok(Directory::Quorate(StoreDir { path, engine }))
     }
 }
@@ -89,6 +85,20 @@ impl Engine {
         false => Engine::Fjall,
     };
 
+    /// Detects the engine of a store.
+    fn of(path: &Path) -> std::result::Result<Engine, String> {
+        if path.join("CURRENT").exists() {
+            Ok(Engine::RocksDb)
+        } else if path.join("keyspaces").exists() {
+            Ok(Engine::Fjall)
+        } else {
+            Err(format!(
+                "{} does not contain a store of RocksDB or fjall",
+                path.display()
+            ))
+        }
+    }
+
     /// Opens or creates a store.
     pub fn open(self, path: &Path) -> storage::Result<Arc<dyn Backend>> {
         match self {
@@ -96,6 +106,11 @@ impl Engine {
             Engine::Fjall => fjall(path),
         }
     }
+}
+
+/// Opens an existing store with the engine that wrote it.
+pub fn open_store(path: &Path) -> storage::Result<Arc<dyn Backend>> {
+    Engine::of(path).map_err(storage::Error::Engine)?.open(path)
 }
 
 #[cfg(feature = "rocksdb")]
@@ -178,7 +193,7 @@ fn lock(path: &Path, operation: FlockOperation, timeout: Duration) -> Result<Fil
 }
 
 /// Retries until `attempt` returns a value. Returns `None` after the timeout, and waits forever if that is zero.
-fn wait<T>(timeout: Duration, mut attempt: impl FnMut() -> Result<Option<T>>) -> Result<Option<T>> {
+pub fn wait<T>(timeout: Duration, mut attempt: impl FnMut() -> Result<Option<T>>) -> Result<Option<T>> {
     #[expect(clippy::disallowed_methods, reason = "a person waits for this program")]
     let begin = Instant::now();
     loop {
@@ -196,7 +211,7 @@ fn wait<T>(timeout: Duration, mut attempt: impl FnMut() -> Result<Option<T>>) ->
     }
 }
 
-fn in_use(path: &Path) -> Failure {
+pub fn in_use(path: &Path) -> Failure {
     Failure::error(format!(
         "{} is in use: stop the server that runs on it, or set a longer --timeout",
         path.display()

@@ -163,7 +163,8 @@ impl Plan {
     fn make_store(&self, database: &BboltReader, flags: &NewMember) -> Result {
         let member = self.data_dir.join("member");
         let unfinished = member.join("store.unfinished");
-        make_dir(&member)?;
+        make_dir(&self.data_dir)?;
+        data_dir::create_for_restore(&self.data_dir).map_err(Failure::io)?;
         let mut rows = Batch::new();
         let mut cluster = Cluster::new(self.cluster.id());
         for member in self.members() {
@@ -256,8 +257,11 @@ impl Plan {
     }
 }
 
+/// Returns whether a directory has nothing but what a new file system has.
 fn is_empty(dir: &Path) -> bool {
-    fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none())
+    let is_lost_and_found =
+        |entry: std::io::Result<fs::DirEntry>| entry.is_ok_and(|entry| entry.file_name() == "lost+found");
+    fs::read_dir(dir).is_ok_and(|mut entries| entries.all(is_lost_and_found))
 }
 
 /// Creates a directory that only its owner can read.

@@ -40,6 +40,21 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ),
     // Has its own decoders for the rows of lease, auth, membership and apply. Its tests compare them with those crates.
     ("backup", &["model", "mvcc", "storage"]),
+    (
+        "data-dir",
+        &[
+            "apply",
+            "backup",
+            "membership",
+            "model",
+            "mvcc",
+            "raft-engine",
+            "seeded-bugs",
+            "storage",
+            "support",
+            "wal",
+        ],
+    ),
     // client: TLS for cloud storage.
     ("archive", &["client", "support"]),
     ("watch", &["model", "mvcc", "seeded-bugs"]),
@@ -128,6 +143,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "raft-engine",
             "wal",
             "backup",
+            "data-dir",
             "archive",
             "ctl",
             "support",
@@ -148,6 +164,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "wal",
             "watch",
             "backup",
+            "data-dir",
             "archive",
             "distributed-tracing",
             "node",
