@@ -7,6 +7,7 @@ use gateway::Accept;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use std::io::ErrorKind;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::os::unix::fs::FileTypeExt;
 use tokio::net::{TcpListener, UnixListener};
 
 /// Options for binding.
@@ -89,6 +90,9 @@ fn bind_unix(address: &Address) -> anyhow::Result<UnixListener> {
         bail!(
             "cannot listen on {address}: the socket is in use by another process; stop it, or choose another path"
         );
+    }
+    if std::fs::symlink_metadata(path).is_ok_and(|found| !found.file_type().is_socket()) {
+        bail!("cannot listen on {address}: {path} exists and is not a socket; choose another path");
     }
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => {

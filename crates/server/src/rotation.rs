@@ -259,6 +259,7 @@ fn compress(path: &Path) -> io::Result<()> {
     io::copy(&mut source, &mut encoder)?;
     encoder.finish()?.sync_all()?;
     fs::rename(&partial, &target)?;
+    support::fs::sync_parent(path)?;
     fs::remove_file(path)
 }
 
