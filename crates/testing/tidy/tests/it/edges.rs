@@ -238,6 +238,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("bench", &["model"]),
     ("tidy", &[]),
     ("golden", &[]),
+    ("prerequisites", &[]),
     ("linearizability", &[]),
     ("trace-collector", &["otlp"]),
     ("e2e-tests", &["linearizability", "support", "trace-collector"]),

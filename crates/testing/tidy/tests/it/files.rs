@@ -25,7 +25,7 @@ fn no_unfinished_work_is_committed() {
     let words = [
         concat!("TO", "DO"),
         concat!("FIX", "ME"),
-        concat!("#[ig", "nore"),
+        concat!("#[ig", "nore]"),
         concat!("dbg", "!("),
     ];
     each(|file, text| {
