@@ -39,7 +39,7 @@ pub struct Tab {
 }
 
 impl Browser {
-    /// Starts Chromium. Returns `None`, and prints it, if Chromium is not installed.
+    /// Starts Chromium. Returns `None` if Chromium is not installed.
     pub fn start() -> Option<Browser> {
         let profile = TempDir::with_prefix("quorate-browser-").expect("a directory for the profile");
         let spawn = |program: &&str| {
@@ -59,10 +59,7 @@ impl Browser {
                 .spawn()
                 .ok()
         };
-        let Some(mut process) = PROGRAMS.iter().find_map(spawn) else {
-            println!("skipped: Chromium is not installed");
-            return None;
-        };
+        let mut process = PROGRAMS.iter().find_map(spawn)?;
         let output = BufReader::new(process.stderr.take().expect("it is piped"));
         let mut lines = output.lines().map_while(Result::ok);
         let url = lines.find_map(|line| Some(line.split_once("DevTools listening on ")?.1.to_owned()));

@@ -23,7 +23,7 @@ pub struct Fault {
     pub lasts: bool,
 }
 
-/// Compiles a library. Returns `None` without a C compiler; a message says so.
+/// Compiles a library. Returns `None` without a C compiler.
 fn compile(source: &str) -> Option<(TempDir, PathBuf)> {
     let dir = TempDir::with_prefix("quorate-shim-").expect("a directory for the library");
     let library = dir.path().join("shim.so");
@@ -38,13 +38,7 @@ fn compile(source: &str) -> Option<(TempDir, PathBuf)> {
     match compiled {
         Ok(output) if output.status.success() => Some((dir, library)),
         Ok(output) => panic!("{}", String::from_utf8_lossy(&output.stderr)),
-        Err(error) => {
-            println!(
-                "skipped: cannot run the C compiler for {} ({error})",
-                source.display()
-            );
-            None
-        }
+        Err(_) => None,
     }
 }
 
@@ -55,7 +49,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Compiles the library. Returns `None` without a C compiler; a message says so.
+    /// Compiles the library. Returns `None` without a C compiler.
     pub fn build() -> Option<Clock> {
         let (dir, library) = compile("clock.c")?;
         let clock = Clock { dir, library };
@@ -90,7 +84,7 @@ impl Clock {
 }
 
 impl LdPreload {
-    /// Compiles the library. Returns `None` without a C compiler; a message says so.
+    /// Compiles the library. Returns `None` without a C compiler.
     pub fn build() -> Option<LdPreload> {
         let (dir, library) = compile("faults.c")?;
         Some(LdPreload { dir, library })

@@ -23,7 +23,7 @@ pub use cluster::{Cluster, Setup, connect};
 pub use healthy_client::{HealthyClient, Report};
 pub use http::{get, put};
 pub use ld_preload::{Clock, Fault, LdPreload};
-pub use member::{Member, Outcome, binary, server_binary};
+pub use member::{Member, Outcome, binary, etcd_binary, reserve_port, server_binary};
 pub use network::{Network, inside};
 pub use pki::{Authority, Identity};
 pub use registers::RegisterWorkload;
@@ -36,16 +36,10 @@ pub use writer::{Acknowledged, Writer};
 use std::future::Future;
 use std::time::Duration;
 
-/// Returns whether a test may use the whole machine. Needed by tests that stall disks or measure times. Without
-/// `QUORATE_ALONE` it may not, and a message says so.
+/// Returns whether `QUORATE_ALONE` lets tests use the whole machine. A test that depends on it has the attribute
+/// `#[needs(exclusive_machine)]`.
 pub fn has_exclusive_machine() -> bool {
-    let alone = std::env::var_os("QUORATE_ALONE").is_some();
-    if !alone {
-        println!(
-            "skipped: needs the whole machine; set QUORATE_ALONE=1 and --test-threads=1, as scripts/test does"
-        );
-    }
-    alone
+    std::env::var_os("QUORATE_ALONE").is_some()
 }
 
 /// Retries until `attempt` succeeds. Panics with the last error after `within`.

@@ -72,9 +72,16 @@ pub fn binary(variable: &str, name: &str) -> PathBuf {
     }
 }
 
+/// Returns the binary of etcd 3.5 or newer, for tests with `#[needs(etcd)]`. `etcdctl` and `etcdutl` are beside it.
+pub fn etcd_binary() -> PathBuf {
+    let path = std::env::var_os("ETCD_BIN");
+    path.expect("ETCD_BIN names an etcd: export ETCD_BIN=$(scripts/etcd)")
+        .into()
+}
+
 /// Binds a free port without listening. The server can still bind it, but the kernel does not give it to another test
 /// while the server is down.
-fn reserve_port() -> TcpSocket {
+pub fn reserve_port() -> TcpSocket {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.set_reuseaddr(true).expect("SO_REUSEADDR");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");

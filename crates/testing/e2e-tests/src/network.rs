@@ -2,6 +2,7 @@
 
 use crate::Cluster;
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Network namespaces of a cluster's members, deleted on drop.
 pub struct Network {
@@ -9,7 +10,7 @@ pub struct Network {
     members: usize,
 }
 
-/// Set in the process that runs inside the outer namespace.
+/// Set in the process that runs inside the outer namespace. Names a file that it creates to show that the test ran.
 const INSIDE: &str = "QUORATE_TEST_NETWORK";
 
 fn run(command: &str) -> Result<(), String> {
@@ -27,32 +28,40 @@ fn run(command: &str) -> Result<(), String> {
     }
 }
 
-/// Runs the test with this name again in its own network namespace.
+/// Runs the test with this name again in its own network namespace. The test needs `#[needs(namespaces)]`.
 ///
-/// Returns true in the inner process. The outer process gets false after the inner one has succeeded, or if namespaces
-/// are not available; a message gives the reason.
+/// Returns true in the inner process. The outer process gets false after the inner one has succeeded, and panics
+/// otherwise.
 pub fn inside(test: &str) -> bool {
-    if std::env::var_os(INSIDE).is_some() {
+    if let Some(ran) = std::env::var_os(INSIDE) {
+        std::fs::write(ran, "").expect("the outer process has created the directory");
         return true;
     }
-    let name = format!("quorate-{}", std::process::id());
-    let made = run("iptables --version")
-        .and_then(|()| run(&format!("ip netns add {name}")))
-        .and_then(|()| run(&format!("ip netns exec {name} ip link set lo up")));
-    if let Err(reason) = made {
-        let _ = run(&format!("ip netns del {name}"));
-        println!("skipped: network namespaces need root, iproute2 and iptables ({reason})");
-        return false;
-    }
-    let this = std::env::current_exe().expect("a test knows its own path");
-    let status = Command::new("ip")
-        .args(["netns", "exec", &name])
-        .arg(this)
-        .args(["--exact", test, "--nocapture"])
-        .env(INSIDE, "1")
-        .status();
+    // Tests of one process run concurrently.
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    let number = COUNT.fetch_add(1, Ordering::Relaxed);
+    let name = format!("quorate-{}-outer{number}", std::process::id());
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let ran = directory.path().join("ran");
+    run(&format!("ip netns add {name}")).expect("network namespaces need root and iproute2");
+    let output = run(&format!("ip netns exec {name} ip link set lo up")).and_then(|()| {
+        Command::new("ip")
+            .args(["netns", "exec", &name])
+            .arg(std::env::current_exe().expect("a test knows its own path"))
+            .args(["--include-ignored", "--nocapture", "--exact", test])
+            .arg(format!("{test}_with_exclusive_machine"))
+            .env(INSIDE, &ran)
+            .output()
+            .map_err(|error| error.to_string())
+    });
     let _ = run(&format!("ip netns del {name}"));
-    assert!(status.is_ok_and(|status| status.success()), "{test} has failed");
+    let output = output.expect("the test starts in its namespace");
+    // Indented, so that scripts/test does not count the test a second time.
+    for line in String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).lines() {
+        println!("    {line}");
+    }
+    assert!(output.status.success(), "{test} has failed");
+    assert!(ran.exists(), "no test has the name {test}");
     false
 }
 

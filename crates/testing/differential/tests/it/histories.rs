@@ -1,6 +1,7 @@
 //! Random histories against real servers.
 
 use differential::{ApiVersion, Setup, Verdict, generate, shrink, write_script};
+use prerequisites::needs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -24,16 +25,13 @@ pub(crate) fn ours() -> PathBuf {
     binary
 }
 
-/// Returns etcd: `QUORATE_RIVAL`, or the one in the path.
+/// Returns etcd: `QUORATE_RIVAL`, or `ETCD_BIN`.
 pub(crate) fn rival() -> PathBuf {
-    if let Some(path) = std::env::var_os("QUORATE_RIVAL") {
-        return path.into();
-    }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path)
-        .map(|dir| dir.join("etcd"))
-        .find(|file| file.is_file());
-    found.expect("an etcd to compare with: install etcd-server, or name one in QUORATE_RIVAL")
+    let path = ["QUORATE_RIVAL", "ETCD_BIN"]
+        .into_iter()
+        .find_map(std::env::var_os);
+    path.expect("ETCD_BIN names an etcd: export ETCD_BIN=$(scripts/etcd)")
+        .into()
 }
 
 fn setup(theirs: PathBuf, dialect: ApiVersion, dir: &Path) -> Setup {
@@ -46,6 +44,7 @@ fn setup(theirs: PathBuf, dialect: ApiVersion, dir: &Path) -> Setup {
 }
 
 /// Fault: a response, error message, event or hash differs from etcd's.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_are_equal_to_those_of_etcd() {
     let dir = tempfile::tempdir().unwrap();
@@ -97,6 +96,7 @@ async fn a_difference_is_found_and_reduced_to_few_steps() {
             difference.contains("too many operations in txn request"),
             "{difference}"
         );
+        // Not a skip: the difference was found.
         return;
     }
     panic!("twenty histories without a transaction of three operations");

@@ -1,5 +1,6 @@
 //! Termination of a run by a signal.
 
+use prerequisites::needs;
 use rustix::process::{Pid, Signal, kill_process};
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -26,6 +27,7 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
+#[needs(etcd)]
 #[test]
 fn a_terminated_run_leaves_no_servers_and_no_files() {
     let dir = tempfile::tempdir().unwrap();

@@ -2,6 +2,7 @@
 
 use e2e_tests::{Cluster, RegisterWorkload, Setup, TcpProxy, Writer, connect};
 use etcd_client::GetOptions;
+use prerequisites::needs;
 
 const FILLERS: u64 = 300;
 const FILLER_BYTES: usize = 8 << 10;
@@ -25,11 +26,9 @@ fn corruption_reports(cluster: &Cluster, member: usize) -> [usize; 2] {
 
 /// Catches corrupt entries or snapshots that are stored, and members that stop or never catch up because of a bad
 /// connection.
+#[needs(exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn flipped_bits_between_members_are_detected() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     let mut cluster = Setup::default()
         .flag("--snapshot-count=50")
         .flag("--snapshot-catchup-entries=10")

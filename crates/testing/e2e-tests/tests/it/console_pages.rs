@@ -5,6 +5,7 @@
 
 use e2e_tests::{Browser, Cluster, Member, Setup, Tab};
 use etcd_client::{Client, PermissionType, PutOptions};
+use prerequisites::needs;
 use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -63,9 +64,10 @@ async fn seed(client: &mut Client) {
 }
 
 /// Fault: the page shows old data, or an error that does not go away, after a member has failed.
+#[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_follow_the_failure_of_a_member() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start().expect("Chromium is installed");
     let mut cluster = Cluster::start(3).await;
     seed(&mut cluster.client().await).await;
     let mut tab = browser.tab().await;
@@ -97,9 +99,10 @@ async fn pages_follow_the_failure_of_a_member() {
 }
 
 /// Fault: a key or value with markup becomes a part of the page, or one with many or strange bytes breaks it.
+#[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
 async fn hostile_keys_and_values_are_only_text() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start().expect("Chromium is installed");
     let cluster = Cluster::start(1).await;
     let mut client = cluster.client().await;
     // Without a slash, which would begin a new level of the tree.
@@ -140,9 +143,10 @@ async fn hostile_keys_and_values_are_only_text() {
 }
 
 /// Fault: a change made in the console overwrites one that the user has not seen.
+#[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_of_others_are_not_overwritten() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start().expect("Chromium is installed");
     let cluster = Cluster::start(1).await;
     let mut client = cluster.client().await;
     client.put("key", "first", None).await.unwrap();
@@ -193,9 +197,10 @@ async fn changes_of_others_are_not_overwritten() {
 }
 
 /// Fault: users see keys that they may not read, or an expired login makes the page useless.
+#[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
 async fn users_see_only_what_they_may_read() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start().expect("Chromium is installed");
     let cluster = Setup::default().flag("--auth-token-ttl=5").start(1).await;
     let mut client = cluster.client().await;
     client.put("config/limits", "visible", None).await.unwrap();
@@ -242,14 +247,12 @@ async fn log_in(tab: &mut Tab, password: &str) {
 }
 
 /// Fault: a page cannot be used with a keyboard or screen reader, or is wider than a small screen.
+#[needs(chromium, axe)]
 #[tokio::test(flavor = "multi_thread")]
 async fn all_pages_are_accessible() {
-    let Some(browser) = Browser::start() else { return };
-    let axe =
-        std::env::var_os("QUORATE_AXE").map(|path| std::fs::read_to_string(path).expect("axe can be read"));
-    if axe.is_none() {
-        println!("left out: the checks of axe-core; QUORATE_AXE must name its file axe.min.js");
-    }
+    let browser = Browser::start().expect("Chromium is installed");
+    let axe = std::env::var_os("QUORATE_AXE").expect("QUORATE_AXE names the file axe.min.js");
+    let axe = std::fs::read_to_string(axe).expect("axe can be read");
     let cluster = Cluster::start(3).await;
     seed(&mut cluster.client().await).await;
     let mut tab = browser.tab().await;
@@ -261,7 +264,6 @@ async fn all_pages_are_accessible() {
                 .await;
             tab.wait_for("document.documentElement.scrollWidth <= innerWidth")
                 .await;
-            let Some(axe) = &axe else { continue };
             tab.eval(&format!("{{ {axe} }}")).await.unwrap();
             let script = "axe.run({ resultTypes: ['violations'] }).then(({ violations }) => violations.map(({ help, nodes }) \
                           => `${help}: ${nodes[0].html}`))";
@@ -287,9 +289,10 @@ async fn all_pages_are_accessible() {
 }
 
 /// Fault: the browser becomes slow with many keys, because it loads or draws all of them.
+#[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
 async fn the_tree_loads_and_draws_only_what_is_visible() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start().expect("Chromium is installed");
     let cluster = Cluster::start(1).await;
     let mut client = cluster.client().await;
     for batch in 0..100 {
@@ -312,14 +315,14 @@ async fn the_tree_loads_and_draws_only_what_is_visible() {
         .await;
 }
 
-/// Draws the pictures in docs/images.
+/// Draws the pictures in docs/images. Without `QUORATE_SCREENSHOTS` they are discarded, and their charts are empty.
+///
+/// Fault: a page has changed so that its picture cannot be drawn again.
+#[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
 async fn screenshots() {
-    let Some(directory) = std::env::var_os("QUORATE_SCREENSHOTS").map(PathBuf::from) else {
-        println!("left out: QUORATE_SCREENSHOTS must name a directory");
-        return;
-    };
-    let Some(browser) = Browser::start() else { return };
+    let kept = std::env::var_os("QUORATE_SCREENSHOTS").map(PathBuf::from);
+    let browser = Browser::start().expect("Chromium is installed");
     let cluster = Cluster::start(3).await;
     let mut client = cluster.client().await;
     seed(&mut client).await;
@@ -337,8 +340,11 @@ async fn screenshots() {
     });
     let mut tab = browser.tab().await;
     tab.open(&address(&cluster.members[0], "overview")).await;
-    // The charts show the last minute.
-    tokio::time::sleep(Duration::from_secs(62)).await;
+    if kept.is_some() {
+        // The charts show the last minute.
+        tokio::time::sleep(Duration::from_secs(62)).await;
+    }
+    let directory = kept.unwrap_or_else(|| cluster.dir().to_owned());
     let file = |name: &str| directory.join(format!("{name}.png"));
     tab.screenshot(&file("console-overview")).await;
     tab.set_screen(1280, true).await;
@@ -354,9 +360,10 @@ async fn screenshots() {
 }
 
 /// Fault: the page shows wrong differences or permissions.
+#[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
 async fn differences_and_permissions_are_correct() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start().expect("Chromium is installed");
     let cluster = Cluster::start(1).await;
     let mut tab = browser.tab().await;
     tab.open(&address(&cluster.members[0], "overview")).await;

@@ -3,6 +3,7 @@
 //! Several clusters run at once, because a start mostly waits.
 
 use e2e_tests::{Cluster, Writer};
+use prerequisites::needs;
 use std::ops::AddAssign;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -63,11 +64,9 @@ async fn kill_one(kills: usize) -> Totals {
 
 /// Catches responses before the log is durable, and state that does not match the log after a restart (etcd#13766,
 /// etcd#14370).
+#[needs(exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn single_member_keeps_every_acknowledged_write() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     let began = Instant::now();
     let tasks: Vec<_> = kills_per_cluster(200, 4)
         .map(|kills| tokio::spawn(kill_one(kills)))
@@ -101,11 +100,9 @@ async fn kill_of_three(kills: usize) -> Totals {
 }
 
 /// Same with three members. Kills one of them in turn, and every tenth time all at once.
+#[needs(exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn three_members_keep_every_acknowledged_write() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     let began = Instant::now();
     let tasks: Vec<_> = kills_per_cluster(60, 3)
         .map(|kills| tokio::spawn(kill_of_three(kills)))

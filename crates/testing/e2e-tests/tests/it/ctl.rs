@@ -1,6 +1,7 @@
 //! Command line clients: etcdctl 3.4 or newer and quoratectl, with the same tests.
 
 use e2e_tests::{Cluster, eventually};
+use prerequisites::needs;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -68,6 +69,7 @@ fn clients(endpoints: &[String]) -> [Ctl; 2] {
     [etcdctl, quoratectl(endpoints)]
 }
 
+#[needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn put_get_and_delete_work() {
     let cluster = Cluster::start(3).await;
@@ -101,6 +103,7 @@ async fn put_get_and_delete_work() {
     }
 }
 
+#[needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn transactions_and_compaction_work() {
     let cluster = Cluster::start(1).await;
@@ -129,6 +132,7 @@ async fn transactions_and_compaction_work() {
     }
 }
 
+#[needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn watches_print_events() {
     let cluster = Cluster::start(1).await;
@@ -162,6 +166,7 @@ async fn watches_print_events() {
     }
 }
 
+#[needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_commands_work() {
     let cluster = Cluster::start(3).await;
@@ -186,6 +191,7 @@ async fn lease_commands_work() {
     }
 }
 
+#[needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn lock_and_elect_work() {
     let cluster = Cluster::start(1).await;
@@ -211,6 +217,7 @@ async fn lock_and_elect_work() {
     }
 }
 
+#[needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn maintenance_commands_work() {
     let mut cluster = Cluster::start(3).await;
@@ -242,6 +249,7 @@ async fn maintenance_commands_work() {
     }
 }
 
+#[needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn snapshot_save_writes_a_database() {
     let cluster = Cluster::start(1).await;

@@ -2,6 +2,7 @@
 
 use e2e_tests::{Clock, Cluster, Setup, connect, eventually};
 use etcd_client::PutOptions;
+use prerequisites::needs;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -98,11 +99,9 @@ fn assert_bounded(what: &str, mut gaps: Vec<Duration>, bound: Duration) {
 
 /// Catches graceful shutdowns and leader transfers that make clients wait for an election timeout, as in a rolling
 /// upgrade.
+#[needs(exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn graceful_leader_change_is_fast() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     let mut cluster = Cluster::start(3).await;
     let gaps = Gaps::start(&cluster);
     tokio::time::sleep(Duration::from_millis(500)).await;
@@ -131,11 +130,9 @@ async fn graceful_leader_change_is_fast() {
 }
 
 /// Catches slow elections after the leader was killed, or paused with its connections open.
+#[needs(exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_leader_is_replaced_in_time() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     let mut cluster = Cluster::start(3).await;
     let gaps = Gaps::start(&cluster);
     tokio::time::sleep(Duration::from_millis(500)).await;
@@ -163,10 +160,11 @@ async fn failed_leader_is_replaced_in_time() {
 const TTL: i64 = 4;
 
 /// Catches leases that depend on the wall clock (etcd#9888), and new leaders that misjudge the remaining time.
+#[needs("cc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn wall_clock_jumps_do_not_expire_leases() {
     let clocks: Option<Vec<Clock>> = (0..3).map(|_| Clock::build()).collect();
-    let Some(clocks) = clocks else { return };
+    let clocks = clocks.expect("a C compiler is installed");
     let mut cluster = Setup::default().prepare(3);
     for (member, clock) in cluster.members.iter_mut().zip(&clocks) {
         let env = clock.env();

@@ -4,20 +4,16 @@
 //!
 //! Needs a server built with failpoints in `QUORATE_FAILPOINTS_BIN`.
 
-use e2e_tests::{Cluster, Setup, Writer, connect, put};
+use e2e_tests::{Cluster, Setup, Writer, connect, put, reserve_port};
 use etcd_client::{MemberAddOptions, PutOptions};
+use prerequisites::needs;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::net::TcpListener;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-fn binary() -> Option<OsString> {
-    let binary = std::env::var_os("QUORATE_FAILPOINTS_BIN");
-    if binary.is_none() {
-        println!("skipped: QUORATE_FAILPOINTS_BIN must name a server built with the feature failpoints");
-    }
-    binary
+fn binary() -> OsString {
+    std::env::var_os("QUORATE_FAILPOINTS_BIN").expect("QUORATE_FAILPOINTS_BIN names a server with failpoints")
 }
 
 fn names() -> Vec<&'static str> {
@@ -30,9 +26,10 @@ fn names() -> Vec<&'static str> {
 }
 
 /// Catches steps whose partial effects break the restart.
+#[needs(failpoints)]
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_of_single_member_loses_no_acknowledged_write() {
-    let Some(binary) = binary() else { return };
+    let binary = binary();
     let (mut crashes, mut never) = (0, Vec::new());
     for name in names() {
         let mut reached = false;
@@ -44,7 +41,8 @@ async fn crash_of_single_member_loses_no_acknowledged_write() {
             cluster.members[0].set_env(&[("GOFAIL_FAILPOINTS", &terms)]);
             cluster.members[0].start();
             let writer = Writer::start(&cluster.endpoints(), "point", 4);
-            for _ in 0..100 {
+            // Counts writes, because a busy machine takes seconds to start a member. The limit is for a member that hangs.
+            for _ in 0..3000 {
                 if cluster.members[0].ended().is_some() {
                     crashes += 1;
                     reached = true;
@@ -74,9 +72,10 @@ async fn crash_of_single_member_loses_no_acknowledged_write() {
 
 /// Catches the same in steps that need a cluster: sending, receiving and installing snapshots, elections, and
 /// membership changes.
+#[needs(failpoints)]
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_in_cluster_loses_no_acknowledged_write() {
-    let Some(binary) = binary() else { return };
+    let binary = binary();
     let names = names();
     // Two clusters at once, because they mostly wait.
     let halves = [0, 1].map(|half| {
@@ -109,10 +108,10 @@ async fn crash_everywhere(binary: OsString, names: Vec<&'static str>) -> (usize,
         .flag("--compaction-batch-limit=10");
     let mut cluster = setup.prepare(3);
     // Ports on which running members accept failpoint commands.
-    let control_ports: Vec<u16> = (0..3)
-        .map(|_| TcpListener::bind("127.0.0.1:0").and_then(|address| Ok(address.local_addr()?.port())))
-        .collect::<Result<_, _>>()
-        .expect("free ports");
+    let reserved = [(); 3].map(|()| reserve_port());
+    let control_ports = reserved
+        .each_ref()
+        .map(|socket| socket.local_addr().expect("it is bound").port());
     let set_failpoints = |cluster: &mut Cluster, member: usize, points: &str| {
         let address = format!("127.0.0.1:{}", control_ports[member]);
         let env = [("GOFAIL_HTTP", address.as_str()), ("GOFAIL_FAILPOINTS", points)];

@@ -1,11 +1,11 @@
 //! Import of etcd data directories: Quorate, started with etcd's flags, continues with etcd's data.
 
-use e2e_tests::{Cluster, Setup, connect, server_binary};
+use e2e_tests::{Cluster, Setup, connect, etcd_binary, server_binary};
 use etcd_client::{Client, PutOptions, WatchOptions};
+use prerequisites::needs;
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, File};
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::time::Duration;
 
 /// Writes data of every kind. Returns the ID of the lease.
@@ -200,27 +200,10 @@ async fn failed_import_changes_nothing_and_reports_the_cause() {
     assert_eq!(found.kvs()[0].value(), b"value");
 }
 
-/// Returns the etcd binary in `QUORATE_RIVAL`, if it is 3.6 or later. Older versions log requests that Quorate does not
-/// support.
-fn etcd() -> Option<PathBuf> {
-    let path = PathBuf::from(std::env::var_os("QUORATE_RIVAL")?);
-    let output = Command::new(&path).arg("--version").output().ok()?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let minor = text
-        .strip_prefix("etcd Version: 3.")?
-        .split('.')
-        .next()?
-        .parse::<u32>()
-        .ok()?;
-    (minor >= 6).then_some(path)
-}
-
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn stopped_etcd_cluster_continues_as_quorate() {
-    let Some(etcd) = etcd() else {
-        println!("skipped: QUORATE_RIVAL is not an etcd of 3.6 or later");
-        return;
-    };
+    let etcd = etcd_binary();
     // A low snapshot count, so that etcd creates snapshots and its log begins with one.
     for killed in [false, true] {
         let mut cluster = Setup::default().flag("--snapshot-count=50").prepare(3);

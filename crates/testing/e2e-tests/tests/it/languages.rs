@@ -1,6 +1,7 @@
 //! Programs in other languages, with their usual etcd clients.
 
 use e2e_tests::Cluster;
+use prerequisites::needs;
 use std::path::Path;
 use std::process::Command;
 
@@ -21,12 +22,9 @@ fn programs() -> &'static Path {
 }
 
 /// Go's clientv3 with Mutex, Election and STM, as used by Kubernetes and most services.
+#[needs("go")]
 #[tokio::test(flavor = "multi_thread")]
 async fn go_client_works() {
-    if Command::new("go").arg("version").output().is_err() {
-        eprintln!("skipped: Go is not installed");
-        return;
-    }
     let cluster = Cluster::start(3).await;
     run(Command::new("go")
         .args(["run", "-mod=mod", "."])
@@ -36,12 +34,10 @@ async fn go_client_works() {
 }
 
 /// Catches messages that protobuf libraries of other languages encode or decode differently.
+#[needs(python_client)]
 #[tokio::test(flavor = "multi_thread")]
 async fn python_client_works() {
-    let Some(python) = std::env::var_os("QUORATE_PYTHON") else {
-        eprintln!("skipped: QUORATE_PYTHON must name an interpreter with the client installed");
-        return;
-    };
+    let python = std::env::var_os("QUORATE_PYTHON").expect("QUORATE_PYTHON names an interpreter");
     let cluster = Cluster::start(3).await;
     let members = &cluster.members;
     run(Command::new(python)

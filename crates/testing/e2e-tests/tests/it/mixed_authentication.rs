@@ -1,11 +1,12 @@
 //! Authentication in clusters of etcd and Quorate. Needs `ETCD_BIN`, like the other tests of mixed clusters.
 
-use crate::mixed_cluster::{etcd_binary, move_leader, set_program};
-use e2e_tests::{Setup, eventually};
+use crate::mixed_cluster::{move_leader, set_program};
+use e2e_tests::{Setup, etcd_binary, eventually};
 use etcd_client::{
     Client, Compare, CompareOp, ConnectOptions, DeleteOptions, Error, GetOptions, Permission, PermissionType,
     Txn, TxnOp,
 };
+use prerequisites::needs;
 use std::time::Duration;
 use support::SplitMix64;
 
@@ -75,9 +76,10 @@ async fn step(
 
 /// Catches a member that allows what another one rejects, after which their data would differ for good, and tokens that
 /// only the members of one kind accept.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn members_of_both_kinds_judge_users_alike() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let mut cluster = Setup::default().flag("--bcrypt-cost=4").prepare(3);
     for member in 0..3 {
         set_program(&mut cluster, member, (member != 0).then_some(&etcd));
@@ -153,9 +155,10 @@ async fn members_of_both_kinds_judge_users_alike() {
 }
 
 /// Catches a follower that forwards a promotion without the token, which an etcd leader rejects.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn root_promotes_a_learner_through_a_follower_of_etcd() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let mut cluster = Setup::default().flag("--bcrypt-cost=4").prepare(2);
     set_program(&mut cluster, 1, Some(&etcd));
     cluster.start_all();

@@ -1,19 +1,21 @@
 //! Work that members do in the background, in clusters of etcd and Quorate. Needs `ETCD_BIN`.
 
-use crate::mixed_cluster::{etcd_binary, move_leader, set_program};
+use crate::mixed_cluster::{move_leader, set_program};
 use anyhow::ensure;
-use e2e_tests::{Setup, eventually};
+use e2e_tests::{Setup, etcd_binary, eventually};
 use etcd_client::{
     AlarmAction, AlarmType, Client, CompactionOptions, ConnectOptions, GetOptions, PutOptions,
 };
+use prerequisites::needs;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Catches an entry that etcd members never receive, which stops their replication, or that they apply differently.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn expiry_compaction_and_alarms_reach_every_member() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     for (leader, has_users) in [(0, false), (0, true), (1, false), (1, true)] {
         let setup = Setup::default()
             .flag("--bcrypt-cost=4")
@@ -81,9 +83,10 @@ async fn expiry_compaction_and_alarms_reach_every_member() {
 }
 
 /// Catches hashes that differ between healthy members, which an operator would take for corruption.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn hashes_at_the_compacted_revision_are_equal() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let mut cluster = Setup::default().prepare(2);
     set_program(&mut cluster, 0, None);
     set_program(&mut cluster, 1, Some(&etcd));

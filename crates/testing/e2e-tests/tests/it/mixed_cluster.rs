@@ -2,24 +2,16 @@
 
 use e2e_tests::{
     Authority, Cluster, RegisterWorkload, ResumingWatch, Setup, SteadyClient, Writer, binary, connect,
-    eventually, server_binary,
+    etcd_binary, eventually, server_binary,
 };
 use etcd_client::{GetOptions, LeaseTimeToLiveOptions};
+use prerequisites::needs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Returns the binary of etcd, or `None` and says why.
-pub fn etcd_binary() -> Option<PathBuf> {
-    let path = std::env::var_os("ETCD_BIN");
-    if path.is_none() {
-        println!("skipped: set ETCD_BIN to the path of an etcd 3.5, 3.6 or 3.7");
-    }
-    path.map(PathBuf::from)
-}
 
 /// Lets a member run etcd or Quorate from its next start.
 pub fn set_program(cluster: &mut Cluster, member: usize, etcd: Option<&PathBuf>) {
@@ -109,9 +101,10 @@ async fn use_every_member(cluster: &Cluster, round: &str) {
 }
 
 /// The careful way into a running cluster: a learner follows, is compared with the others, and is promoted.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn quorate_joins_etcds_as_a_learner_and_leads() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let mut cluster = start_etcds(&etcd, 2, Setup::default()).await;
     use_every_member(&cluster, "before").await;
     let learner = cluster.add_member(true).await;
@@ -159,9 +152,10 @@ async fn quorate_joins_etcds_as_a_learner_and_leads() {
 }
 
 /// The whole migration and the way back, while a client writes.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn etcds_are_replaced_one_by_one_and_return() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let mut cluster = start_etcds(&etcd, 3, Setup::default()).await;
     let watch = ResumingWatch::start(cluster.endpoints(), "there/");
     let client = SteadyClient::start(cluster.endpoints(), "there").await;
@@ -217,9 +211,10 @@ async fn etcds_are_replaced_one_by_one_and_return() {
 }
 
 /// A member that is behind the log needs a snapshot of the other kind. Also covers TLS between members.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn snapshots_are_sent_in_both_directions() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let authority = Authority::new();
     let setup = Setup::default().peer_tls(&authority).flag("--snapshot-count=50");
     let mut cluster = start_etcds(&etcd, 1, setup).await;
@@ -259,9 +254,10 @@ async fn snapshots_are_sent_in_both_directions() {
 }
 
 /// Catches lost writes, stale reads, missed events and different data after failures of either kind of member.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn mixed_members_survive_failures() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     for quorates in [1, 2] {
         let mut cluster = Setup::default().prepare(3);
         for member in 0..3 {
@@ -313,9 +309,10 @@ async fn mixed_members_survive_failures() {
 }
 
 /// Catches a removal that reaches the next leader so early that etcd drops it.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_is_removed_under_load_at_the_first_attempt() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let mut cluster = Setup::default().flag("--strict-reconfig-check=false").prepare(3);
     (1..3).for_each(|member| set_program(&mut cluster, member, Some(&etcd)));
     cluster.start_all();
@@ -335,9 +332,10 @@ async fn a_leader_is_removed_under_load_at_the_first_attempt() {
 }
 
 /// Without the gate, nothing may be imported: etcd must be able to continue on its directory.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn quorate_beside_etcd_needs_the_gate() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let mut cluster = start_etcds(&etcd, 3, Setup::default()).await;
     cluster.members[0].stop().await;
     cluster.members[0].set_binary(&server_binary());

@@ -1,17 +1,21 @@
 //! Partitions and full disks during a migration. Needs `ETCD_BIN` and root.
 
-use crate::mixed_cluster::{etcd_binary, move_leader, set_program};
+use crate::mixed_cluster::{move_leader, set_program};
 use crate::network::{Disk, fill};
 use crate::revert::revert;
-use e2e_tests::{Network, RegisterWorkload, ResumingWatch, Setup, SteadyClient, eventually, inside};
+use e2e_tests::{
+    Network, RegisterWorkload, ResumingWatch, Setup, SteadyClient, etcd_binary, eventually, inside,
+};
+use prerequisites::needs;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Catches stale reads and lost writes when a leader of either kind is cut off, also in one direction only.
+#[needs(etcd, namespaces)]
 #[tokio::test(flavor = "multi_thread")]
 async fn partitions_during_a_migration_lose_nothing() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     if !inside("mixed_faults::partitions_during_a_migration_lose_nothing") {
         return;
     }
@@ -58,13 +62,12 @@ async fn partitions_during_a_migration_lose_nothing() {
 }
 
 /// Catches a conversion that fails half way, and leaves a directory that its previous program cannot use.
+#[needs(etcd, mounts)]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_leaves_the_directory_to_its_program() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let mut cluster = Setup::default().prepare(3);
-    let Ok(_disk) = Disk::mount(&cluster, 0, 400) else {
-        return println!("skipped: mounting a file system needs root");
-    };
+    let _disk = Disk::mount(&cluster, 0, 400).expect("a file system");
     (0..3).for_each(|member| set_program(&mut cluster, member, Some(&etcd)));
     cluster.start_all();
     cluster.wait_ready().await;

@@ -1,6 +1,7 @@
 //! Network partitions between members in network namespaces, and frozen or full disks.
 
 use e2e_tests::{Cluster, Network, RegisterWorkload, Setup, Writer, eventually, inside};
+use prerequisites::needs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -40,22 +41,14 @@ async fn time_until_writable(cluster: &Cluster, without: usize, fault: &str, bou
 }
 
 /// Catches an isolated leader that serves stale reads, a majority that elects no leader, and leases that expire early.
+#[needs(namespaces, exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn partitions_keep_history_linearizable() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     if !inside("network::partitions_keep_history_linearizable") {
         return;
     }
     let mut cluster = Setup::default().prepare(3);
-    let network = match Network::around(&mut cluster) {
-        Ok(network) => network,
-        Err(reason) => {
-            println!("skipped: {reason}");
-            return;
-        }
-    };
+    let network = Network::around(&mut cluster).expect("a network");
     cluster.start_all();
     cluster.wait_ready().await;
     let registers = RegisterWorkload::start(&cluster.endpoints(), 5, 6);
@@ -172,11 +165,9 @@ async fn faults_of_some_links(
                 served = 0;
             }
             "no new connections" => network.refuse_new(),
-            _ => {
-                if let Err(reason) = network.slow_down(leader, 256) {
-                    println!("{fault}: skipped: {reason}");
-                }
-            }
+            _ => network
+                .slow_down(leader, 256)
+                .expect("the kernel can limit the bandwidth"),
         }
         if served > 0 {
             registers.progress(served).await;
@@ -231,20 +222,12 @@ impl Drop for Disk {
 }
 
 /// Catches a leader that keeps its leadership although its disk is frozen (etcd#15247).
+#[needs(mounts, exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_with_frozen_disk_is_replaced() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     let mut cluster = Setup::default().prepare(3);
     let disks: Result<Vec<Disk>, String> = (0..3).map(|member| Disk::mount(&cluster, member, 400)).collect();
-    let disks = match disks {
-        Ok(disks) => disks,
-        Err(reason) => {
-            println!("skipped: mounting a file system needs root ({reason})");
-            return;
-        }
-    };
+    let disks = disks.expect("file systems");
     cluster.start_all();
     cluster.wait_ready().await;
     let registers = RegisterWorkload::start(&cluster.endpoints(), 5, 6);
@@ -284,19 +267,11 @@ async fn leader_with_frozen_disk_is_replaced() {
 
 /// Catches data loss on a full disk. Writes must be rejected, or the member must stop. Reads must work while it is
 /// running, and it must recover once there is space.
+#[needs(mounts, exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disk_loses_no_acknowledged_write() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     let mut cluster = Setup::default().prepare(1);
-    let _disk = match Disk::mount(&cluster, 0, 200) {
-        Ok(disk) => disk,
-        Err(reason) => {
-            println!("skipped: mounting a file system needs root ({reason})");
-            return;
-        }
-    };
+    let _disk = Disk::mount(&cluster, 0, 200).expect("a file system");
     cluster.start_all();
     cluster.wait_ready().await;
     let endpoints = cluster.endpoints();

@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use e2e_tests::{Network, Setup, binary, eventually, inside};
+use prerequisites::needs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -19,8 +20,8 @@ fn put(endpoints: &[String], key: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Builds the Go program `isolation`, and returns its path. Returns `None` if Go is not installed.
-fn go_program() -> Option<PathBuf> {
+/// Builds the Go program `isolation`, and returns its path.
+fn go_program() -> PathBuf {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/programs/go");
     let binary = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("isolation");
     let built = Command::new("go")
@@ -30,20 +31,16 @@ fn go_program() -> Option<PathBuf> {
         .current_dir(directory)
         .env("GOFLAGS", "-modcacherw")
         .status();
-    match built {
-        Ok(status) => {
-            assert!(status.success(), "the program does not compile");
-            Some(binary)
-        }
-        Err(_) => {
-            println!("skipped the writes by Go's client: Go is not installed");
-            None
-        }
-    }
+    assert!(
+        built.expect("Go is installed").success(),
+        "the program does not compile"
+    );
+    binary
 }
 
 /// Catches: writes through a member that is cut off time out, although the other members have a quorum, or are executed
 /// twice because a client repeats them.
+#[needs(namespaces, "go")]
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_of_an_isolated_member_use_the_others() {
     // Also outside the namespace, which cannot reach Go's module proxy.
@@ -52,13 +49,7 @@ async fn clients_of_an_isolated_member_use_the_others() {
         return;
     }
     let mut cluster = Setup::default().prepare(3);
-    let network = match Network::around(&mut cluster) {
-        Ok(network) => network,
-        Err(reason) => {
-            println!("skipped: {reason}");
-            return;
-        }
-    };
+    let network = Network::around(&mut cluster).expect("a network");
     cluster.start_all();
     cluster.wait_ready().await;
     // The harder case: the isolated member was the leader.
@@ -80,14 +71,12 @@ async fn clients_of_an_isolated_member_use_the_others() {
     for number in 0..10 {
         put(&endpoints, &format!("isolated/{number}")).expect("the other members have a quorum");
     }
-    if let Some(program) = program {
-        let status = Command::new(program)
-            .env("ENDPOINTS", endpoints.join(","))
-            .env("SECONDS", "5")
-            .env("STRICT", "1")
-            .status();
-        assert!(status.expect("it was built").success(), "writes have failed");
-    }
+    let status = Command::new(program)
+        .env("ENDPOINTS", endpoints.join(","))
+        .env("SECONDS", "5")
+        .env("STRICT", "1")
+        .status();
+    assert!(status.expect("it was built").success(), "writes have failed");
     // The first connection after that of a refused client can be closed.
     let status = eventually(TIMEOUT, async || cluster.status(isolated).await).await;
     assert_eq!(status.leader(), 0);

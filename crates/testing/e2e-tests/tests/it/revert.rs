@@ -1,8 +1,9 @@
 //! `quorateutl revert`: back to etcd on the same data directory.
 
-use crate::mixed_cluster::{etcd_binary, move_leader, set_program, start_etcds};
-use e2e_tests::{Authority, Cluster, Member, ResumingWatch, Setup, SteadyClient, binary};
+use crate::mixed_cluster::{move_leader, set_program, start_etcds};
+use e2e_tests::{Authority, Cluster, Member, ResumingWatch, Setup, SteadyClient, binary, etcd_binary};
 use etcd_client::LockOptions;
+use prerequisites::needs;
 use std::process::Command;
 
 /// Converts the data directory of a member. Returns the message of a failure.
@@ -45,9 +46,10 @@ async fn a_killed_member_keeps_every_write() {
 
 /// Migrates there and back twice, the second time with `kill -9`, while clients write, watch and hold a lock. Each
 /// member leads when it is stopped. The first pass only restarts etcd, for a comparison of the gaps.
+#[needs(etcd)]
 #[tokio::test(flavor = "multi_thread")]
 async fn members_change_their_program_in_place() {
-    let Some(etcd) = etcd_binary() else { return };
+    let etcd = etcd_binary();
     let authority = Authority::new();
     let mut cluster = start_etcds(&etcd, 3, Setup::default().peer_tls(&authority)).await;
     let mut holder = cluster.client().await;

@@ -1,6 +1,7 @@
 //! Failing system calls on a member's files, one after the other.
 
 use e2e_tests::{Cluster, Fault, LdPreload, Setup, Writer};
+use prerequisites::needs;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -82,12 +83,9 @@ impl FaultTest {
 
 /// Catches a failed sync that is retried or ignored, a short write treated as complete, and a start that fails on what
 /// the fault has left.
+#[needs("cc", exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_system_call_loses_no_acknowledged_write() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
-    let Some(library) = LdPreload::build() else { return };
     let most: u32 = std::env::var("FAULT_CALLS").map_or(3, |text| text.parse().expect("a number"));
     let mut tried = 0;
     let mut ended = 0;
@@ -108,7 +106,7 @@ async fn failed_system_call_loses_no_acknowledged_write() {
         // Each call gets its own data directory, so that its first calls belong to the first start.
         let mut test = FaultTest {
             cluster: Setup::default().prepare(1),
-            library: LdPreload::build().expect("the library compiles again"),
+            library: LdPreload::build().expect("a C compiler is installed"),
             round: 0,
         };
         let mut nth = 1;
@@ -132,7 +130,6 @@ async fn failed_system_call_loses_no_acknowledged_write() {
             nth += 1 + step * 4;
         }
     }
-    drop(library);
     println!("{tried} faults, {ended} of them ended the process");
     assert!(tried >= 20, "only {tried} faults were reached");
 }

@@ -3,6 +3,7 @@
 
 use e2e_tests::{Cluster, Setup, TcpProxy, WatcherConfig, Watchers, connect, eventually};
 use etcd_client::{Compare, CompareOp, Txn, TxnOp, WatchFilterType};
+use prerequisites::needs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
@@ -145,11 +146,9 @@ impl Changes {
 
 /// Catches events that are lost, duplicated, late or wrong when a stream restarts, or when a watcher switches between
 /// stored history and events in memory.
+#[needs(exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn watchers_receive_every_event_despite_faults() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     let setup = Setup::default()
         .flag("--snapshot-count=100")
         .flag("--snapshot-catchup-entries=10")
@@ -190,11 +189,9 @@ async fn watchers_receive_every_event_despite_faults() {
 }
 
 /// Catches watchers that are not notified of a compaction, or do not resume after it.
+#[needs(exclusive_machine)]
 #[tokio::test(flavor = "multi_thread")]
 async fn watchers_resume_after_compaction() {
-    if !e2e_tests::has_exclusive_machine() {
-        return;
-    }
     let cluster = Setup::default()
         .flag("--watch-progress-notify-interval=200ms")
         .start(3)

@@ -1,6 +1,7 @@
 //! Compares the instructions of each operation with a ceiling. The count of callgrind is nearly the same on every run
 //! and machine, so a slower hot path is found without a clock.
 
+use prerequisites::needs;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -21,20 +22,16 @@ const RECORD: &str = "QUORATE_RECORD_COSTS";
 
 /// Fault: the path of every request has an additional copy, scan or allocation. Also fails for a ceiling far above the
 /// count, which would hide the next such fault.
+#[needs("valgrind")]
 #[test]
+#[cfg_attr(
+    not(all(target_arch = "x86_64", debug_assertions)),
+    ignore = "ceilings exist only for test builds on x86-64"
+)]
 fn no_operation_takes_more_instructions_than_its_ceiling() {
-    if !cfg!(all(target_arch = "x86_64", debug_assertions)) {
-        println!("skipped: ceilings exist only for test builds on x86-64");
-        return;
-    }
-    let version = Command::new("valgrind").arg("--version").output();
-    assert!(
-        version.is_ok_and(|output| output.status.success()),
-        "valgrind is required: apt-get install valgrind"
-    );
     let counts = count_all();
     if std::env::var_os(RECORD).is_some() {
-        return record(&counts);
+        record(&counts);
     }
     let ceilings = ceilings();
     let wrong: Vec<String> = counts
