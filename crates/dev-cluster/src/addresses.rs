@@ -51,9 +51,10 @@ impl Ports {
         let reserved = (first..first + u16::from(MEMBERS)).map(|port| {
             let name = SocketAddr::from_abstract_name(format!("quorate-dev-{port}"));
             let reserved = name.and_then(|name| UnixListener::bind_addr(&name));
-            // Checks the port with the same kind of bind as the member.
-            let free = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
-            free.and(reserved).map_err(|error| (port, error))
+            // Checks the port with the same kind of bind as the member. Only the owner of the reservation may do that:
+            // a member that binds the port during the check would fail.
+            let free = |reserved| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map(|_| reserved);
+            reserved.and_then(free).map_err(|error| (port, error))
         });
         Ok(Ports {
             first,
@@ -159,6 +160,19 @@ mod tests {
     fn two_runs_at_once_get_different_ports() {
         let (one, other) = (Ports::reserve(None).unwrap(), Ports::reserve(None).unwrap());
         assert!(one.first.abs_diff(other.first) >= u16::from(MEMBERS));
+    }
+
+    /// Fault: a run that looks for free ports occupies that of another run, whose member then cannot start.
+    #[test]
+    fn a_search_leaves_reserved_ports_free() {
+        let ports = Ports::reserve(None).unwrap();
+        std::thread::scope(|scope| {
+            let search = scope.spawn(|| (0..20_000).all(|_| Ports::try_reserve(ports.first).is_err()));
+            while !search.is_finished() {
+                TcpListener::bind((Ipv4Addr::LOCALHOST, ports.first)).expect("the port is free");
+            }
+            assert!(search.join().unwrap(), "the ports were reserved twice");
+        });
     }
 
     #[test]

@@ -144,14 +144,25 @@ async fn waiting(files: &Path) -> Child {
         "echo $ETCDCTL_ENDPOINTS > {0}.new; mv {0}.new {0}; exec sleep 60",
         started.display()
     );
-    let run = dev(files, &["--", "sh", "-c", &program])
+    let log = tempfile::NamedTempFile::new().expect("a file for the output");
+    let output = || log.as_file().try_clone().expect("another handle on the file");
+    let mut run = dev(files, &["--", "sh", "-c", &program])
+        .stdout(output())
+        .stderr(output())
         .spawn()
         .expect("quorate starts");
-    e2e_tests::eventually(Duration::from_secs(30), || async {
-        anyhow::ensure!(started.exists(), "the program has not started");
-        Ok(())
-    })
-    .await;
+    // Longer than the time after which quorate itself names the member that is not ready.
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(100);
+    while !started.exists() {
+        let status = run.try_wait().expect("a child can be waited for");
+        if status.is_some() || tokio::time::Instant::now() > deadline {
+            _ = run.kill();
+            _ = run.wait();
+            let output = std::fs::read_to_string(log.path()).unwrap_or_default();
+            panic!("the program has not started; quorate's status is {status:?}, and its output:\n{output}");
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     run
 }
 

@@ -5,7 +5,6 @@ use e2e_tests::{
     Authority, Cluster, Setup, WatcherConfig, Watchers, Writer, binary, eventually, get, server_binary,
 };
 use etcd_client::{Client, ConnectOptions, GetOptions, LockOptions, Permission, PutOptions};
-use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -14,13 +13,13 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 struct Proxy {
     process: Child,
     port: u16,
+    _reserved: tokio::net::TcpSocket,
 }
 
 impl Proxy {
     async fn start(endpoints: &[String], flags: &[&str]) -> Proxy {
-        let free = TcpListener::bind("127.0.0.1:0").unwrap();
+        let free = e2e_tests::reserve_port();
         let port = free.local_addr().unwrap().port();
-        drop(free);
         let process = Command::new(server_binary())
             .args(["grpc-proxy", "start"])
             .arg(format!("--endpoints={}", endpoints.join(",")))
@@ -30,7 +29,11 @@ impl Proxy {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        let proxy = Proxy { process, port };
+        let proxy = Proxy {
+            process,
+            port,
+            _reserved: free,
+        };
         eventually(TIMEOUT, || async {
             Ok(tokio::net::TcpStream::connect(("127.0.0.1", port)).await?)
         })
@@ -246,11 +249,8 @@ async fn the_proxy_uses_tls_on_both_sides() {
         .flag(&format!("--key-file={key}"))
         .secure(true, false);
     let cluster = setup.launch(1);
-    let metrics = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
+    let reserved = e2e_tests::reserve_port();
+    let metrics = reserved.local_addr().unwrap().port();
     let flags = [
         format!("--cacert={}", authority.file()),
         format!("--cert-file={certificate}"),

@@ -1,20 +1,19 @@
 //! `quorate gateway`: a TCP proxy in front of a cluster.
 
 use e2e_tests::{Cluster, eventually, server_binary};
-use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 struct Gateway {
     process: Child,
     address: String,
+    _reserved: tokio::net::TcpSocket,
 }
 
 impl Gateway {
     fn start(endpoints: &[String]) -> Gateway {
-        let free = TcpListener::bind("127.0.0.1:0").unwrap();
+        let free = e2e_tests::reserve_port();
         let address = free.local_addr().unwrap().to_string();
-        drop(free);
         let process = Command::new(server_binary())
             .args(["gateway", "start", "--retry-delay=100ms"])
             .arg(format!("--endpoints={}", endpoints.join(",")))
@@ -22,7 +21,11 @@ impl Gateway {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        Gateway { process, address }
+        Gateway {
+            process,
+            address,
+            _reserved: free,
+        }
     }
 }
 
