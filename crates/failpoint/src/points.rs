@@ -180,7 +180,17 @@ pub fn evaluate(name: &'static str) -> Outcome {
 }
 
 /// Like [`evaluate`], but also sleeps. Returns the text of a `return` action.
+// Inlined, because the instruction counts are taken in a build with failpoints.
+#[inline(always)]
 pub fn sync(name: &'static str) -> Option<String> {
+    match ACTIVE.load(Ordering::Relaxed) {
+        0 => None,
+        _ => evaluate_and_sleep(name),
+    }
+}
+
+#[cold]
+fn evaluate_and_sleep(name: &'static str) -> Option<String> {
     let outcome = evaluate(name);
     if let Some(pause) = outcome.pause {
         #[expect(clippy::disallowed_methods, reason = "that is what it is for")]
