@@ -28,7 +28,19 @@ jobs:
           key: rocksdb-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('scripts/rocksdb', 'Cargo.lock') }}
           restore-keys: rocksdb-${{ runner.os }}-${{ runner.arch }}-
       - run: rustup update --no-self-update stable
-      - run: scripts/test
+      - name: Download etcd 3.7
+        env:
+          VERSION: v3.7.1
+          SHA256: e8cd3fa8064c98137c5dbd78b76f969417ace84efb83c481041d7a52ffdd8fb9
+        working-directory: ${{ runner.temp }}
+        run: |
+          name=etcd-$VERSION-linux-amd64
+          curl --fail --location --retry 3 --remote-name "https://github.com/etcd-io/etcd/releases/download/$VERSION/$name.tar.gz"
+          sha256sum --check <<<"$SHA256  $name.tar.gz"
+          tar --extract --file "$name.tar.gz"
+          echo "ETCD_BIN=$PWD/$name/etcd" >>"$GITHUB_ENV"
+      # Network faults and full disks need root.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
 
   # The server runs only on Linux, but its tools also run on the laptops of operators.
   macos:

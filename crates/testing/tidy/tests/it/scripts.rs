@@ -97,3 +97,61 @@ fn rocksdb_continues_after_a_full_disk() {
     let (success, text) = compile(9_000_000);
     assert!(success && text.contains("RocksDB compiled"), "{text}");
 }
+
+/// Fault: the total hides a skipped test or a crashed binary, or counts the output of a test as results.
+#[test]
+fn summary_adds_up_all_test_binaries() {
+    let cache = tempfile::tempdir().unwrap();
+    let log = "     Running tests/a.rs (a)\nrunning 4 tests\ntest slow ... ignored, needs Go\ntest bad ... FAILED\n\
+               running 1 test\ntest result: ok. 1 passed; 0 failed; 0 ignored; 0 measured\n\
+               test result: FAILED. 2 passed; 1 failed; 1 ignored; 0 measured\n     \
+               Running tests/b.rs (b)\nrunning 9 tests\n   \
+               Doc-tests c\nrunning 5 tests\ntest result: ok. 5 passed; 0 failed; 0 ignored; 0 measured\n";
+    std::fs::write(cache.path().join("log"), log).unwrap();
+    let (success, text) = bash(cache.path(), "scripts/test-summary $QUORATE_CACHE/log");
+    assert!(!success);
+    assert_eq!(
+        text,
+        "skipped: slow, needs Go\nfailed: bad\nfailed: tests/b.rs (b) ended without a result\n\
+         7 passed, 2 failed, 1 skipped\n"
+    );
+}
+
+/// Fault: a wrong `ETCD_BIN` is replaced silently, so that another version is tested than the one asked for.
+#[test]
+fn chosen_etcd_is_checked() {
+    let cache = tempfile::tempdir().unwrap();
+    for (version, tools, usable, expected) in [
+        ("3.4.23", "etcdctl", false, "it is older than 3.5"),
+        ("3.7.1", "etcdctl", false, "etcdutl is not beside it"),
+        ("3.7.1", "etcdutl", true, "/etcd\n"),
+    ] {
+        let script = format!(
+            r#"export ETCD_BIN=$QUORATE_CACHE/etcd
+            printf '#!/bin/sh\necho etcd Version: {version}\n' >"$ETCD_BIN"
+            chmod +x "$ETCD_BIN" && cp "$ETCD_BIN" "$QUORATE_CACHE/{tools}" && scripts/etcd"#
+        );
+        let (success, text) = bash(cache.path(), &script);
+        assert!(success == usable && text.contains(expected), "{text}");
+    }
+}
+
+/// Fault: a release has failpoints or seeded bugs. The tests cannot notice it, because their build has both.
+#[test]
+fn releases_have_no_features_for_tests() {
+    let cache = tempfile::tempdir().unwrap();
+    let tree = "cargo tree --offline --locked -p server -p ctl -p utl --edges normal --prefix none --format '{p} [{f}]'";
+    let (success, text) = bash(cache.path(), tree);
+    assert!(success, "{text}");
+    for name in ["failpoint ", "seeded-bugs "] {
+        let line = text.lines().find(|line| line.starts_with(name));
+        assert!(line.is_some_and(|line| line.contains(" []")), "{name}: {line:?}");
+    }
+    for file in ["scripts/release", "scripts/image", "Dockerfile"] {
+        let text = crate::read(Path::new(file)).expect(file);
+        assert!(
+            !text.contains("failpoint") && !text.contains("--all-features"),
+            "{file}"
+        );
+    }
+}
