@@ -40,6 +40,7 @@ fn store_of_another_process_is_locked() {
             open(Path::new(&path), Options::default()),
             Err(Error::Locked { .. })
         ));
+        // Not a skip: this is the other process.
         return;
     }
     let scratch = tempfile::tempdir().unwrap();

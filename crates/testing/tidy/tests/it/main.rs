@@ -7,6 +7,7 @@ mod language;
 mod links;
 mod names;
 mod scripts;
+mod skips;
 mod tutorials;
 
 use std::path::{Path, PathBuf};
