@@ -60,15 +60,19 @@ impl Writer {
     /// Waits for this many further acknowledged writes.
     pub async fn progress(&self, more: u64) {
         let goal = self.count() + more;
-        crate::eventually(crate::cluster::TIMEOUT, || async {
-            anyhow::ensure!(
-                self.count() >= goal,
-                "{} of {goal} writes acknowledged",
-                self.count()
-            );
-            Ok(())
-        })
-        .await;
+        // Each step has its own timeout, so that a slow machine is not taken for a cluster that hangs.
+        while self.count() < goal {
+            let step = goal.min(self.count() + 100);
+            crate::eventually(crate::cluster::TIMEOUT, || async {
+                anyhow::ensure!(
+                    self.count() >= step,
+                    "{} of {goal} writes acknowledged",
+                    self.count()
+                );
+                Ok(())
+            })
+            .await;
+        }
     }
 
     /// Stops writing. Returns all acknowledged writes.

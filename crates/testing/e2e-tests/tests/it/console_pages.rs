@@ -340,6 +340,7 @@ async fn screenshots() {
     });
     let mut tab = browser.tab().await;
     tab.open(&address(&cluster.members[0], "overview")).await;
+    tab.wait_for("Boolean(document.querySelector('h1'))").await;
     if kept.is_some() {
         // The charts show the last minute.
         tokio::time::sleep(Duration::from_secs(62)).await;

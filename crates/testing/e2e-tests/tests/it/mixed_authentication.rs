@@ -167,14 +167,31 @@ async fn root_promotes_a_learner_through_a_follower_of_etcd() {
     let learner = cluster.add_member(true).await;
     cluster.members[learner].start();
     let id = cluster.member_id(learner).await;
+    let status = cluster.status(1).await.expect("a status");
+    let version: Vec<u32> = status
+        .version()
+        .split('.')
+        .map_while(|part| part.parse().ok())
+        .collect();
     let mut admin = cluster.client_of(0).await;
     admin.user_add("root", "root", None).await.expect("a user");
     admin.user_grant_role("root", "root").await.expect("granted");
     admin.auth_enable().await.expect("authentication is on");
     let options = ConnectOptions::new().with_user("root", "root");
-    let root = Client::connect(&cluster.endpoints()[..1], Some(options))
-        .await
-        .expect("a login");
+    let login = async |member: usize| {
+        let endpoint = [cluster.members[member].endpoint()];
+        Client::connect(endpoint, Some(options.clone()))
+            .await
+            .expect("a login")
+    };
+    let mut root = login(0).await;
+    // An older leader ignores the token of a forwarded promotion, also from etcd. It must be asked directly.
+    if version < vec![3, 5, 28] || (vec![3, 6, 0]..vec![3, 6, 6]).contains(&version) {
+        root.member_promote(id)
+            .await
+            .expect_err("the leader ignores the token");
+        root = login(1).await;
+    }
     eventually(Duration::from_secs(30), || async {
         Ok(root.clone().member_promote(id).await?)
     })

@@ -21,13 +21,13 @@ pub fn set_program(cluster: &mut Cluster, member: usize, etcd: Option<&PathBuf>)
     member.set_binary(&etcd.cloned().unwrap_or_else(server_binary));
 }
 
-/// Returns what `quoratectl migrate status` prints.
+/// Returns what `quoratectl migrate status` prints, including errors.
 fn migration_status(cluster: &Cluster) -> String {
     let output = Command::new(binary("QUORATECTL_BIN", "quoratectl"))
         .args(["--endpoints", &cluster.endpoints().join(","), "migrate", "status"])
         .output()
         .expect("quoratectl runs");
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
 /// Starts a cluster of etcds.
