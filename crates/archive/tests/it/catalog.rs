@@ -138,6 +138,7 @@ proptest! {
     /// Fault: a restore skips entries, or stops before the end of the log.
     #[test]
     fn a_plan_has_no_gaps_and_reaches_as_far_as_possible(objects in objects()) {
+        // Not a skip: the property is about the cases that have a plan.
         let Ok((mut reached, segments, _)) = plan(&objects, Target::Latest) else { return Ok(()) };
         for (first, last) in segments {
             prop_assert!(first <= reached + 1 && last > reached);

@@ -276,6 +276,7 @@ async fn a_long_outage_leads_to_a_new_snapshot() {
     for _ in 0..1000 {
         let found = setup.restore();
         if matches!(found, Ok((99, 99))) {
+            // Not a skip: the awaited snapshot exists.
             return;
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -58,8 +58,9 @@ fn skips(text: &str) -> Vec<usize> {
     let (mut is_test, mut previous) = (false, "");
     for (number, line) in text.lines().enumerate() {
         let trimmed = line.trim_start();
+        let continues_string = previous.ends_with('\\');
         let is_exempt = std::mem::replace(&mut previous, trimmed).starts_with(EXEMPTION);
-        if trimmed.is_empty() || trimmed.starts_with("//") {
+        if continues_string || trimmed.is_empty() || trimmed.starts_with("//") {
             continue;
         }
         // Every second part is the content of a string.
