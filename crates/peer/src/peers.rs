@@ -13,7 +13,7 @@ use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::{LeaseKeepAlivesRequest, MemberStatusRequest, RaftBatch};
 use bytes::Bytes;
 use distributed_tracing::TracedRequest;
-use futures::stream::BoxStream;
+use futures::stream::{BoxStream, FuturesOrdered, StreamExt};
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::console::v1::MemberStatus;
 use model::{MemberId, Rejection};
@@ -35,6 +35,9 @@ const SELF_ANNOUNCED_MAX: usize = 16;
 
 /// Snapshots sent concurrently. Each takes disk and network bandwidth that other traffic needs too.
 const SENDING_MAX: usize = 2;
+
+/// Concurrent calls that replace one batch of keep-alives. A connection has 256 streams, which other calls need too.
+const SINGLE_KEEP_ALIVES_MAX: usize = 32;
 
 /// Options for [`Peers::new`].
 pub struct Options {
@@ -189,11 +192,49 @@ impl Peers {
 
     /// Renews leases at `leader`, in order. Returns the TTLs of the first ones, at least of one.
     pub async fn keep_alives(&self, leader: MemberId, ids: Vec<i64>) -> Result<Vec<i64>, Error> {
-        let request = LeaseKeepAlivesRequest { ids };
+        let request = LeaseKeepAlivesRequest { ids: ids.clone() };
         let response = self.ask(leader, request, async |mut client, request| {
-            client.lease_keep_alives(request).await
+            match client.lease_keep_alives(request).await {
+                // Not remembered, because the leader can restart with another version at any time.
+                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
+                response => Ok(response?.map(Some)),
+            }
         });
-        Ok(response.await?.ttls)
+        match response.await? {
+            Some(response) => Ok(response.ttls),
+            None => self.keep_alives_singly(leader, ids).await,
+        }
+    }
+
+    /// Renews the first leases with one call each, for a leader that does not serve batches.
+    async fn keep_alives_singly(&self, leader: MemberId, mut ids: Vec<i64>) -> Result<Vec<i64>, Error> {
+        ids.truncate(SINGLE_KEEP_ALIVES_MAX);
+        let calls = ids
+            .into_iter()
+            .map(|id| self.keep_alive(leader, pb::LeaseKeepAliveRequest { id }));
+        let mut responses: FuturesOrdered<_> = calls.collect();
+        let mut ttls = Vec::new();
+        while let Some(response) = responses.next().await {
+            match response {
+                Ok(response) => ttls.push(response.ttl),
+                Err(error) if ttls.is_empty() => return Err(error),
+                // The caller asks again, beginning with this one.
+                Err(_) => break,
+            }
+        }
+        Ok(ttls)
+    }
+
+    /// Renews one lease at `leader`. A leader of release 5c7bd85 serves only [`Peers::keep_alives`].
+    pub async fn keep_alive(
+        &self,
+        leader: MemberId,
+        request: pb::LeaseKeepAliveRequest,
+    ) -> Result<pb::LeaseKeepAliveResponse, Error> {
+        self.ask(leader, request, async |mut client, request| {
+            client.lease_keep_alive(request).await
+        })
+        .await
     }
 
     /// Queries `leader` for the remaining time to live of a lease.

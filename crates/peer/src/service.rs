@@ -144,6 +144,20 @@ impl Peer for Service {
         into_response(ttls.map(|ttls| LeaseKeepAlivesResponse { ttls }))
     }
 
+    async fn lease_keep_alive(
+        &self,
+        request: Request<pb::LeaseKeepAliveRequest>,
+    ) -> Result<Response<pb::LeaseKeepAliveResponse>, Status> {
+        self.authenticate(&request)?;
+        let id = request.into_inner().id;
+        let ttls = self.requests.keep_alives(vec![id]).await;
+        // A TTL of 0 would tell the client that its lease is gone.
+        let ttl = ttls.and_then(|ttls| ttls.first().copied().ok_or(Rejection::Timeout));
+        // The caller adds its own header for its client.
+        let header = None;
+        into_response(ttl.map(|ttl| pb::LeaseKeepAliveResponse { header, id, ttl }))
+    }
+
     async fn lease_time_to_live(
         &self,
         request: Request<pb::LeaseTimeToLiveRequest>,

@@ -1,9 +1,12 @@
 //! Tests of requests that one member forwards to another.
 
 use crate::util::Node;
+use hyper::body::Incoming;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use model::pb::etcdserverpb as pb;
 use model::{MemberId, Rejection};
 use peer::Error;
+use tokio::net::TcpListener;
 
 #[tokio::test]
 async fn forwarded_requests_return_the_response() {
@@ -73,4 +76,67 @@ async fn version_of_tries_all_urls() {
         (versions.server.as_str(), versions.cluster.as_str()),
         ("3.7.1", "3.7.0")
     );
+}
+
+#[tokio::test]
+async fn single_keep_alives_are_served() {
+    let (a, b) = (Node::start(1).await, Node::start(2).await);
+    a.add_peer(&b);
+    a.connected(&b).await;
+    let renew = |id| a.peers.keep_alive(b.id, pb::LeaseKeepAliveRequest { id });
+    let response = renew(7).await.expect("response");
+    assert_eq!((response.id, response.ttl), (7, 7));
+    assert!(matches!(
+        renew(404).await,
+        Err(Error::Rejected(Rejection::LeaseNotFound))
+    ));
+    b.requests.removed.lock().expect("lock").insert(a.id);
+    assert!(matches!(renew(7).await, Err(Error::Unexpected { .. })));
+}
+
+/// Starts a proxy that makes the member look like one without `LeaseKeepAlives`. Returns its URL.
+async fn without_batches(member: &Node) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
+    let url = format!("http://{}", listener.local_addr().expect("address"));
+    let mut client = hyper_util::client::legacy::Client::builder(TokioExecutor::new());
+    let (client, target) = (client.http2_only(true).build_http(), member.url.clone());
+    let forward = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
+        let path = request.uri().path().replace("LeaseKeepAlives", "Unknown");
+        *request.uri_mut() = format!("{target}{path}").parse().expect("URI");
+        client.request(request)
+    });
+    tokio::spawn(async move {
+        while let Ok((socket, _)) = listener.accept().await {
+            let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+            tokio::spawn(server.serve_connection(TokioIo::new(socket), forward.clone()));
+        }
+    });
+    url
+}
+
+#[tokio::test]
+async fn keep_alives_fall_back_to_single_calls() {
+    let (a, b) = (Node::start(1).await, Node::start(2).await);
+    a.peers.add(b.id, vec![without_batches(&b).await]);
+    a.connected(&b).await;
+    let renew = async |ids: Vec<i64>| loop {
+        match a.peers.keep_alives(b.id, ids.clone()).await {
+            // The timeout of these members is short for a busy machine.
+            Err(Error::TimedOut { .. }) => {}
+            result => break result,
+        }
+    };
+    let ttls = renew(vec![7, 8, 404, 9]).await.expect("response");
+    assert!(ttls == [7, 8] || ttls == [7], "{ttls:?}");
+    let rejected = renew(vec![404, 9]).await;
+    assert!(matches!(rejected, Err(Error::Rejected(Rejection::LeaseNotFound))));
+    // The fake leader returns the ID as the TTL.
+    let ids: Vec<i64> = (1..=100).collect();
+    let mut ttls = Vec::new();
+    while ttls.len() < ids.len() {
+        let renewed = renew(ids[ttls.len()..].to_vec()).await.expect("response");
+        assert!((1..ids.len()).contains(&renewed.len()), "{renewed:?}");
+        ttls.extend(renewed);
+    }
+    assert_eq!(ttls, ids);
 }
