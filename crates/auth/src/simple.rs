@@ -51,7 +51,8 @@ impl SimpleTokens {
 
     pub fn identify(&self, token: &str, now: Duration, revision: u64) -> Result<Identity, Rejection> {
         let tokens = self.tokens.read();
-        let found = tokens.get(token).ok_or(Rejection::InvalidAuthToken)?;
+        let found = tokens.get(token).or_else(|| tokens.get(&from_old_form(token)?));
+        let found = found.ok_or(Rejection::InvalidAuthToken)?;
         let now = millis(now);
         if found.deadline.load(Ordering::Relaxed) <= now {
             return Err(Rejection::InvalidAuthToken);
@@ -61,6 +62,12 @@ impl SimpleTokens {
             user: found.user.to_string(),
             revision,
         })
+    }
+
+    /// Returns whether the token is a known one in the form of [`from_old_form`].
+    pub fn has_old_form(&self, token: &str) -> bool {
+        let tokens = self.tokens.read();
+        !tokens.contains_key(token) && from_old_form(token).is_some_and(|token| tokens.contains_key(&token))
     }
 
     pub fn remove_expired(&self, now: Duration) {
@@ -112,6 +119,12 @@ pub(crate) fn index_of(token: &str) -> Option<LogIndex> {
     is_number.then(|| index.parse().ok()).flatten().map(LogIndex)
 }
 
+/// Converts a token that a member of release 2679cb8 issued. It names its own entry instead of the one before.
+fn from_old_form(token: &str) -> Option<String> {
+    let (prefix, _) = token.split_once('.')?;
+    Some(format!("{prefix}.{}", index_of(token)?.0.checked_sub(1)?))
+}
+
 fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(UNSET)
 }
@@ -142,6 +155,21 @@ mod tests {
             assert_eq!(user(&tokens, &token, seconds).as_deref(), Some("ada"));
         }
         assert_eq!(user(&tokens, &token, 1898), None);
+    }
+
+    #[test]
+    fn a_token_may_name_its_own_entry() {
+        let tokens = SimpleTokens::new(at(300));
+        let token = tokens.assign("ada", PREFIX, LogIndex(12));
+        assert_eq!(user(&tokens, "abcdefghijklmnop.13", 0).as_deref(), Some("ada"));
+        assert!(tokens.has_old_form("abcdefghijklmnop.13") && !tokens.has_old_form(&token));
+        for other in [
+            "abcdefghijklmnop.11",
+            "abcdefghijklmnop.14",
+            "abcdefghijklmnoq.13",
+        ] {
+            assert_eq!(user(&tokens, other, 0), None);
+        }
     }
 
     #[test]

@@ -82,6 +82,7 @@ impl Tokens {
     pub fn required_index(&self, token: &str) -> Option<LogIndex> {
         match &self.kind {
             // The token names the entry before the one that created it.
+            Kind::Simple(tokens) if tokens.has_old_form(token) => simple::index_of(token),
             Kind::Simple(_) => simple::index_of(token).map(|before| LogIndex(before.0.saturating_add(1))),
             Kind::Jwt(_) | Kind::None => None,
         }
