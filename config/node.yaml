@@ -75,8 +75,7 @@ discovery-config:
     auth:
       username: ""
       password: ""
-# 3. A discovery URL. A Quorate cluster returns one for: curl -X POST 'http://MEMBER:2379/new?size=3'
-#    The member needs `enable-discovery-service`.
+# 3. A discovery URL. A Quorate cluster returns one for: curl 'http://MEMBER:2379/new?size=3'
 discovery: ""
 
 # --- TLS --------------------------------------------------------------------------------------------------------------
@@ -259,8 +258,9 @@ enable-grpc-gateway: true
 cors: ""
 # Host names that HTTP requests without TLS can use. A list protects against DNS rebinding. "*" means all.
 host-whitelist: "*"
-# Serve discovery URLs, through which the members of a new cluster can find each other.
-enable-discovery-service: false
+# Serve discovery URLs, through which the members of a new cluster can find each other. With authentication,
+# they need a user who may write to /_etcd/registry/.
+enable-discovery-service: true
 # Serve the console: search, history and decoded values for web pages and quoratectl.
 enable-console: true
 # A FileDescriptorSet with the types of Kubernetes objects. Without it, the console shows numbers instead of most of their

@@ -207,7 +207,7 @@ flags! {
             "Web origins that may call the JSON API; *: all [none]";
         "host-whitelist" List, "HOSTS", "*" => Full,
             "Host names allowed in HTTP requests without TLS";
-        "enable-discovery-service" Bool, "", "false" => Full,
+        "enable-discovery-service" Bool, "", "true" => Full,
             "Serve discovery URLs to the members of new clusters";
         "enable-console" Bool, "", "true" => Full,
             "Serve the console, with search and history of keys";
