@@ -151,7 +151,7 @@ impl Default for Options {
             not_serving_on_defragment: false,
             snapshot_writer: None,
             version: "3.7.1".into(),
-            discovery_service: false,
+            discovery_service: true,
             console: ConsoleOptions::default(),
             audit: None,
             client_limits: client_limits::Options::default(),

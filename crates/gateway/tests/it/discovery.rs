@@ -12,11 +12,7 @@ use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 
 async fn start() -> Server {
-    Server::with(Options {
-        discovery_service: true,
-        ..Options::default()
-    })
-    .await
+    Server::start().await
 }
 
 async fn request(server: &Server, method: Method, path: &str, body: &str) -> (StatusCode, Value) {
@@ -126,8 +122,12 @@ async fn unknown_tokens_and_invalid_requests_are_rejected() {
 }
 
 #[tokio::test]
-async fn the_service_is_off_by_default() {
-    let server = Server::start().await;
+async fn the_service_can_be_disabled() {
+    let server = Server::with(Options {
+        discovery_service: false,
+        ..Options::default()
+    })
+    .await;
     for (method, path) in [
         (Method::POST, "/new"),
         (Method::GET, "/new"),
@@ -144,14 +144,77 @@ async fn the_service_is_off_by_default() {
     server.stop().await;
 }
 
+async fn get_new(server: &Server, headers: &[(&str, &str)]) -> (StatusCode, String) {
+    let mut request = Request::get("/new?size=3");
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    let (status, _, body) = send(server, request, "").await;
+    (status, body)
+}
+
+const BROWSER: (&str, &str) = ("user-agent", "Mozilla/5.0 (X11; Linux x86_64) Firefox/140.0");
+
+#[tokio::test]
+async fn programs_and_users_create_a_token_with_get() {
+    let server = start().await;
+    let clients: [&[(&str, &str)]; 5] = [
+        &[],
+        &[("user-agent", "curl/7.88.1"), ("accept", "*/*")],
+        &[
+            ("user-agent", "node"),
+            ("accept-language", "*"),
+            ("sec-fetch-mode", "cors"),
+        ],
+        &[("user-agent", "Mozilla/5.0 (Windows NT 10.0) PowerShell/7.4.0")],
+        // The user entered the address.
+        &[
+            BROWSER,
+            ("sec-fetch-site", "none"),
+            ("sec-fetch-mode", "navigate"),
+        ],
+    ];
+    for headers in clients {
+        let (status, url) = get_new(&server, headers).await;
+        assert_eq!(status, StatusCode::OK, "{headers:?}: {url}");
+        let path = format!("{}/_config/size", &url[url.find("/discovery/").unwrap()..]);
+        assert_eq!(
+            request(&server, Method::GET, &path, "").await.1["node"]["value"],
+            "3"
+        );
+    }
+    server.stop().await;
+}
+
 /// A web page can make a browser send a GET with an image tag.
 #[tokio::test]
-async fn get_does_not_create_a_token() {
+async fn web_pages_cannot_create_a_token() {
     let server = start().await;
     let revision = server.node.header().revision;
-    let (status, text) = request(&server, Method::GET, "/new?size=3", "").await;
+    let pages: [&[(&str, &str)]; 6] = [
+        &[BROWSER, ("origin", "https://other.example")],
+        &[
+            BROWSER,
+            ("sec-fetch-site", "cross-site"),
+            ("sec-fetch-mode", "no-cors"),
+        ],
+        &[
+            BROWSER,
+            ("sec-fetch-site", "same-site"),
+            ("sec-fetch-mode", "navigate"),
+        ],
+        // Over plain HTTP to another machine.
+        &[BROWSER],
+        &[("referer", "http://other.example/")],
+        &[("user-agent", "curl/7.88.1"), ("accept-language", "*")],
+    ];
+    for headers in pages {
+        let (status, text) = get_new(&server, headers).await;
+        assert_eq!(status, StatusCode::FORBIDDEN, "{headers:?}");
+        assert!(text.contains("web page"), "{text}");
+    }
+    let (status, _) = request(&server, Method::HEAD, "/new", "").await;
     assert_eq!(status, StatusCode::METHOD_NOT_ALLOWED);
-    assert!(text.as_str().unwrap().contains("POST"), "{text}");
     assert_eq!(server.node.header().revision, revision);
     server.stop().await;
 }

@@ -2,7 +2,7 @@
 //! under a URL and wait there for the others. etcd up to 3.6 uses them (`--discovery`), with its v2 API.
 //!
 //! ```text
-//! POST /new?size=3                        creates a URL for a cluster of three, http://…/discovery/TOKEN
+//! GET, POST or PUT /new?size=3            creates a URL for a cluster of three, http://…/discovery/TOKEN
 //! GET /discovery/TOKEN/_config/size       returns the size of the cluster
 //! GET /discovery/TOKEN                    returns the registered members; with wait=true, the next one to register
 //! PUT /discovery/TOKEN/ID  value=…        registers a member unless the ID exists
@@ -12,6 +12,7 @@
 //! lease, so that unused tokens expire. If authentication is enabled, the `Authorization` header must contain the token
 //! of a user with write permission.
 
+mod browser;
 mod responses;
 mod waiters;
 
@@ -71,7 +72,9 @@ pub(super) async fn handle(connection: &Connection, request: Request<ClientBody>
     let parts: Vec<&str> = path.split('/').skip(1).filter(|part| !part.is_empty()).collect();
     let result = match (request.method(), &parts[..]) {
         (&Method::POST | &Method::PUT, ["new"]) => service.create_token(connection, &request).await,
-        (_, ["new"]) => Ok(post_only()),
+        (&Method::GET, ["new"]) if browser::may_be_hidden_page(request.headers()) => Ok(browser::rejection()),
+        (&Method::GET, ["new"]) => service.create_token(connection, &request).await,
+        (_, ["new"]) => Ok(new_methods()),
         (&Method::GET, ["discovery", token, "_config", "size"]) => service.size(token).await,
         (&Method::GET, ["discovery", token]) => match wait_index(&request) {
             None => service.members(token).await,
@@ -147,10 +150,14 @@ impl Service<'_> {
             Some(_) => "https",
             None => "http",
         };
-        Ok(super::text(
+        let mut response = super::text(
             StatusCode::OK,
             format!("{scheme}://{authority}/discovery/{token}"),
-        ))
+        );
+        // A cache would give the same token to two clusters.
+        let no_store = HeaderValue::from_static("no-store");
+        response.headers_mut().insert(header::CACHE_CONTROL, no_store);
+        Ok(response)
     }
 
     async fn size(&self, token: &str) -> Result<Response<ResponseBody>, Status> {
@@ -348,11 +355,10 @@ fn prefix_end(prefix: &str) -> Bytes {
     end.into()
 }
 
-/// Rejects other methods than POST for `/new`, because a page on any site can make a browser send a GET.
-fn post_only() -> Response<ResponseBody> {
-    let text = "A new discovery URL is created by POST: curl -X POST 'http://.../new?size=3'\n";
-    let mut response = super::text(StatusCode::METHOD_NOT_ALLOWED, text);
-    let methods = HeaderValue::from_static("POST, PUT");
+/// Rejects a method that `/new` does not have.
+fn new_methods() -> Response<ResponseBody> {
+    let mut response = super::method_not_allowed();
+    let methods = HeaderValue::from_static("GET, POST, PUT");
     response.headers_mut().insert(header::ALLOW, methods);
     response
 }

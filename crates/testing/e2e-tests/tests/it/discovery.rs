@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// Starts a member that serves discovery URLs.
 async fn service() -> Cluster {
-    Setup::default().flag("--enable-discovery-service").start(1).await
+    Cluster::start(1).await
 }
 
 /// Prepares members that know each other only through these flags.
@@ -78,7 +78,7 @@ async fn v3_discovery_bootstraps_three_members() {
 async fn v2_discovery_bootstraps_three_members() {
     let service = service().await;
     let port = service.members[0].client_port;
-    let (status, url) = put(port, "/new?size=3", "").await.unwrap();
+    let (status, url) = get(port, "/new?size=3", "").await.unwrap();
     assert_eq!(status, 200);
     let flags = [format!(
         "--discovery={}",
@@ -147,7 +147,10 @@ async fn unknown_token_and_invalid_size_are_rejected() {
     )
     .await;
     refused(format!("--discovery={endpoint}"), "the URL has no token").await;
-    let disabled = Cluster::start(1).await;
+    let disabled = Setup::default()
+        .flag("--enable-discovery-service=false")
+        .start(1)
+        .await;
     refused(
         format!("--discovery={}/discovery/token", disabled.members[0].endpoint()),
         "--enable-discovery-service",
@@ -161,4 +164,19 @@ async fn unknown_token_and_invalid_size_are_rejected() {
     assert_eq!(put(port, "/new?size=0", "").await.unwrap().0, 400);
     assert_eq!(put(port, "/new?size=many", "").await.unwrap().0, 400);
     assert_eq!(get(port, "/discovery/nobody").await.unwrap().0, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_authentication_discovery_needs_a_user() {
+    let service = service().await;
+    let port = service.members[0].client_port;
+    let (_, url) = get(port, "/new?size=3").await.unwrap();
+    let path = &url[url.find("/discovery/").unwrap()..];
+    let mut client = service.client().await;
+    client.user_add("root", "secret", None).await.unwrap();
+    client.user_grant_role("root", "root").await.unwrap();
+    client.auth_enable().await.unwrap();
+    assert_eq!(get(port, "/new?size=3").await.unwrap().0, 401);
+    assert_eq!(get(port, path).await.unwrap().0, 401);
+    assert_eq!(put(port, &format!("{path}/1"), "value=a").await.unwrap().0, 401);
 }
