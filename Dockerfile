@@ -28,6 +28,8 @@ RUN --mount=type=cache,id=quorate,target=/cache,sharing=locked set -eu; \
         strip -o "/out/usr/local/bin/$name" "$CARGO_TARGET_DIR/$PROFILE/$name"; \
     done; \
     install -m 755 config/image/quorate-start config/image/quorate-health /out/usr/local/bin/; \
+    cc -O2 -Wall -Werror -o /out/usr/local/bin/quorate-chown config/image/quorate-chown.c; \
+    chmod 4755 /out/usr/local/bin/quorate-chown; \
     install -m 644 -D config/node.yaml /out/etc/quorate/node.yaml; \
     install -m 644 -D LICENSE /out/usr/share/doc/quorate/LICENSE; \
     install -m 644 -D /etc/ssl/certs/ca-certificates.crt /out/etc/ssl/certs/ca-certificates.crt
@@ -52,6 +54,6 @@ WORKDIR /var/lib/etcd
 VOLUME /var/lib/etcd
 EXPOSE 2379 2380
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["quorate-health"]
-# No ENTRYPOINT: as with etcd's image, a command begins with `etcd`. No ETCD_* variables either: one that is also given as a
-# flag stops the server.
-CMD ["quorate-start"]
+# Runs any command, so that one can begin with `etcd` as with etcd's image. The image sets no ETCD_* variables: one that is
+# also given as a flag stops the server.
+ENTRYPOINT ["quorate-start"]

@@ -14,10 +14,6 @@
 
 x-member: &member
   image: ${QUORATE_IMAGE:-quorate:local}
-  build:
-    context: .
-    args:
-      PROFILE: ${QUORATE_PROFILE:-release}
   restart: unless-stopped
   stop_grace_period: 30s
 
@@ -30,6 +26,11 @@ x-environment: &environment
 services:
   node1:
     <<: *member
+    # Only this service builds or pulls the image. Concurrent builds of one tag can fail.
+    build:
+      context: .
+      args:
+        PROFILE: ${QUORATE_PROFILE:-release}
     hostname: node1
     environment:
       <<: *environment
@@ -41,6 +42,7 @@ services:
 
   node2:
     <<: *member
+    pull_policy: never
     hostname: node2
     environment:
       <<: *environment
@@ -52,6 +54,7 @@ services:
 
   node3:
     <<: *member
+    pull_policy: never
     hostname: node3
     environment:
       <<: *environment
