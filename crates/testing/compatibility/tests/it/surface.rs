@@ -1,0 +1,55 @@
+//! No flag, YAML key, command, route, metric or item of proto/ of a release disappears.
+
+use compatibility::surface::{self, Surface};
+use compatibility::{Build, recorded};
+
+/// Items of each kind that no version has. Catches a probe that accepts everything.
+const INVENTED: &[&str] = &[
+    "call etcdserverpb.KV/Invented one .etcdserverpb.PutRequest one .etcdserverpb.PutResponse",
+    "command quorate invented",
+    "command quorate gateway invented",
+    "command quoratectl invented",
+    "command quoratectl member invented",
+    "command quorateutl snapshot invented",
+    "field etcdserverpb.PutRequest.key 99 TYPE_BYTES",
+    "flag quorate --invented",
+    "flag quorate dev --invented",
+    "flag quorate gateway start --invented",
+    "flag quorate grpc-proxy start --invented",
+    "flag quoratectl --invented",
+    "flag quoratectl get -Z",
+    "flag quoratectl member add --prefix",
+    "flag quorateutl snapshot restore --invented",
+    "key invented",
+    "key storage.invented",
+    "label etcd_server_has_leader invented",
+    "route client GET /invented",
+    "route client POST /v3/kv/invented",
+    "route peer GET /invented",
+    "route peer POST /invented",
+    "value mvccpb.Event.EventType.PUT 99",
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_of_a_release_disappears() {
+    let files = recorded(surface::FILE);
+    assert!(files.len() >= 2, "{files:?}");
+    let invented: Surface = INVENTED.iter().map(|item| (*item).to_owned()).collect();
+    let mut items = invented.clone();
+    for file in files {
+        items.extend(std::fs::read_to_string(file).unwrap().lines().map(str::to_owned));
+    }
+    let missing = surface::missing(&Build::current(), &crate::repository(), &items)
+        .await
+        .unwrap();
+    let lost: Vec<_> = missing.difference(&invented).collect();
+    assert!(
+        lost.is_empty(),
+        "a release had these items, so they must stay: {lost:#?}"
+    );
+    let accepted: Vec<_> = invented.difference(&missing).collect();
+    assert!(
+        accepted.is_empty(),
+        "the probes accept items that do not exist: {accepted:#?}"
+    );
+}
