@@ -242,6 +242,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("linearizability", &[]),
     ("trace-collector", &["otlp"]),
     ("e2e-tests", &["linearizability", "support", "trace-collector"]),
+    ("compatibility", &["e2e-tests"]),
     // Uses only the binaries of the servers.
     ("differential", &["api", "model"]),
     // Applies an etcd's log with the parts of a member.
@@ -286,6 +287,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
             "fuzzing",
             "trace-collector",
             "e2e-tests",
+            "compatibility",
             "differential",
             "log-diff",
         ],
@@ -307,7 +309,10 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("rocksdb", &["storage-rocksdb"]),
     ("fjall", &["storage-fjall"]),
     ("serde_yaml", &["server"]),
-    ("anyhow", &["server", "e2e-tests", "differential", "log-diff"]),
+    (
+        "anyhow",
+        &["server", "e2e-tests", "compatibility", "differential", "log-diff"],
+    ),
 ];
 
 #[test]
