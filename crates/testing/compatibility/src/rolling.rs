@@ -71,9 +71,9 @@ impl Upgrade<'_> {
     async fn restart(&mut self, member: usize, version: Version, with_snapshot: bool) -> Result<()> {
         println!("restarting member {member} as {version:?}");
         let status = self.cluster.members[member].stop().await;
-        // A member ends by the signal that it received, or with status 0.
+        // A member ends by the signal that it received. Release 2679cb8 exits with the status that a shell shows for it.
         ensure!(
-            status.code().is_none_or(|code| code == 0),
+            status.code().is_none_or(|code| code == 0 || code == 143),
             "member {member} ended with {status}"
         );
         self.cluster.members[member].set_binary(&self.builds[version as usize].server);
