@@ -29,7 +29,6 @@ RUN --mount=type=cache,id=quorate,target=/cache,sharing=locked set -eu; \
     done; \
     install -m 755 config/image/quorate-start config/image/quorate-health /out/usr/local/bin/; \
     cc -O2 -Wall -Werror -o /out/usr/local/bin/quorate-chown config/image/quorate-chown.c; \
-    chmod 4755 /out/usr/local/bin/quorate-chown; \
     install -m 644 -D config/node.yaml /out/etc/quorate/node.yaml; \
     install -m 644 -D LICENSE /out/usr/share/doc/quorate/LICENSE; \
     install -m 644 -D /etc/ssl/certs/ca-certificates.crt /out/etc/ssl/certs/ca-certificates.crt
@@ -43,6 +42,8 @@ RUN groupadd --gid 10001 quorate \
     && ln -s quoratectl /usr/local/bin/etcdctl \
     && ln -s quorateutl /usr/local/bin/etcdutl
 COPY --from=build /out /
+# Not every builder copies the set-user-ID bit.
+RUN chmod 4755 /usr/local/bin/quorate-chown
 LABEL org.opencontainers.image.title="Quorate" \
     org.opencontainers.image.description="Strongly consistent key-value store, a drop-in replacement for etcd" \
     org.opencontainers.image.source="https://github.com/quorate/quorate" \
