@@ -94,6 +94,15 @@ pub(super) fn has_command(build: &Build, program: &str, path: &[&str]) -> Result
     if program == "quorate" && PRINTING.contains(&path.join(" ").as_str()) {
         return Ok(build.run(program, path)?.0);
     }
+    // The server's commands report an unknown flag before an unknown word.
+    if let ("quorate", [command, _]) = (program, path)
+        && !build
+            .run(program, &[command, "--help"])?
+            .1
+            .contains(&path.join(" "))
+    {
+        return Ok(false);
+    }
     Ok(build
         .run(program, &[path, &[&format!("--{END}")]].concat())?
         .1
