@@ -12,7 +12,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("distributed-tracing", &[]),
     ("otlp", &["distributed-tracing"]),
     ("model", &[]),
-    ("tls", &[]),
+    ("x509", &[]),
+    ("tls", &["x509"]),
     ("api", &["model"]),
     // Constants in the product. Only the simulator changes them.
     ("seeded-bugs", &[]),
@@ -22,7 +23,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("storage-fjall", &["storage", "support"]),
     ("mvcc", &["failpoint", "model", "storage", "seeded-bugs"]),
     ("lease", &["model"]),
-    ("auth", &["model", "seeded-bugs", "support"]),
+    ("auth", &["model", "seeded-bugs", "support", "x509"]),
     ("membership", &["model"]),
     ("raft-engine", &["failpoint", "wal", "seeded-bugs", "support"]),
     (
@@ -121,7 +122,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "watch",
         ],
     ),
-    ("client", &["api", "model"]),
+    ("client", &["api", "model", "tls"]),
     ("discovery", &["client", "model"]),
     // Knows a cluster only through its API.
     ("grpc-proxy", &["api", "client", "model", "tls"]),
