@@ -1,19 +1,17 @@
-//! JSON Web Tokens (RFC 7519). Signatures use ring, or RustCrypto for P-521, which ring does not support.
+//! JSON Web Tokens (RFC 7519).
 //!
 //! The claims are etcd's: `username`, `revision`, `exp`. The signature algorithm is the configured one, never the one
 //! named in the token.
 
-use crate::keys::{self, Curve, PrivateKey, PublicKey};
-use crate::{Error, Identity};
+use crate::{Error, Identity, keys};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use model::Rejection;
-use p521::ecdsa::signature::{Signer as _, Verifier as _};
-use ring::signature::{self, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair, UnparsedPublicKey};
-use ring::{hmac, rand::SystemRandom};
+use ring::hmac;
 use serde_json::{Value, json};
 use std::fmt;
 use std::time::Duration;
+use x509::{Curve, Hash, KeyType, PrivateKey, PublicKey, Scheme};
 
 const TTL_DEFAULT: Duration = Duration::from_secs(300);
 
@@ -27,22 +25,11 @@ pub(crate) struct Jwt {
 enum Key {
     Secret(hmac::Key),
     Pair {
+        scheme: Scheme,
         /// Absent on members that only verify tokens.
-        private: Option<Signer>,
-        public: Verifier,
+        private: Option<PrivateKey>,
+        public: PublicKey,
     },
-}
-
-enum Signer {
-    Rsa(Box<RsaKeyPair>, &'static dyn signature::RsaEncoding),
-    Ec(EcdsaKeyPair),
-    P521(Box<p521::ecdsa::SigningKey>),
-    Ed25519(Ed25519KeyPair),
-}
-
-enum Verifier {
-    Ring(UnparsedPublicKey<Vec<u8>>),
-    P521(Box<p521::ecdsa::VerifyingKey>),
 }
 
 /// A signing method, by its name in RFC 7518 and 8037.
@@ -99,131 +86,21 @@ impl Method {
         }
     }
 
-    fn rsa(self) -> Option<&'static dyn signature::RsaEncoding> {
-        match self {
-            Method::Rs256 => Some(&signature::RSA_PKCS1_SHA256),
-            Method::Rs384 => Some(&signature::RSA_PKCS1_SHA384),
-            Method::Rs512 => Some(&signature::RSA_PKCS1_SHA512),
-            Method::Ps256 => Some(&signature::RSA_PSS_SHA256),
-            Method::Ps384 => Some(&signature::RSA_PSS_SHA384),
-            Method::Ps512 => Some(&signature::RSA_PSS_SHA512),
-            _ => None,
-        }
-    }
-
-    fn ecdsa(self) -> Option<(Curve, &'static signature::EcdsaSigningAlgorithm)> {
-        match self {
-            Method::Es256 => Some((Curve::P256, &signature::ECDSA_P256_SHA256_FIXED_SIGNING)),
-            Method::Es384 => Some((Curve::P384, &signature::ECDSA_P384_SHA384_FIXED_SIGNING)),
-            _ => None,
-        }
-    }
-
-    /// Returns the verifier for a public key, or `None` if the key type does not match the method.
-    fn verifier(self, public: PublicKey) -> Option<Verifier> {
-        if let (Method::Es512, PublicKey::Ec(Curve::P521, point)) = (self, &public) {
-            return p521::ecdsa::VerifyingKey::from_sec1_bytes(point)
-                .ok()
-                .map(|key| Verifier::P521(Box::new(key)));
-        }
-        let algorithm: &'static dyn signature::VerificationAlgorithm = match (self, &public) {
-            (Method::Rs256, PublicKey::Rsa(_)) => &signature::RSA_PKCS1_2048_8192_SHA256,
-            (Method::Rs384, PublicKey::Rsa(_)) => &signature::RSA_PKCS1_2048_8192_SHA384,
-            (Method::Rs512, PublicKey::Rsa(_)) => &signature::RSA_PKCS1_2048_8192_SHA512,
-            (Method::Ps256, PublicKey::Rsa(_)) => &signature::RSA_PSS_2048_8192_SHA256,
-            (Method::Ps384, PublicKey::Rsa(_)) => &signature::RSA_PSS_2048_8192_SHA384,
-            (Method::Ps512, PublicKey::Rsa(_)) => &signature::RSA_PSS_2048_8192_SHA512,
-            (Method::Es256, PublicKey::Ec(Curve::P256, _)) => &signature::ECDSA_P256_SHA256_FIXED,
-            (Method::Es384, PublicKey::Ec(Curve::P384, _)) => &signature::ECDSA_P384_SHA384_FIXED,
-            (Method::EdDsa, PublicKey::Ed25519(_)) => &signature::ED25519,
+    /// Returns the signature scheme, or `None` if the key type does not match the method.
+    fn scheme(self, key: KeyType) -> Option<Scheme> {
+        Some(match (self, key) {
+            (Method::Rs256, KeyType::Rsa(_)) => Scheme::RsaPkcs1(Hash::Sha256),
+            (Method::Rs384, KeyType::Rsa(_)) => Scheme::RsaPkcs1(Hash::Sha384),
+            (Method::Rs512, KeyType::Rsa(_)) => Scheme::RsaPkcs1(Hash::Sha512),
+            (Method::Ps256, KeyType::Rsa(_)) => Scheme::RsaPss(Hash::Sha256),
+            (Method::Ps384, KeyType::Rsa(_)) => Scheme::RsaPss(Hash::Sha384),
+            (Method::Ps512, KeyType::Rsa(_)) => Scheme::RsaPss(Hash::Sha512),
+            (Method::Es256, KeyType::Ecdsa(Curve::P256)) => Scheme::EcdsaFixed(Hash::Sha256),
+            (Method::Es384, KeyType::Ecdsa(Curve::P384)) => Scheme::EcdsaFixed(Hash::Sha384),
+            (Method::Es512, KeyType::Ecdsa(Curve::P521)) => Scheme::EcdsaFixed(Hash::Sha512),
+            (Method::EdDsa, KeyType::Ed25519) => Scheme::Ed25519,
             _ => return None,
-        };
-        let (PublicKey::Rsa(bytes) | PublicKey::Ec(_, bytes) | PublicKey::Ed25519(bytes)) = public;
-        Some(Verifier::Ring(UnparsedPublicKey::new(algorithm, bytes)))
-    }
-
-    fn signer(self, private: PrivateKey) -> Result<Signer, String> {
-        let mismatch = || format!("the private key does not fit {}", self.name());
-        let unusable = |error: ring::error::KeyRejected| format!("the private key cannot be used: {error}");
-        match private {
-            PrivateKey::Rsa(der) => {
-                let encoding = self.rsa().ok_or_else(mismatch)?;
-                let pair = RsaKeyPair::from_der(&der).map_err(unusable)?;
-                Ok(Signer::Rsa(Box::new(pair), encoding))
-            }
-            PrivateKey::Ec(key) if self == Method::Es512 && key.curve == Curve::P521 => {
-                p521::ecdsa::SigningKey::from_slice(&key.secret)
-                    .map(|key| Signer::P521(Box::new(key)))
-                    .map_err(|error| format!("the private key cannot be used: {error}"))
-            }
-            PrivateKey::Ec(key) => {
-                let (curve, algorithm) = self.ecdsa().ok_or_else(mismatch)?;
-                if key.curve != curve {
-                    return Err(mismatch());
-                }
-                let random = SystemRandom::new();
-                EcdsaKeyPair::from_private_key_and_public_key(algorithm, &key.secret, &key.public, &random)
-                    .map(Signer::Ec)
-                    .map_err(unusable)
-            }
-            PrivateKey::Ed25519(seed) if self == Method::EdDsa => Ed25519KeyPair::from_seed_unchecked(&seed)
-                .map(Signer::Ed25519)
-                .map_err(unusable),
-            PrivateKey::Ed25519(_) => Err(mismatch()),
-        }
-    }
-}
-
-impl Signer {
-    fn public(&self) -> PublicKey {
-        match self {
-            Signer::Rsa(pair, _) => PublicKey::Rsa(pair.public_key().as_ref().to_vec()),
-            Signer::Ec(pair) => {
-                let point = pair.public_key().as_ref().to_vec();
-                // Uncompressed point: one byte and two coordinates.
-                let curve = if point.len() == 65 {
-                    Curve::P256
-                } else {
-                    Curve::P384
-                };
-                PublicKey::Ec(curve, point)
-            }
-            Signer::P521(key) => {
-                let point = p521::ecdsa::VerifyingKey::from(&**key).to_encoded_point(false);
-                PublicKey::Ec(Curve::P521, point.as_bytes().to_vec())
-            }
-            Signer::Ed25519(pair) => PublicKey::Ed25519(pair.public_key().as_ref().to_vec()),
-        }
-    }
-
-    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, ring::error::Unspecified> {
-        let random = SystemRandom::new();
-        match self {
-            Signer::Rsa(pair, encoding) => {
-                let mut signature = vec![0; pair.public().modulus_len()];
-                pair.sign(*encoding, &random, message, &mut signature)?;
-                Ok(signature)
-            }
-            Signer::Ec(pair) => Ok(pair.sign(&random, message)?.as_ref().to_vec()),
-            Signer::P521(key) => {
-                let signature: p521::ecdsa::Signature =
-                    key.try_sign(message).map_err(|_| ring::error::Unspecified)?;
-                Ok(signature.to_vec())
-            }
-            Signer::Ed25519(pair) => Ok(pair.sign(message).as_ref().to_vec()),
-        }
-    }
-}
-
-impl Verifier {
-    fn verify(&self, message: &[u8], signature: &[u8]) -> Option<()> {
-        match self {
-            Verifier::Ring(key) => key.verify(message, signature).ok(),
-            Verifier::P521(key) => {
-                let signature = p521::ecdsa::Signature::from_slice(signature).ok()?;
-                key.verify(message, &signature).ok()
-            }
-        }
+        })
     }
 }
 
@@ -275,7 +152,9 @@ impl Jwt {
         let signature = BASE64.decode(signature).ok()?;
         match &self.key {
             Key::Secret(key) => hmac::verify(key, message.as_bytes(), &signature).ok()?,
-            Key::Pair { public, .. } => public.verify(message.as_bytes(), &signature)?,
+            Key::Pair { scheme, public, .. } => public
+                .verify(*scheme, message.as_bytes(), &signature)
+                .then_some(())?,
         }
         let claims: Value = serde_json::from_slice(&BASE64.decode(claims).ok()?).ok()?;
         // A time must be a number; without it there is no limit.
@@ -312,13 +191,13 @@ impl Jwt {
         let signature = match &self.key {
             Key::Secret(key) => hmac::sign(key, message.as_bytes()).as_ref().to_vec(),
             Key::Pair {
-                private: Some(signer),
+                scheme,
+                private: Some(key),
                 ..
             } => {
                 // Fails only if the system returns no random bytes.
-                signer
-                    .sign(message.as_bytes())
-                    .map_err(|_| Rejection::AuthFailed)?
+                key.sign(*scheme, message.as_bytes())
+                    .ok_or(Rejection::AuthFailed)?
             }
             Key::Pair { private: None, .. } => return Err(Rejection::TokenVerifyOnly),
         };
@@ -337,27 +216,32 @@ impl fmt::Debug for Jwt {
 }
 
 fn key_pair(method: Method, private: Option<&[u8]>, public: Option<&[u8]>) -> Result<Key, String> {
-    let public = match public {
-        Some(pem) => Some(keys::public(pem).ok_or("no public key in the file of pub-key")?),
-        None => None,
-    };
-    let private = match private {
-        Some(pem) => {
-            Some(method.signer(keys::private(pem).ok_or("no private key in the file of priv-key")?)?)
-        }
-        None => None,
-    };
-    let derived = private.as_ref().map(Signer::public);
+    // As in etcd, an empty file counts as none.
+    let public = public
+        .filter(|file| !file.is_empty())
+        .map(keys::public)
+        .transpose()?;
+    let private = private
+        .filter(|file| !file.is_empty())
+        .map(keys::private)
+        .transpose()?;
+    let derived = private.as_ref().map(|key| key.public_key().clone());
     if let (Some(derived), Some(public)) = (&derived, &public)
         && derived != public
     {
         return Err("public and private keys don't match".into());
     }
     let public = public.or(derived).ok_or("missing key data")?;
-    let public = method
-        .verifier(public)
-        .ok_or_else(|| format!("the public key does not fit {}", method.name()))?;
-    Ok(Key::Pair { private, public })
+    let kind = if private.is_some() { "private" } else { "public" };
+    let scheme = method
+        .scheme(public.key_type())
+        .filter(|scheme| private.as_ref().is_none_or(|key| key.supports(*scheme)))
+        .ok_or_else(|| format!("the {kind} key does not fit {}", method.name()))?;
+    Ok(Key::Pair {
+        scheme,
+        private,
+        public,
+    })
 }
 
 fn read(path: &str) -> Result<Vec<u8>, Error> {

@@ -1,10 +1,9 @@
 //! One HTTP/2 connection per endpoint, opened by the first request or ahead of it.
 
 use crate::options::{Address, Endpoint, Options};
-use crate::{Error, Result, tls};
+use crate::{Error, Result};
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use std::io;
 use std::pin::Pin;
@@ -49,7 +48,7 @@ const OPENED_AHEAD_MAX: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct Dialer {
     address: Address,
-    encryption: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+    encryption: Option<(Arc<tls::Client>, ServerName<'static>)>,
     timeout: Duration,
     alert: LastTlsAlert,
     /// Opened by [`Dialer::open_ahead`], for the first request.
@@ -105,8 +104,10 @@ impl Dialer {
         let Some((config, name)) = &self.encryption else {
             return Ok(Socket::Plain(plain));
         };
-        let connecting = TlsConnector::from(config.clone()).connect(name.clone(), plain);
-        let stream = connecting.await.inspect_err(|error| self.alert.record(error))?;
+        let config = config.config().map_err(io::Error::other)?;
+        let connecting = TlsConnector::from(config).connect(name.clone(), plain);
+        let stream = connecting.await.inspect_err(|error| self.alert.record(error));
+        let stream = stream.map_err(tls::explain_rejection)?;
         Ok(Socket::Tls(AlertRecorder {
             stream: Box::new(stream),
             alert: self.alert.clone(),
@@ -151,7 +152,7 @@ pub(crate) fn channel(endpoint: &str, options: &Options) -> Result<(Channel, Dia
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
         let name = settings.server_name.as_deref().unwrap_or(host).to_owned();
         let name = ServerName::try_from(name).map_err(|error| invalid(error.to_string()))?;
-        Some((tls::tls_config(&settings, &["h2"])?, name))
+        Some((Arc::new(crate::tls::open(&settings, &["h2"])?), name))
     } else {
         None
     };

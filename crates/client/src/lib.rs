@@ -16,6 +16,7 @@ mod tls;
 mod unary;
 mod watch;
 
+pub use crate::tls::tls_config;
 pub use call::{Client, is_unprocessed};
 pub use connection::open_channel;
 pub use election::{Election, Observer};
@@ -24,7 +25,6 @@ pub use lease::KeepAlive;
 pub use mutex::Mutex;
 pub use options::{Endpoint, Options, Tls};
 pub use session::Session;
-pub use tls::tls_config;
 pub use watch::Watcher;
 
 /// Descriptors of all messages, as a serialized `FileDescriptorSet`.

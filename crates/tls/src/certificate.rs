@@ -1,11 +1,10 @@
 //! Parsed X.509 certificates.
 
-use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::ParsedCertificate;
+use crate::{Error, files};
+use rustls::pki_types::CertificateDer;
 use std::io;
 use std::net::IpAddr;
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+use std::path::Path;
 
 /// The relevant fields of a certificate. Parsing does not verify it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -16,13 +15,8 @@ pub struct Certificate {
     pub dns_names: Vec<String>,
     /// IP addresses for which it is valid.
     pub ip_addresses: Vec<IpAddr>,
-    /// Serial number, big endian, without leading zeros.
-    pub(crate) serial: Vec<u8>,
-    /// First and last second of validity, since 1970.
-    pub(crate) validity: (i64, i64),
-    /// Whether it is valid for client and for server authentication.
-    pub(crate) purpose: (bool, bool),
-    der: CertificateDer<'static>,
+    /// Seconds since 1970.
+    pub(crate) not_after: i64,
 }
 
 /// DNS lookups, for peers whose certificates contain only host names. May block.
@@ -36,36 +30,24 @@ pub trait Resolver {
 impl Certificate {
     /// Parses a certificate. Returns `None` if it is invalid.
     pub fn parse(der: &CertificateDer<'_>) -> Option<Certificate> {
-        let (_, parsed) = X509Certificate::from_der(der).ok()?;
-        let mut dns_names = Vec::new();
-        let mut ip_addresses = Vec::new();
-        let alternatives = parsed.subject_alternative_name().ok().flatten();
-        for name in alternatives.iter().flat_map(|names| &names.value.general_names) {
-            match name {
-                GeneralName::DNSName(name) => dns_names.push((*name).to_owned()),
-                GeneralName::IPAddress(bytes) => ip_addresses.extend(ip(bytes)),
-                _ => {}
-            }
+        x509::Certificate::from_der(der)
+            .ok()
+            .as_ref()
+            .map(Certificate::new)
+    }
+
+    /// Loads the first certificate of a PEM file.
+    pub fn load(path: &Path) -> Result<Certificate, Error> {
+        Ok(Certificate::new(&files::chain(path)?.leaf))
+    }
+
+    pub(crate) fn new(parsed: &x509::Certificate) -> Certificate {
+        Certificate {
+            common_name: parsed.common_name().map(str::to_owned),
+            dns_names: parsed.dns_names().to_vec(),
+            ip_addresses: parsed.ip_addresses().to_vec(),
+            not_after: parsed.not_after().0,
         }
-        let purpose = match parsed.extended_key_usage() {
-            Ok(None) => (true, true),
-            Ok(Some(usage)) if usage.value.any => (true, true),
-            Ok(Some(usage)) => (usage.value.client_auth, usage.value.server_auth),
-            Err(_) => (false, false),
-        };
-        let common_name = parsed.subject().iter_common_name().last();
-        Some(Certificate {
-            common_name: common_name.and_then(|name| name.as_str().ok()).map(str::to_owned),
-            dns_names,
-            ip_addresses,
-            serial: magnitude(parsed.raw_serial()),
-            validity: (
-                parsed.validity().not_before.timestamp(),
-                parsed.validity().not_after.timestamp(),
-            ),
-            purpose,
-            der: der.clone().into_owned(),
-        })
     }
 
     /// Checks that the certificate is valid for the address of a connection: for the IP address itself, or for a name
@@ -121,21 +103,6 @@ impl Certificate {
     }
 
     fn names_address(&self, address: IpAddr) -> bool {
-        !self.ip_addresses.is_empty()
-            && ParsedCertificate::try_from(&self.der)
-                .is_ok_and(|parsed| verify_server_name(&parsed, &ServerName::from(address)).is_ok())
-    }
-}
-
-/// Strips leading zeros.
-pub(crate) fn magnitude(bytes: &[u8]) -> Vec<u8> {
-    let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
-    bytes[zeros..].to_vec()
-}
-
-fn ip(bytes: &[u8]) -> Option<IpAddr> {
-    match bytes.len() {
-        4 => <[u8; 4]>::try_from(bytes).ok().map(IpAddr::from),
-        _ => <[u8; 16]>::try_from(bytes).ok().map(IpAddr::from),
+        self.ip_addresses.iter().any(|own| own.to_canonical() == address)
     }
 }

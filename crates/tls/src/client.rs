@@ -1,50 +1,40 @@
 //! TLS configuration of clients.
 
-use crate::crl::Crl;
-use crate::file_reloader::FileReloader;
-use crate::verify::{ServerVerifier, VerifyPolicy};
-use crate::{Error, Options, files};
+use crate::reloading_config::{Material, ReloadingConfig, Sources};
+use crate::verify::ServerVerifier;
+use crate::{Error, Options, Protocol};
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::sign::SingleCertAndKey;
-use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 /// TLS configuration for outgoing connections.
 #[derive(Debug)]
 pub struct Client {
     options: Options,
-    crl: Option<Arc<Crl>>,
-    watched: Vec<PathBuf>,
-    config: OnceLock<FileReloader<ClientConfig>>,
+    /// Names for ALPN.
+    protocols: Vec<Vec<u8>>,
+    config: OnceLock<Arc<ReloadingConfig<ClientConfig>>>,
 }
 
 impl Client {
     /// Creates the configuration. Loads all files, so that errors are reported at startup.
     pub fn new(options: Options) -> Result<Client, Error> {
-        let pair = options
-            .client_certificate
-            .as_ref()
-            .or(options.certificate.as_ref());
-        let mut watched: Vec<_> = pair
-            .into_iter()
-            .flat_map(|pair| [pair.certificate.clone(), pair.key.clone()])
-            .collect();
-        watched.extend(options.trusted_ca.clone());
-        let crl = match &options.crl {
-            Some(path) => Some(Arc::new(Crl::open(path)?)),
-            None => None,
-        };
+        Client::with_protocols(options, &[])
+    }
+
+    /// Like [`Client::new`], with protocols for ALPN, such as `h2`.
+    pub fn with_protocols(options: Options, protocols: &[&str]) -> Result<Client, Error> {
         let client = Client {
             options,
-            crl,
-            watched,
+            protocols: protocols.iter().map(|name| name.as_bytes().to_vec()).collect(),
             config: OnceLock::new(),
         };
         // Without configured files, there is nothing to check, and the system's many CA certificates may never be
         // needed.
-        if !client.watched.is_empty() {
-            client.reloader()?;
+        let sources = client.sources();
+        if sources.pair.is_some() || sources.trusted_ca.is_some() {
+            client.loaded()?;
         }
         Ok(client)
     }
@@ -52,54 +42,53 @@ impl Client {
     /// Returns the configuration for the next connection. Falls back to the last valid one if changed files cannot be
     /// loaded.
     pub fn config(&self) -> Result<Arc<ClientConfig>, Error> {
-        let reloader = self.reloader()?;
-        let current = reloader.current(|| build(&self.options, self.crl.clone()));
-        Ok(current.unwrap_or_else(|error| {
-            tracing::warn!(
-                error = error.to_string(),
-                "failed to reload certificate files; continuing with the previous ones"
-            );
-            reloader.last()
-        }))
+        Ok(self.loaded()?.current())
     }
 
-    fn reloader(&self) -> Result<&FileReloader<ClientConfig>, Error> {
-        if let Some(reloader) = self.config.get() {
-            return Ok(reloader);
+    /// Returns an error if the configured CA file has no certificate, so that every server would be rejected.
+    pub fn check_trusted_ca(&self) -> Result<(), Error> {
+        match self.options.trusted_ca {
+            Some(_) => self.loaded()?.check_roots(),
+            None => Ok(()),
         }
-        let made = FileReloader::new(self.watched.clone(), || build(&self.options, self.crl.clone()))?;
+    }
+
+    fn sources(&self) -> Sources {
+        let options = &self.options;
+        Sources {
+            pair: options
+                .client_certificate
+                .clone()
+                .or_else(|| options.certificate.clone()),
+            verifies: !options.insecure_skip_verify,
+            trusted_ca: options.trusted_ca.clone(),
+        }
+    }
+
+    fn loaded(&self) -> Result<&ReloadingConfig<ClientConfig>, Error> {
+        if let Some(config) = self.config.get() {
+            return Ok(config);
+        }
+        let (protocol, protocols) = (self.options.protocol.clone(), self.protocols.clone());
+        let build = Box::new(move |material| build(material, &protocol, &protocols));
+        let made = ReloadingConfig::new(&self.options, self.sources(), build)?;
         Ok(self.config.get_or_init(|| made))
     }
 }
 
-fn build(options: &Options, crl: Option<Arc<Crl>>) -> Result<ClientConfig, Error> {
-    let provider = options.protocol.provider();
-    let roots = match options.insecure_skip_verify {
-        true => None,
-        false => Some(files::root_certificates(options.trusted_ca.as_deref())?),
-    };
-    let policy = VerifyPolicy {
-        allowed: options.allowed.clone(),
-        crl,
-    };
-    let verifier = ServerVerifier::new(roots, policy, Arc::clone(&provider))?;
-    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
-        .with_protocol_versions(&options.protocol.versions())
-        .map_err(|error| Error::Setup(error.to_string()))?
+fn build(material: Material, protocol: &Protocol, protocols: &[Vec<u8>]) -> Result<ClientConfig, Error> {
+    let Material { key, roots, policy } = material;
+    let builder = ClientConfig::builder_with_provider(protocol.provider())
+        .with_protocol_versions(&protocol.versions())
+        .map_err(|error| protocol.no_handshake(&error))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
-    let mut config = match options
-        .client_certificate
-        .as_ref()
-        .or(options.certificate.as_ref())
-    {
-        Some(pair) => {
-            let key = files::certified_key(pair, &provider)?;
-            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))
-        }
+        .with_custom_certificate_verifier(Arc::new(ServerVerifier { roots, policy }));
+    let mut config = match key {
+        Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
         None => builder.with_no_client_auth(),
     };
-    // Connections between members are few and long-lived. Each one must be verified with the current files.
+    config.alpn_protocols = protocols.to_vec();
+    // Connections are few and long-lived. Each one must be verified with the current files.
     config.resumption = Resumption::disabled();
     Ok(config)
 }

@@ -1,16 +1,12 @@
 //! Certificate revocation lists.
 
-use crate::certificate::magnitude;
 use crate::file_reloader::FileReloader;
 use crate::verify::VerificationFailure;
-use crate::{Certificate, Error, files};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
-use rustls::{CertificateError, OtherError};
+use crate::{Error, files};
+use rustls::CertificateError;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use x509_parser::prelude::{CertificateRevocationList, FromDer};
+use x509::Certificate;
 
 /// A revocation list in a file, which is reloaded if it has changed before a handshake.
 #[derive(Debug)]
@@ -20,42 +16,48 @@ pub(crate) struct Crl {
 }
 
 impl Crl {
-    pub fn open(path: &Path) -> Result<Crl, Error> {
-        Ok(Crl {
+    /// Loads the list. As in etcd, the file may appear after the start.
+    pub fn open(path: &Path) -> Crl {
+        let files = vec![path.to_owned()];
+        let loaded = FileReloader::new(files.clone(), || revoked_serials(path));
+        let revoked_serials = loaded.unwrap_or_else(|error| {
+            tracing::warn!(
+                error = error.to_string(),
+                "cannot read the certificate revocation list; rejecting all certificates until it can be read"
+            );
+            FileReloader::unloaded(files, HashSet::new())
+        });
+        Crl {
             path: path.to_owned(),
-            revoked_serials: FileReloader::new(vec![path.to_owned()], || revoked_serials(path))?,
-        })
+            revoked_serials,
+        }
     }
 
     /// Rejects revoked certificates. Rejects all certificates while the list cannot be read, because any of them might
     /// be revoked.
     pub fn check<'a>(
         &self,
-        presented: impl IntoIterator<Item = &'a CertificateDer<'a>>,
-    ) -> Result<(), CertificateError> {
+        presented: impl IntoIterator<Item = &'a Certificate>,
+    ) -> Result<(), rustls::Error> {
         let revoked_serials = self
             .revoked_serials
-            .current(|| revoked_serials(&self.path))
+            .current(|_| revoked_serials(&self.path))
             .map_err(|error| {
-                let reason = format!("cannot read the certificate revocation list: {error}");
-                CertificateError::Other(OtherError(Arc::new(VerificationFailure(reason))))
+                VerificationFailure(format!("cannot read the certificate revocation list: {error}"))
             })?;
         for certificate in presented {
-            let Some(certificate) = Certificate::parse(certificate) else {
-                return Err(CertificateError::BadEncoding);
-            };
-            if revoked_serials.contains(&certificate.serial) {
+            if revoked_serials.contains(certificate.serial()) {
                 let serial: String = certificate
-                    .serial
+                    .serial()
                     .iter()
                     .map(|byte| format!("{byte:02x}"))
                     .collect();
                 tracing::warn!(
                     serial,
-                    "common-name" = certificate.common_name.unwrap_or_default(),
+                    "common-name" = certificate.common_name().unwrap_or_default(),
                     "rejected revoked certificate"
                 );
-                return Err(CertificateError::Revoked);
+                return Err(CertificateError::Revoked.into());
             }
         }
         Ok(())
@@ -63,20 +65,14 @@ impl Crl {
 }
 
 fn revoked_serials(path: &Path) -> Result<HashSet<Vec<u8>>, Error> {
-    let unusable = |reason: String| Error::Content {
+    let bytes = files::read(path)?;
+    let blocks = x509::pem::parse(&bytes).blocks;
+    let list = blocks.into_iter().find(|block| block.label == "X509 CRL");
+    let serials = x509::revoked_serials(&list.map_or(bytes, |block| block.der));
+    let serials = serials.map_err(|error| Error::Content {
         path: path.to_owned(),
         what: "certificate revocation list",
-        reason,
-    };
-    let bytes = files::read(path)?;
-    let der = match bytes.starts_with(b"-----BEGIN") {
-        true => CertificateRevocationListDer::from_pem_slice(&bytes)
-            .map_err(|error| unusable(error.to_string()))?,
-        false => CertificateRevocationListDer::from(bytes),
-    };
-    let (_, list) = CertificateRevocationList::from_der(&der).map_err(|error| unusable(error.to_string()))?;
-    Ok(list
-        .iter_revoked_certificates()
-        .map(|revoked| magnitude(revoked.raw_serial()))
-        .collect())
+        reason: error.to_string(),
+    })?;
+    Ok(serials.into_iter().collect())
 }

@@ -44,7 +44,7 @@ pub enum Error {
     /// A server needs a certificate.
     #[error("KeyFile and CertFile are not presented")]
     NoCertificate,
-    /// Client certificates are requested, but there is no CA to verify them with.
+    /// Client certificates are requested, but there is no CA to verify them with. Only logged, because etcd starts.
     #[error("cannot verify client certificates: the system has no CA certificates; set --trusted-ca-file")]
     NoRootCertificates,
     /// Unknown TLS version. The message is etcd's.
@@ -64,7 +64,8 @@ pub enum Error {
     /// Unknown cipher suite. The message is etcd's.
     #[error("unexpected TLS cipher suite {0:?}")]
     UnknownSuite(String),
-    /// Go supports the suite, but this server does not: CBC, RC4, 3DES, or a key exchange without forward secrecy.
+    /// TLS 1.3 is disabled, and all listed suites are of the kinds that Go supports and this server does not: CBC, RC4,
+    /// 3DES, or a key exchange without forward secrecy.
     #[error(
         "TLS cipher suite {suite:?} is not supported, because it lacks forward secrecy or authenticated encryption; \
          choose from {available}"

@@ -42,12 +42,22 @@ impl<T> FileReloader<T> {
         Ok(FileReloader { files, state })
     }
 
-    /// Returns the value for the current files. After an error, the next call tries again.
-    pub fn current(&self, make: impl FnOnce() -> Result<T, Error>) -> Result<Arc<T>, Error> {
+    /// Creates a reloader for files that cannot be loaded yet. The next call of [`FileReloader::current`] tries again.
+    pub fn unloaded(files: Vec<PathBuf>, placeholder: T) -> FileReloader<T> {
+        let state = Mutex::new(State {
+            fingerprints: Vec::new(),
+            value: Arc::new(placeholder),
+        });
+        FileReloader { files, state }
+    }
+
+    /// Returns the value for the current files. `make` gets the previous value. After an error, the next call tries
+    /// again.
+    pub fn current(&self, make: impl FnOnce(&T) -> Result<T, Error>) -> Result<Arc<T>, Error> {
         let fingerprints = fingerprints(&self.files);
         let mut state = self.state.lock();
         if state.fingerprints != fingerprints {
-            state.value = Arc::new(make()?);
+            state.value = Arc::new(make(&state.value)?);
             state.fingerprints = fingerprints;
         }
         Ok(Arc::clone(&state.value))

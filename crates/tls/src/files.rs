@@ -1,13 +1,13 @@
-//! Loads certificates and keys from PEM files.
+//! Loads certificates and keys from PEM files, by the rules of etcd.
 
+use crate::signatures::HandshakeKey;
+use crate::verify::RSA_BITS_MAX;
 use crate::{Error, KeyPairPaths};
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
-use rustls::{InconsistentKeys, RootCertStore};
 use std::path::Path;
 use std::sync::Arc;
+use x509::{Certificate, KeyType, PrivateKey, TrustedRoots, pem};
 
 /// Reads a file.
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Error> {
@@ -17,85 +17,121 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Error> {
     })
 }
 
-/// Loads all certificates of a PEM file, at least one.
-pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let unusable = |reason: String| Error::Content {
-        path: path.to_owned(),
-        what: "certificate",
-        reason,
-    };
-    let certificates = CertificateDer::pem_slice_iter(&read(path)?)
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| unusable(error.to_string()))?;
-    if certificates.is_empty() {
-        return Err(unusable("the file has no PEM block CERTIFICATE".to_owned()));
+/// Reads a PEM file, and logs its damaged blocks.
+fn read_pem(path: &Path) -> Result<pem::File, Error> {
+    let file = pem::parse(&read(path)?);
+    for line in &file.damaged {
+        tracing::warn!(path = %path.display(), line, "ignoring damaged PEM block");
     }
-    Ok(certificates)
+    Ok(file)
+}
+
+fn unusable(path: &Path, what: &'static str, reason: impl ToString) -> Error {
+    Error::Content {
+        path: path.to_owned(),
+        what,
+        reason: reason.to_string(),
+    }
+}
+
+/// Describes a file that lacks a block.
+fn lacks(file: &pem::File, label: &str) -> String {
+    let damage = file
+        .damaged
+        .first()
+        .map(|line| format!("; the block in line {line} is damaged"));
+    format!("the file has no PEM block {label}{}", damage.unwrap_or_default())
+}
+
+/// The certificates that one side presents.
+pub(crate) struct Chain {
+    pub leaf: Certificate,
+    /// The leaf and the intermediates. Only the other side needs to understand the intermediates.
+    pub der: Vec<CertificateDer<'static>>,
+}
+
+/// Loads all certificates of a PEM file, at least one.
+pub(crate) fn chain(path: &Path) -> Result<Chain, Error> {
+    let file = read_pem(path)?;
+    let blocks = file.blocks.iter().filter(|block| block.label == "CERTIFICATE");
+    let der: Vec<_> = blocks
+        .map(|block| CertificateDer::from(block.der.clone()))
+        .collect();
+    let first = der
+        .first()
+        .ok_or_else(|| unusable(path, "certificate", lacks(&file, "CERTIFICATE")))?;
+    let leaf = Certificate::from_der(first)
+        .map_err(|error| unusable(path, "certificate", format!("x509: {error}")))?;
+    Ok(Chain { leaf, der })
+}
+
+/// Loads the first private key of a PEM file.
+fn private_key(path: &Path) -> Result<PrivateKey, Error> {
+    let file = read_pem(path)?;
+    let is_key = |block: &&pem::Block| block.label == "PRIVATE KEY" || block.label.ends_with(" PRIVATE KEY");
+    let key = match file.blocks.iter().find(is_key) {
+        None => Err(lacks(&file, "PRIVATE KEY")),
+        Some(block) => PrivateKey::from_der(&block.der).map_err(|error| match block.is_encrypted {
+            true => "the key is encrypted; decrypt it with `openssl pkey`".to_owned(),
+            false => error.to_string(),
+        }),
+    };
+    key.map_err(|reason| unusable(path, "private key", reason))
 }
 
 /// Loads a certificate chain and its private key.
-pub(crate) fn certified_key(
-    pair: &KeyPairPaths,
-    provider: &CryptoProvider,
-) -> Result<Arc<CertifiedKey>, Error> {
-    let chain = certificates(&pair.certificate)?;
-    let unusable = |reason: String| Error::Content {
-        path: pair.key.clone(),
-        what: "private key",
-        reason,
-    };
-    let key = PrivateKeyDer::from_pem_slice(&read(&pair.key)?)
-        .map_err(|error| unusable(format!("{error}; encrypted keys are not supported")))?;
-    let key = provider.key_provider.load_private_key(key).map_err(|error| {
-        unusable(format!(
-            "{error}; supported keys are RSA, ECDSA with P-256, P-384 or P-521, and Ed25519"
-        ))
-    })?;
-    let certified = CertifiedKey::new(chain, key);
-    match certified.keys_match() {
-        // `Unknown`: the key type does not provide its public key.
-        Ok(()) | Err(rustls::Error::InconsistentKeys(InconsistentKeys::Unknown)) => Ok(Arc::new(certified)),
-        Err(rustls::Error::InconsistentKeys(_)) => Err(Error::Mismatch {
+pub(crate) fn certified_key(pair: &KeyPairPaths) -> Result<Arc<CertifiedKey>, Error> {
+    let chain = chain(&pair.certificate)?;
+    let key = private_key(&pair.key)?;
+    if key.public_key() != chain.leaf.public_key() {
+        return Err(Error::Mismatch {
             certificate: pair.certificate.clone(),
             key: pair.key.clone(),
-        }),
-        Err(error) => Err(Error::Content {
-            path: pair.certificate.clone(),
-            what: "certificate",
-            reason: error.to_string(),
-        }),
+        });
     }
+    if let KeyType::Rsa(bits) = key.public_key().key_type()
+        && !(2048..=RSA_BITS_MAX).contains(&bits)
+    {
+        tracing::warn!(
+            path = %pair.key.display(),
+            bits,
+            "RSA key is outside 2048 to 8192 bits; many clients will reject it"
+        );
+    }
+    Ok(Arc::new(CertifiedKey::new(
+        chain.der,
+        Arc::new(HandshakeKey::new(key)),
+    )))
 }
 
-/// Trusted CA certificates.
-pub(crate) struct RootCertificates {
-    /// Trust anchors.
-    pub roots: Arc<RootCertStore>,
-    /// The certificates of the file; empty for the system's.
-    pub certificates: Vec<CertificateDer<'static>>,
-}
-
-/// Loads the CA certificates of a file, or the system's.
-pub(crate) fn root_certificates(path: Option<&Path>) -> Result<RootCertificates, Error> {
-    let mut roots = RootCertStore::empty();
+/// Loads the CA certificates of a file, or the system's. As in etcd, there may be none.
+pub(crate) fn trusted_roots(path: Option<&Path>) -> Result<TrustedRoots, Error> {
     let Some(path) = path else {
         // Some systems have a few that cannot be parsed. The others are still usable.
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        return Ok(RootCertificates {
-            roots: Arc::new(roots),
-            certificates: Vec::new(),
-        });
+        let system = rustls_native_certs::load_native_certs().certs;
+        let parsed = system.iter().filter_map(|der| Certificate::from_der(der).ok());
+        return Ok(TrustedRoots::new(parsed.collect()));
     };
-    let certificates = certificates(path)?;
-    for certificate in &certificates {
-        roots.add(certificate.clone()).map_err(|error| Error::Content {
-            path: path.to_owned(),
-            what: "CA certificate",
-            reason: error.to_string(),
-        })?;
+    let mut certificates = Vec::new();
+    // etcd ignores the labels in this file.
+    for pem::Block { label, der, line, .. } in read_pem(path)?.blocks {
+        match Certificate::from_der(&der) {
+            Ok(certificate) => certificates.push(certificate),
+            Err(error) if label == "CERTIFICATE" => {
+                return Err(unusable(
+                    path,
+                    "CA certificate",
+                    format!("line {line}: x509: {error}"),
+                ));
+            }
+            Err(_) => tracing::warn!(path = %path.display(), line, label, "ignoring PEM block in CA file"),
+        }
     }
-    Ok(RootCertificates {
-        roots: Arc::new(roots),
-        certificates,
-    })
+    Ok(TrustedRoots::new(certificates))
+}
+
+/// Returns the error for a CA file without certificates.
+pub(crate) fn no_roots(path: &Path) -> Error {
+    let file = pem::parse(&read(path).unwrap_or_default());
+    unusable(path, "CA certificate", lacks(&file, "CERTIFICATE"))
 }

@@ -12,6 +12,14 @@ pub fn to_go_error(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), text(cause))
 }
 
+/// Like [`to_go_error`], but only for the reasons to reject a certificate for which rustls has no message of its own.
+pub fn explain_rejection(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) {
+        Some(Error::InvalidCertificate(CertificateError::Other(_))) => to_go_error(error),
+        _ => error,
+    }
+}
+
 fn text(error: &Error) -> String {
     match error {
         Error::AlertReceived(alert) => format!("remote error: tls: {}", alert_text(*alert)),

@@ -4,10 +4,10 @@
 //! messages of Go, which operators' alerts and etcd's own tests search for. Knows neither sockets, nor tokio, nor the
 //! protocols above TLS.
 //!
-//! [`Server`] and [`Client`] return a configuration for each new connection, made from [`Options`].
+//! [`Server`] and [`Client`] return a configuration for each new connection, made from [`Options`]. The crate `x509`
+//! decides which certificates and keys are accepted.
 
 mod options;
-mod p521;
 mod protocol;
 
 mod client;
@@ -15,18 +15,22 @@ mod server;
 
 mod certificate;
 mod crl;
+mod expiry;
 mod self_signed;
+mod signatures;
 mod verify;
 
 mod error;
 mod file_reloader;
 mod files;
 mod go_errors;
+mod reloading_config;
 
 pub use certificate::{Certificate, Resolver};
 pub use client::Client;
 pub use error::Error;
-pub use go_errors::to_go_error;
+pub use expiry::{CertificateInUse, certificates_in_use};
+pub use go_errors::{explain_rejection, to_go_error};
 pub use options::{AllowedNames, KeyPairPaths, Options};
 pub use protocol::Protocol;
 pub use self_signed::self_signed;

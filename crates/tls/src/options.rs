@@ -1,9 +1,6 @@
 //! TLS options of listeners and clients.
 
 use crate::Protocol;
-use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::ParsedCertificate;
 use std::path::PathBuf;
 
 /// Paths and rules. Files are loaded later, because they may change between handshakes.
@@ -58,21 +55,14 @@ impl Options {
 
 impl AllowedNames {
     /// Returns whether a verified certificate has an allowed name.
-    pub(crate) fn permits(&self, certificate: &CertificateDer<'_>) -> bool {
+    pub(crate) fn permits(&self, certificate: &x509::Certificate) -> bool {
         match self {
             AllowedNames::Any => true,
-            AllowedNames::CommonNames(names) => crate::Certificate::parse(certificate)
-                .and_then(|certificate| certificate.common_name)
-                .is_some_and(|name| names.contains(&name)),
-            AllowedNames::Hosts(hosts) => {
-                let Ok(parsed) = ParsedCertificate::try_from(certificate) else {
-                    return false;
-                };
-                hosts.iter().any(|host| {
-                    ServerName::try_from(host.as_str())
-                        .is_ok_and(|name| verify_server_name(&parsed, &name).is_ok())
-                })
+            AllowedNames::CommonNames(names) => {
+                let own = certificate.common_name().unwrap_or_default();
+                names.iter().any(|name| name == own)
             }
+            AllowedNames::Hosts(hosts) => hosts.iter().any(|host| certificate.is_valid_for(host)),
         }
     }
 }

@@ -9,8 +9,10 @@ use std::sync::Arc;
 /// Enabled TLS versions and cipher suites.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Protocol {
-    /// Suites of TLS 1.2; empty for all. Those of TLS 1.3 are not configurable, as in Go.
+    /// Listed suites that are supported. Without any listed suite, all are enabled. Those of TLS 1.3 are not configurable, as in Go.
     suites: Vec<CipherSuite>,
+    /// Listed suites that are not supported, and therefore not offered.
+    ignored: Vec<&'static str>,
     without_12: bool,
     without_13: bool,
 }
@@ -93,11 +95,46 @@ impl Protocol {
         if without_12 && !suites.is_empty() {
             return Err(Error::SuitesWithoutTls12);
         }
-        Ok(Protocol {
-            suites: suites.iter().map(|name| suite(name)).collect::<Result<_, _>>()?,
+        let mut protocol = Protocol {
             without_12,
             without_13,
-        })
+            ..Protocol::default()
+        };
+        for name in suites {
+            match AVAILABLE.iter().find(|(known, _)| known == name) {
+                Some((_, suite)) => protocol.suites.push(*suite),
+                None => {
+                    let known = UNSUPPORTED.iter().find(|known| *known == name);
+                    protocol
+                        .ignored
+                        .push(known.ok_or_else(|| Error::UnknownSuite(name.clone()))?);
+                }
+            }
+        }
+        Ok(protocol)
+    }
+
+    /// Logs the listed suites that are not offered.
+    pub(crate) fn log_ignored_suites(&self) {
+        if !self.ignored.is_empty() {
+            tracing::warn!(
+                "cipher-suites" = self.ignored.join(","),
+                "ignoring cipher suites without forward secrecy or authenticated encryption"
+            );
+        }
+    }
+
+    /// Explains why rustls rejects the combination of versions and suites.
+    pub(crate) fn no_handshake(&self, error: &rustls::Error) -> Error {
+        let Some(suite) = self.ignored.first() else {
+            return Error::Setup(error.to_string());
+        };
+        let current = AVAILABLE[..AVAILABLE.len() - 2].iter().map(|(name, _)| *name);
+        let for_12: Vec<_> = current.filter(|name| name.contains("ECDHE")).collect();
+        Error::UnsupportedSuite {
+            suite: (*suite).to_owned(),
+            available: for_12.join(", "),
+        }
     }
 
     pub(crate) fn versions(&self) -> Vec<&'static SupportedProtocolVersion> {
@@ -107,11 +144,10 @@ impl Protocol {
             .collect()
     }
 
-    /// Returns ring's algorithms and P-521, with the configured suites in their order of preference.
+    /// Returns ring's algorithms, with the configured suites in their order of preference.
     pub(crate) fn provider(&self) -> Arc<CryptoProvider> {
         let mut provider = ring::default_provider();
-        crate::p521::extend(&mut provider);
-        if !self.suites.is_empty() {
+        if !self.suites.is_empty() || !self.ignored.is_empty() {
             let all = std::mem::take(&mut provider.cipher_suites);
             let is_13 = |suite: &&SupportedCipherSuite| suite.version() == &TLS13;
             provider.cipher_suites = all.iter().filter(is_13).copied().collect();
@@ -139,23 +175,6 @@ fn version(name: &str) -> Result<Option<Version>, Error> {
         "TLS1.3" => Ok(Some(Version::Tls13)),
         _ => Err(Error::UnknownVersion(name.to_owned())),
     }
-}
-
-fn suite(name: &str) -> Result<CipherSuite, Error> {
-    if let Some((_, suite)) = AVAILABLE.iter().find(|(known, _)| *known == name) {
-        return Ok(*suite);
-    }
-    if UNSUPPORTED.contains(&name) {
-        let names: Vec<_> = AVAILABLE[..AVAILABLE.len() - 2]
-            .iter()
-            .map(|(name, _)| *name)
-            .collect();
-        return Err(Error::UnsupportedSuite {
-            suite: name.to_owned(),
-            available: names.join(", "),
-        });
-    }
-    Err(Error::UnknownSuite(name.to_owned()))
 }
 
 #[cfg(test)]
@@ -186,15 +205,25 @@ mod tests {
             error("", "", &["TLS_NONSENSE"]),
             "unexpected TLS cipher suite \"TLS_NONSENSE\""
         );
-        let missing = error("", "", &["TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA"]);
-        assert!(
-            missing.contains("TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA"),
-            "{missing}"
+    }
+
+    #[test]
+    fn old_suites_are_ignored_unless_no_handshake_remains() {
+        let (old, new) = (
+            "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA",
+            "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
         );
-        assert!(
-            missing.contains("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"),
-            "{missing}"
-        );
+        let offered = |max, suites: &[&str]| {
+            let protocol = protocol("", max, suites).unwrap();
+            rustls::ServerConfig::builder_with_provider(protocol.provider())
+                .with_protocol_versions(&protocol.versions())
+                .map(|builder| builder.crypto_provider().cipher_suites.len())
+                .map_err(|error| protocol.no_handshake(&error))
+        };
+        assert_eq!(offered("TLS1.2", &[old, new]).unwrap(), 4);
+        assert_eq!(offered("", &[old]).unwrap(), 3, "only those of TLS 1.3");
+        let refusal = offered("TLS1.2", &[old]).unwrap_err().to_string();
+        assert!(refusal.contains(old) && refusal.contains(new), "{refusal}");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Self-signed certificates for `--auto-tls`, which provide encryption without authentication.
 
-use crate::{Certificate, Error, KeyPairPaths, Options, files};
+use crate::{Certificate, Error, KeyPairPaths, Options};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose,
     SanType,
@@ -39,11 +39,7 @@ pub fn self_signed(dir: &Path, hosts: &[String], years: u32, now: SystemTime) ->
 }
 
 fn is_expired(path: &Path, now: SystemTime) -> Result<bool, Error> {
-    let certificates = files::certificates(path)?;
-    let until = certificates
-        .first()
-        .and_then(Certificate::parse)
-        .map_or(0, |certificate| certificate.validity.1);
+    let until = Certificate::load(path)?.not_after;
     let seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     Ok(until < i64::try_from(seconds).unwrap_or(i64::MAX))
 }

@@ -1,9 +1,8 @@
 //! TLS configuration of servers.
 
-use crate::crl::Crl;
-use crate::file_reloader::FileReloader;
-use crate::verify::{ClientVerifier, VerifyPolicy};
-use crate::{Error, Options, files};
+use crate::reloading_config::{Material, ReloadingConfig, Sources};
+use crate::verify::ClientVerifier;
+use crate::{Error, Options, Protocol};
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
@@ -12,59 +11,56 @@ use std::sync::Arc;
 /// TLS configuration for incoming connections.
 #[derive(Debug)]
 pub struct Server {
-    options: Options,
-    crl: Option<Arc<Crl>>,
-    config: FileReloader<ServerConfig>,
+    config: Arc<ReloadingConfig<ServerConfig>>,
 }
 
 impl Server {
     /// Creates the configuration. Loads all files, so that errors are reported at startup.
     pub fn new(options: Options) -> Result<Server, Error> {
-        let pair = options.certificate.as_ref().ok_or(Error::NoCertificate)?;
-        let mut watched = vec![pair.certificate.clone(), pair.key.clone()];
-        watched.extend(options.trusted_ca.clone());
-        let crl = match &options.crl {
-            Some(path) => Some(Arc::new(Crl::open(path)?)),
-            None => None,
+        let sources = Sources {
+            pair: Some(options.certificate.clone().ok_or(Error::NoCertificate)?),
+            verifies: options.requests_certificate(),
+            trusted_ca: options.trusted_ca.clone(),
         };
-        let config = FileReloader::new(watched, || build(&options, crl.clone()))?;
-        Ok(Server { options, crl, config })
+        options.protocol.log_ignored_suites();
+        let (protocol, has_ca_file) = (options.protocol.clone(), options.trusted_ca.is_some());
+        let build = Box::new(move |material| build(material, &protocol, has_ca_file));
+        let config = ReloadingConfig::new(&options, sources, build)?;
+        if let Err(error) = config.check_roots() {
+            tracing::warn!(
+                error = error.to_string(),
+                "no CA is trusted; rejecting all client certificates"
+            );
+        }
+        Ok(Server { config })
     }
 
     /// Returns the configuration for the next handshake. Falls back to the last valid one if changed files cannot be
     /// loaded, e.g. because only one file of a pair has been replaced yet.
     pub fn config(&self) -> Arc<ServerConfig> {
-        let current = self.config.current(|| build(&self.options, self.crl.clone()));
-        current.unwrap_or_else(|error| {
-            tracing::warn!(
-                error = error.to_string(),
-                "failed to reload certificate files; continuing with the previous ones"
-            );
-            self.config.last()
-        })
+        self.config.current()
     }
 }
 
-fn build(options: &Options, crl: Option<Arc<Crl>>) -> Result<ServerConfig, Error> {
-    let pair = options.certificate.as_ref().ok_or(Error::NoCertificate)?;
-    let provider = options.protocol.provider();
-    let key = files::certified_key(pair, &provider)?;
-    let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
-        .with_protocol_versions(&options.protocol.versions())
-        .map_err(|error| Error::Setup(error.to_string()))?;
-    let builder = if options.requests_certificate() {
-        let roots = files::root_certificates(options.trusted_ca.as_deref())?;
-        let policy = VerifyPolicy {
-            allowed: options.allowed.clone(),
-            crl,
-        };
-        builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(roots, policy, &provider)?))
-    } else {
-        builder.with_no_client_auth()
+fn build(material: Material, protocol: &Protocol, has_ca_file: bool) -> Result<ServerConfig, Error> {
+    let Material { key, roots, policy } = material;
+    let requests_certificate = roots.is_some();
+    let builder = ServerConfig::builder_with_provider(protocol.provider())
+        .with_protocol_versions(&protocol.versions())
+        .map_err(|error| protocol.no_handshake(&error))?;
+    let builder = match roots {
+        Some(roots) => {
+            // Like Go, does not list the many CAs of the system.
+            let listed = roots.certificates().iter().filter(|_| has_ca_file);
+            let hints = listed.map(|ca| ca.subject_der().to_vec().into()).collect();
+            builder.with_client_cert_verifier(Arc::new(ClientVerifier { roots, hints, policy }))
+        }
+        None => builder.with_no_client_auth(),
     };
-    let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
+    let key = SingleCertAndKey::from(key.ok_or(Error::NoCertificate)?);
+    let mut config = builder.with_cert_resolver(Arc::new(key));
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    if options.requests_certificate() {
+    if requests_certificate {
         // A resumed session presents no certificate, so it would outlive the certificate's revocation.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;

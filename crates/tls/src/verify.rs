@@ -1,20 +1,21 @@
-//! Certificate verification.
-//!
-//! Accepts certificates that rustls accepts and, as in Go, those that are themselves in the CA file. Then applies the
-//! allowed names and the revocation list.
+//! Verifiers for rustls. They check the chain with the crate `x509`, then the allowed names and the revocation list.
 
 use crate::crl::Crl;
-use crate::files::RootCertificates;
-use crate::{AllowedNames, Certificate};
-use rustls::client::WebPkiServerVerifier;
+use crate::{AllowedNames, signatures};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, ProtocolVersion,
+    SignatureScheme,
+};
+use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
+use x509::{Certificate, Date, KeyType, Purpose, TrustedRoots, VerifyError};
+
+/// Go's limit for the keys that the other side sends. It bounds the cost of a handshake.
+pub(crate) const RSA_BITS_MAX: usize = 8192;
 
 /// Checks beyond the chain of signatures.
 #[derive(Clone, Debug)]
@@ -24,101 +25,136 @@ pub(crate) struct VerifyPolicy {
 }
 
 impl VerifyPolicy {
-    fn check(&self, end: &CertificateDer<'_>, others: &[CertificateDer<'_>]) -> Result<(), Error> {
-        if !self.allowed.permits(end) {
+    fn check(&self, presented: &Presented) -> Result<(), Error> {
+        if !self.allowed.permits(&presented.leaf) {
             // Causes the same alert as in Go. `to_go_error` translates it back.
             return Err(CertificateError::NotValidForName.into());
         }
-        let Some(crl) = &self.crl else {
-            return Ok(());
-        };
-        Ok(crl.check(std::iter::once(end).chain(others))?)
+        match &self.crl {
+            Some(crl) => crl.check(std::iter::once(&presented.leaf).chain(&presented.intermediates)),
+            None => Ok(()),
+        }
     }
 }
 
 /// Verification error with etcd's message.
-#[derive(Debug)]
 pub(crate) struct VerificationFailure(pub String);
 
-impl std::fmt::Display for VerificationFailure {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Display for VerificationFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl fmt::Debug for VerificationFailure {
+    /// rustls shows this form to users.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
 impl std::error::Error for VerificationFailure {}
 
-/// Certificates from the CA file, which are trusted without a chain. Often, one self-signed certificate is both the
-/// server's own and its clients' CA.
-#[derive(Debug)]
-struct PinnedCertificates(Vec<CertificateDer<'static>>);
+impl From<VerificationFailure> for Error {
+    fn from(failure: VerificationFailure) -> Error {
+        CertificateError::Other(OtherError(Arc::new(failure))).into()
+    }
+}
 
-impl PinnedCertificates {
-    /// Verifies validity period and purpose of a pinned certificate. Returns `None` if the certificate is not pinned.
-    fn verify(
-        &self,
-        end: &CertificateDer<'_>,
-        now: UnixTime,
-        purpose: fn(&Certificate) -> bool,
-    ) -> Option<Result<(), Error>> {
-        if !self.0.iter().any(|pinned| pinned == end) {
-            return None;
-        }
-        let certificate = Certificate::parse(end)?;
-        let (from, until) = certificate.validity;
-        let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-        let at =
-            |seconds: i64| UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds.max(0) as u64));
-        let fault = if seconds < from {
-            CertificateError::NotValidYetContext {
-                time: now,
-                not_before: at(from),
-            }
-        } else if seconds > until {
-            CertificateError::ExpiredContext {
-                time: now,
-                not_after: at(until),
-            }
-        } else if !purpose(&certificate) {
-            CertificateError::InvalidPurpose
-        } else {
-            return Some(Ok(()));
+/// Returns an error with the beginning that Go's messages have.
+pub(crate) fn failed(reason: impl fmt::Display) -> Error {
+    VerificationFailure(format!("tls: failed to verify certificate: x509: {reason}")).into()
+}
+
+/// Parses a certificate of the other side.
+pub(crate) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
+    let certificate = Certificate::from_der(der)
+        .map_err(|error| VerificationFailure(format!("tls: failed to parse certificate: x509: {error}")))?;
+    match certificate.public_key().key_type() {
+        KeyType::Rsa(bits) if bits > RSA_BITS_MAX => Err(failed(format_args!(
+            "certificate {:?} contains an RSA key larger than {RSA_BITS_MAX} bits",
+            certificate.subject()
+        ))),
+        _ => Ok(certificate),
+    }
+}
+
+/// The certificates that the other side sent.
+struct Presented {
+    leaf: Certificate,
+    intermediates: Vec<Certificate>,
+}
+
+impl Presented {
+    /// As in Go, all certificates must be well-formed, even those that no chain needs.
+    fn parse(leaf: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>]) -> Result<Presented, Error> {
+        Ok(Presented {
+            leaf: parse(leaf)?,
+            intermediates: intermediates.iter().map(parse).collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// Verifies the chain. The errors of rustls select the alert, so they are used wherever they tell the whole reason.
+    fn verify(&self, roots: &TrustedRoots, purpose: Purpose, time: UnixTime) -> Result<(), Error> {
+        let now = Date(i64::try_from(time.as_secs()).unwrap_or(i64::MAX));
+        let unix = |date: Date| UnixTime::since_unix_epoch(Duration::from_secs(date.0.max(0).unsigned_abs()));
+        let fault = match roots.verify(&self.leaf, &self.intermediates, purpose, now) {
+            Ok(()) => return Ok(()),
+            Err(VerifyError::Other(reason)) => return Err(failed(reason)),
+            Err(VerifyError::UnknownAuthority) => CertificateError::UnknownIssuer,
+            Err(VerifyError::BadSignature) => CertificateError::BadSignature,
+            Err(VerifyError::IncompatibleUsage) => CertificateError::InvalidPurpose,
+            Err(VerifyError::Expired(date)) => CertificateError::ExpiredContext {
+                time,
+                not_after: unix(date),
+            },
+            Err(VerifyError::NotYetValid(date)) => CertificateError::NotValidYetContext {
+                time,
+                not_before: unix(date),
+            },
         };
-        Some(Err(fault.into()))
+        Err(fault.into())
+    }
+
+    fn verify_name(&self, name: &ServerName<'_>) -> Result<(), Error> {
+        let host = name.to_str();
+        if self.leaf.is_valid_for(&host) {
+            return Ok(());
+        }
+        let valid_for = crate::Certificate::new(&self.leaf).valid_for();
+        if valid_for.is_empty()
+            && self
+                .leaf
+                .common_name()
+                .is_some_and(|own| own.eq_ignore_ascii_case(&host))
+        {
+            return Err(failed(
+                "certificate relies on legacy Common Name field, use SANs instead",
+            ));
+        }
+        Err(CertificateError::NotValidForNameContext {
+            expected: name.to_owned(),
+            presented: Some(valid_for)
+                .into_iter()
+                .filter(|names| !names.is_empty())
+                .collect(),
+        }
+        .into())
     }
 }
 
 /// Verifies client certificates.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
-    chain: Arc<dyn ClientCertVerifier>,
-    pinned: PinnedCertificates,
-    policy: VerifyPolicy,
-}
-
-impl ClientVerifier {
-    pub fn new(
-        roots: RootCertificates,
-        policy: VerifyPolicy,
-        provider: &Arc<CryptoProvider>,
-    ) -> Result<ClientVerifier, crate::Error> {
-        if roots.roots.is_empty() {
-            return Err(crate::Error::NoRootCertificates);
-        }
-        let chain = WebPkiClientVerifier::builder_with_provider(roots.roots, Arc::clone(provider))
-            .build()
-            .map_err(|error| crate::Error::Setup(error.to_string()))?;
-        Ok(ClientVerifier {
-            chain,
-            pinned: PinnedCertificates(roots.certificates),
-            policy,
-        })
-    }
+    pub roots: TrustedRoots,
+    /// Names of CAs, by which a client chooses among its certificates.
+    pub hints: Vec<DistinguishedName>,
+    pub policy: VerifyPolicy,
 }
 
 impl ClientCertVerifier for ClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.chain.root_hint_subjects()
+        &self.hints
     }
 
     fn verify_client_cert(
@@ -127,13 +163,9 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match self.pinned.verify(end, now, |certificate| certificate.purpose.0) {
-            Some(result) => result?,
-            None => {
-                self.chain.verify_client_cert(end, intermediates, now)?;
-            }
-        }
-        self.policy.check(end, intermediates)?;
+        let presented = Presented::parse(end, intermediates)?;
+        presented.verify(&self.roots, Purpose::Client, now)?;
+        self.policy.check(&presented)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -143,7 +175,7 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chain.verify_tls12_signature(message, certificate, signature)
+        signatures::verify(ProtocolVersion::TLSv1_2, message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -152,58 +184,20 @@ impl ClientCertVerifier for ClientVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chain.verify_tls13_signature(message, certificate, signature)
+        signatures::verify(ProtocolVersion::TLSv1_3, message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chain.supported_verify_schemes()
+        signatures::schemes()
     }
-}
-
-#[derive(Debug)]
-enum Chain {
-    /// Accept any certificate. The server must still prove that it holds the key.
-    Skip,
-    /// Verify the chain to a trusted CA.
-    Verify(Arc<WebPkiServerVerifier>),
-    /// No trusted CA is configured, and the system has none. An error only once a connection is made.
-    NoRoots,
 }
 
 /// Verifies server certificates.
 #[derive(Debug)]
 pub(crate) struct ServerVerifier {
-    chain: Chain,
-    pinned: PinnedCertificates,
-    policy: VerifyPolicy,
-    provider: Arc<CryptoProvider>,
-}
-
-impl ServerVerifier {
-    pub fn new(
-        roots: Option<RootCertificates>,
-        policy: VerifyPolicy,
-        provider: Arc<CryptoProvider>,
-    ) -> Result<ServerVerifier, crate::Error> {
-        let mut pinned = Vec::new();
-        let chain = match roots {
-            None => Chain::Skip,
-            Some(roots) if roots.roots.is_empty() => Chain::NoRoots,
-            Some(roots) => {
-                pinned = roots.certificates;
-                let built = WebPkiServerVerifier::builder_with_provider(roots.roots, Arc::clone(&provider))
-                    .build()
-                    .map_err(|error| crate::Error::Setup(error.to_string()))?;
-                Chain::Verify(built)
-            }
-        };
-        Ok(ServerVerifier {
-            chain,
-            pinned: PinnedCertificates(pinned),
-            policy,
-            provider,
-        })
-    }
+    /// `None` accepts any well-formed certificate. The server must still prove that it holds the key.
+    pub roots: Option<TrustedRoots>,
+    pub policy: VerifyPolicy,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -212,24 +206,15 @@ impl ServerCertVerifier for ServerVerifier {
         end: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let chain = match &self.chain {
-            Chain::Skip => return Ok(ServerCertVerified::assertion()),
-            Chain::Verify(chain) => chain,
-            Chain::NoRoots => return Err(CertificateError::UnknownIssuer.into()),
-        };
-        let result = match self.pinned.verify(end, now, |certificate| certificate.purpose.1) {
-            Some(result) => result
-                .and_then(|()| ParsedCertificate::try_from(end))
-                .and_then(|parsed| verify_server_name(&parsed, name)),
-            None => chain
-                .verify_server_cert(end, intermediates, name, ocsp, now)
-                .map(drop),
-        };
-        result.map_err(|error| with_names(error, end, name))?;
-        self.policy.check(end, intermediates)?;
+        let presented = Presented::parse(end, intermediates)?;
+        if let Some(roots) = &self.roots {
+            presented.verify(roots, Purpose::Server, now)?;
+            presented.verify_name(name)?;
+            self.policy.check(&presented)?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 
@@ -239,8 +224,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, certificate, signature, algorithms)
+        signatures::verify(ProtocolVersion::TLSv1_2, message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -249,32 +233,10 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signature, algorithms)
+        signatures::verify(ProtocolVersion::TLSv1_3, message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider
-            .signature_verification_algorithms
-            .supported_schemes()
+        signatures::schemes()
     }
-}
-
-/// Adds the valid names to the error for a wrong name.
-fn with_names(error: Error, end: &CertificateDer<'_>, name: &ServerName<'_>) -> Error {
-    let is_name = matches!(
-        &error,
-        Error::InvalidCertificate(
-            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
-        )
-    );
-    if !is_name {
-        return error;
-    }
-    let valid_for = Certificate::parse(end).map(|certificate| certificate.valid_for());
-    CertificateError::NotValidForNameContext {
-        expected: name.to_owned(),
-        presented: valid_for.into_iter().collect(),
-    }
-    .into()
 }

@@ -349,5 +349,12 @@ fn invalid_files_are_reported_at_startup() {
         crl: Some(other.certificate),
         ..setup.server.clone()
     };
-    assert!(message(garbage).contains("no usable certificate revocation list: "));
+    // As in etcd, the server starts, and rejects all clients until the list can be read.
+    let client = Client::new(setup.client(Some(setup.authority.issue(&Leaf::new("ada"))))).unwrap();
+    let rejection = handshake(&Server::new(garbage).unwrap(), &client, "localhost").server;
+    assert!(
+        rejection
+            .unwrap()
+            .contains("no usable certificate revocation list: ")
+    );
 }

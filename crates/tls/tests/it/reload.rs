@@ -101,3 +101,45 @@ fn a_new_certificate_is_not_used_before_its_key_is_replaced() {
     std::fs::rename(&pair.key, dir.join("server.key")).unwrap();
     assert_eq!(test.connect("next.example"), Outcome::default());
 }
+
+#[test]
+fn an_emptied_ca_file_does_not_replace_the_trusted_cas() {
+    let test = test();
+    let client = Client::new(test.client.clone()).unwrap();
+    std::fs::write(test.authority.file(), "").unwrap();
+    assert_eq!(handshake(&test.server, &client, "localhost"), Outcome::default());
+}
+
+/// Fault: an alert continues after a renewal, or reports a certificate that is not in use.
+#[test]
+fn expiry_dates_follow_the_files_that_can_be_loaded() {
+    let ReloadTest {
+        authority, server, ..
+    } = test();
+    let days_of_validity = || {
+        let all = tls::certificates_in_use().into_iter();
+        let own = all.filter(|certificate| certificate.file.starts_with(authority.dir.path()));
+        own.map(|found| {
+            format!(
+                "{} {}",
+                found.subject,
+                (found.not_after - found.not_before + 3600) / 86400
+            )
+        })
+        .collect::<Vec<_>>()
+    };
+    assert_eq!(days_of_validity(), ["CN=authority 2", "CN=server 2"]);
+    let renewed = authority.issue_as(
+        "next",
+        &Leaf {
+            until: 89,
+            ..Leaf::new("server")
+        },
+    );
+    std::fs::rename(renewed.certificate, authority.dir.path().join("server.pem")).unwrap();
+    assert_eq!(days_of_validity(), ["CN=authority 2", "CN=server 2"]);
+    std::fs::rename(renewed.key, authority.dir.path().join("server.key")).unwrap();
+    assert_eq!(days_of_validity(), ["CN=authority 2", "CN=server 90"]);
+    drop(server);
+    assert_eq!(days_of_validity(), [""; 0]);
+}

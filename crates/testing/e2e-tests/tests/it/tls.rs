@@ -537,6 +537,6 @@ fn contradictory_tls_flags_are_rejected_with_etcd_errors() {
         text.contains("min version (TLS1.3) is greater than max version (TLS1.2)"),
         "{text}"
     );
-    let text = refusal(&["--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"]);
-    assert!(text.contains("TLS_RSA_WITH_RC4_128_SHA"), "{text}");
+    let text = refusal(&["--cipher-suites=TLS_RSA_WITH_ROT13"]);
+    assert!(text.contains("unexpected TLS cipher suite"), "{text}");
 }
