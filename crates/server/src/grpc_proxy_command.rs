@@ -7,8 +7,6 @@ use crate::notify::ServiceManager;
 use crate::{command_line, gateway_command, logging, metrics, value};
 use flags::Values;
 use grpc_proxy::{Connections, Content, Proxy, Registration, serve};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -197,9 +195,7 @@ async fn cluster(values: &Values) -> Result<client::Options, String> {
 
 /// Rejects a certificate with a common name. Members could take it for the user of all clients that have no token.
 fn check_common_name(path: &Path) -> Result<(), String> {
-    let certificate = CertificateDer::from_pem_file(path)
-        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    let name = Certificate::parse(&certificate).and_then(|certificate| certificate.common_name);
+    let name = Certificate::load(path).map_err(text)?.common_name;
     match name.filter(|name| !name.is_empty()) {
         Some(name) => Err(format!(
             "cert has non empty Common Name ({name}): {}",

@@ -37,6 +37,7 @@ mod traces;
 
 mod auto_join;
 mod bootstrap;
+mod certificate_metrics;
 mod continuous_backup;
 mod data_dir;
 pub mod dev;

@@ -1,5 +1,6 @@
 //! Metrics of the process.
 
+use crate::certificate_metrics::CertificateMetrics;
 use crate::config::Config;
 use crate::feature::{GATES, Stage};
 use crate::go_metrics::GoMetrics;
@@ -15,6 +16,7 @@ pub fn process_registry() -> prometheus::Result<Registry> {
     registry.register(Box::new(ProcessCollector::for_self()))?;
     registry.register(Box::new(Descriptors::new()?))?;
     registry.register(Box::new(GoMetrics::new()?))?;
+    registry.register(Box::new(CertificateMetrics::new()?))?;
     Ok(registry)
 }
 
