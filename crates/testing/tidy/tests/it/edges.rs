@@ -246,6 +246,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("compatibility", &["e2e-tests"]),
     // Uses only the binaries of the servers.
     ("differential", &["api", "model"]),
+    // x509: signs the generated certificates.
+    ("start-diff", &["x509"]),
     // Applies an etcd's log with the parts of a member.
     (
         "log-diff",
