@@ -1,0 +1,5 @@
+//! Tests of the crate `founding`.
+
+mod life_cycle;
+mod seeds;
+mod world;
