@@ -123,6 +123,17 @@ impl Handle {
         self.node.cluster
     }
 
+    /// Returns the ID of the cluster's founding, which is equal on all members and never changes. A cluster that starts
+    /// empty, from a snapshot or with `force_new_cluster` has another one. `None` while this member does not know it.
+    pub fn founding(&self) -> Option<u128> {
+        self.node.founding.get().copied()
+    }
+
+    /// Sets the ID that [`Handle::founding`] returns. Later calls have no effect.
+    pub fn set_founding(&self, id: u128) {
+        let _ = self.node.founding.set(id);
+    }
+
     /// Returns the time since the Unix epoch.
     pub fn time_of_day(&self) -> Duration {
         self.node.clock.time_of_day()

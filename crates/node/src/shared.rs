@@ -14,8 +14,8 @@ use crate::{Error, Options, Result};
 use apply::AppliedState;
 use model::pb::etcdserverpb::AlarmType;
 use model::{ClusterId, MemberId, Rejection};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use storage::Backend;
 use tokio::sync::{Notify, watch};
@@ -24,6 +24,7 @@ pub(crate) struct Shared {
     pub options: Options,
     pub member: MemberId,
     pub cluster: ClusterId,
+    pub founding: OnceLock<u128>,
     pub clock: Clock,
     pub state: Arc<AppliedState>,
     pub store: ActiveStore,
@@ -98,6 +99,7 @@ impl Shared {
             options,
             member,
             cluster,
+            founding: OnceLock::new(),
             clock,
             state,
             hub,

@@ -11,8 +11,8 @@ use crate::{BoxIo, Connector, Error};
 use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::{ProbeRequest, RaftBatch};
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::{BoxStream, Stream};
+use futures::{FutureExt, StreamExt};
 use hyper_util::rt::TokioIo;
 use model::MemberId;
 use parking_lot::Mutex;
@@ -217,6 +217,11 @@ impl PeerConnection {
 }
 
 async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
+    if shared.founded().now_or_never().is_none() {
+        shared.founded().await;
+        // Requests for votes from that time would compete with each other.
+        peer.outbox.clear();
+    }
     let mut backoff = BACKOFF_MIN;
     for attempt in 0.. {
         let (url, version) = peer.target(attempt);
@@ -333,9 +338,7 @@ async fn probe(peer: &PeerConnection, shared: &Shared, channel: Channel) -> Infa
     loop {
         tokio::time::sleep(ROUND_TRIP_INTERVAL).await;
         let mut request = Request::new(ProbeRequest {});
-        shared
-            .identity
-            .add_sender_headers(request.metadata_mut(), peer.id);
+        shared.add_sender_headers(request.metadata_mut(), peer.id);
         let sent = Instant::now();
         if let Ok(Ok(_)) = tokio::time::timeout(ROUND_TRIP_INTERVAL, client.probe(request)).await {
             peer.metrics.round_trip.observe(sent.elapsed().as_secs_f64());
@@ -363,9 +366,7 @@ async fn open(
         Some(_) => Batches::empty(),
         None => Batches::new(peer.clone()),
     });
-    shared
-        .identity
-        .add_sender_headers(request.metadata_mut(), peer.id);
+    shared.add_sender_headers(request.metadata_mut(), peer.id);
     let mut client = PeerClient::new(channel.clone()).max_decoding_message_size(shared.message_bytes_max);
     match client.raft(request).await {
         Ok(response) => Ok((channel, response.into_inner(), direct)),

@@ -236,6 +236,11 @@ async fn exchange(
     }
 }
 
+/// Returns whether a request has failed because the member does not serve its path.
+pub(crate) fn is_not_found(error: &Error) -> bool {
+    matches!(error, Error::Unexpected { reason, .. } if *reason == format!("status {}", StatusCode::NOT_FOUND))
+}
+
 fn unexpected(url: &str, reason: impl Into<String>) -> Error {
     Error::Unexpected {
         peer: url.to_owned(),

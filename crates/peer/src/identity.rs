@@ -6,8 +6,8 @@ use model::{ClusterId, MemberId};
 use tonic::Status;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-const CLUSTER: &str = "quorate-cluster-id";
-const MEMBER: &str = "quorate-member-id";
+pub(crate) const CLUSTER: &str = "quorate-cluster-id";
+pub(crate) const MEMBER: &str = "quorate-member-id";
 const TO: &str = "quorate-to";
 const VERSION: &str = "quorate-version";
 const URLS: &str = "quorate-peer-urls";

@@ -3,8 +3,10 @@
 //! ```text
 //! POST /members/join     to a member: a JoinRequest, answered with a JoinResponse
 //! GET  /members/empty    to a process with an empty data directory: its nonce
+//! GET  /members/heard    to such a process: the clusters whose members have called it
 //! ```
 
+use crate::foundings::caller_of;
 use crate::http::{TIMEOUT, call, json, text};
 use crate::serve::ACCEPT_PAUSE;
 use crate::{Connector, Error, IncomingConnection, Requests};
@@ -14,15 +16,22 @@ use futures::stream::BoxStream;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto::Builder;
+use model::ClusterId;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
+use std::sync::Arc;
 
 pub(crate) const JOIN_PATH: &str = "/members/join";
 const EMPTY_PATH: &str = "/members/empty";
+const HEARD_PATH: &str = "/members/heard";
 
+/// Clusters that an empty process remembers: more than have ever used one address.
+const HEARD_MAX: usize = 64;
 /// Largest accepted request: a token and some URLs.
 const REQUEST_BYTES_MAX: usize = 4 << 10;
 /// Connections that a process without a member serves at the same time.
@@ -75,25 +84,62 @@ pub async fn nonce_of(connector: &dyn Connector, url: &str) -> Result<u64, Error
     Ok(call(connector, url, EMPTY_PATH, None).await?.1)
 }
 
+/// The clusters whose members have called a process with an empty data directory. Clones share their content.
+#[derive(Clone, Default, Debug)]
+pub struct HeardClusters(Arc<Mutex<BTreeSet<u64>>>);
+
+impl HeardClusters {
+    /// Returns whether a member of this cluster has called.
+    pub fn contains(&self, cluster: ClusterId) -> bool {
+        self.0.lock().contains(&cluster.0)
+    }
+
+    fn add(&self, cluster: ClusterId) {
+        let mut clusters = self.0.lock();
+        if clusters.len() < HEARD_MAX {
+            clusters.insert(cluster.0);
+        }
+    }
+}
+
+/// Fetches the clusters whose members have called the empty process at a peer URL.
+pub async fn clusters_heard_by(connector: &dyn Connector, url: &str) -> Result<HeardClusters, Error> {
+    let (_, clusters) = call(connector, url, HEARD_PATH, None).await?;
+    Ok(HeardClusters(Arc::new(Mutex::new(clusters))))
+}
+
 /// Serves the peer URLs of a process with an empty data directory, until `incoming` ends or the future is dropped.
 pub async fn serve_nonce(incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>, nonce: u64) {
+    serve_empty(incoming, nonce, &HeardClusters::default()).await;
+}
+
+/// Like [`serve_nonce`], and adds the clusters of all members that call to `heard`.
+pub async fn serve_empty(
+    incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
+    nonce: u64,
+    heard: &HeardClusters,
+) {
     let serve = |accepted: io::Result<IncomingConnection>| async move {
         let Ok(connection) = accepted else {
             return tokio::time::sleep(ACCEPT_PAUSE).await;
         };
-        let service = hyper::service::service_fn(|request: Request<Incoming>| async move {
-            Ok::<_, Infallible>(match request.uri().path() {
+        let heard = heard.clone();
+        let service = hyper::service::service_fn(move |request: Request<Incoming>| {
+            if let Some((cluster, _)) = caller_of(request.headers()) {
+                heard.add(cluster);
+            }
+            std::future::ready(Ok::<_, Infallible>(match request.uri().path() {
                 EMPTY_PATH => json(&nonce),
+                HEARD_PATH => json(&*heard.0.lock()),
                 _ => text(StatusCode::SERVICE_UNAVAILABLE, "waiting to join a cluster\n"),
-            })
+            }))
         });
         let exchange = async {
             let io = TokioIo::new(connection.handshake.await.ok()?);
-            http1::Builder::new()
-                .keep_alive(false)
-                .serve_connection(io, service)
-                .await
-                .ok()
+            // Members call with HTTP/2.
+            let mut builder = Builder::new(TokioExecutor::new());
+            builder.http1().keep_alive(false);
+            builder.serve_connection(io, service).await.ok()
         };
         // Errors are expected: the members still try to reach the previous owner of this address.
         let _ = tokio::time::timeout(TIMEOUT, exchange).await;

@@ -19,6 +19,7 @@ mod snapshot;
 mod traces;
 
 mod etcd;
+mod foundings;
 mod http;
 mod join;
 mod serve;
@@ -30,10 +31,14 @@ mod net;
 
 pub use error::Error;
 pub use etcd::{EtcdProtocol, HttpBody};
+pub use foundings::{Founding, founding_of};
 pub use http::{ClusterMembers, members_from_json, members_of, members_to_json, version_of};
 pub use identity::Identity;
 pub use inbox::{Inbox, Requests, Versions};
-pub use join::{JoinRequest, JoinResponse, nonce_of, request_join, serve_nonce};
+pub use join::{
+    HeardClusters, JoinRequest, JoinResponse, clusters_heard_by, nonce_of, request_join, serve_empty,
+    serve_nonce,
+};
 pub use net::{BoxIo, Connector, IncomingConnection, Io, Plain, accept_tcp, connect_tcp, unix_path};
 pub use outbox::Outbox;
 pub use peers::{Options, Peers};

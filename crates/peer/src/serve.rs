@@ -3,7 +3,7 @@
 use crate::connection::{CONNECTION_WINDOW_BYTES, PROBE_INTERVAL, PROBE_TIMEOUT, STREAM_WINDOW_BYTES};
 use crate::etcd::is_etcd_path;
 use crate::service::Service;
-use crate::{BoxIo, IncomingConnection, Requests, direct, http, join};
+use crate::{BoxIo, IncomingConnection, Requests, direct, foundings, http, join};
 use ::http::header::{CONTENT_TYPE, ORIGIN};
 use ::http::{Method, Request, Response, StatusCode, Version};
 use api::quorate::peer::peer_server::PeerServer;
@@ -167,6 +167,10 @@ impl Router {
         if request.version() == Version::HTTP_2
             && kind.is_some_and(|kind| kind.starts_with(b"application/grpc"))
         {
+            // Not a rejection for good: the caller retries soon, and members that wait must hear from it.
+            if let Err(reason) = self.service.shared().check_founding(request.headers()) {
+                return tonic::Status::unavailable(reason).into_http();
+            }
             let Ok(response) = self.grpc.call(request).await;
             return response;
         }
@@ -179,7 +183,18 @@ impl Router {
             let response = join::respond(request, &*self.requests).await;
             return http::with_cluster_id(response, self.cluster).map(Body::new);
         }
-        if request.uri().path() == direct::PATH {
+        let path = request.uri().path();
+        if path == foundings::PATH {
+            let response = foundings::respond(request, self.service.shared()).await;
+            return http::with_cluster_id(response, self.cluster).map(Body::new);
+        }
+        if (path == direct::PATH || is_etcd_path(path))
+            && let Err(reason) = self.service.shared().check_founding(request.headers())
+        {
+            let response = http::text(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"));
+            return http::with_cluster_id(response, self.cluster).map(Body::new);
+        }
+        if path == direct::PATH {
             return direct::accept(self.service, request);
         }
         if is_etcd_path(request.uri().path()) {

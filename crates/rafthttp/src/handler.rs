@@ -88,6 +88,14 @@ async fn route(shared: &Arc<Shared>, requests: &Arc<dyn Requests>, request: Requ
         }
         return Ok(response);
     }
+    // The sender took this member for the etcd that ran here before. It will ask again what runs here.
+    // This protocol does not carry the founding, so two members that run Quorate must not use it.
+    if headers::is_from_quorate(request.headers()) && !requests.versions().quorate.is_empty() {
+        return Err(Refusal::new(
+            StatusCode::PRECONDITION_FAILED,
+            "this member runs Quorate",
+        ));
+    }
     match path.as_str() {
         "/raft/probing" => Ok(probe()),
         "/raft" => {
@@ -179,13 +187,6 @@ fn open_stream(
         .find(|known| known.name() == kind)
         .ok_or_else(|| not_found("invalid path"))?;
     let id = u64::from_str_radix(id, 16).map_err(|_| not_found("invalid from"))?;
-    // The sender took this member for the etcd that ran here before. It will ask again what runs here.
-    if headers::is_from_quorate(request.headers()) && !requests.versions().quorate.is_empty() {
-        return Err(Refusal::new(
-            StatusCode::PRECONDITION_FAILED,
-            "this member runs Quorate",
-        ));
-    }
     let sender = accept(shared, requests, request, StatusCode::GONE)?;
     if sender.member.0 != id {
         return Err(not_found("invalid from"));

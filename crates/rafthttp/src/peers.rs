@@ -87,6 +87,11 @@ impl Peers {
         self.quorate.attach(inbox);
     }
 
+    /// Restricts the transport to members of one founding. Call it before any member is added.
+    pub fn attach_founding(&self, founding: Arc<dyn peer::Founding>) {
+        self.quorate.attach_founding(founding);
+    }
+
     /// Connects to a member, or updates the URLs of a known one. Ignores this member itself.
     pub fn add(&self, id: MemberId, urls: Vec<String>) {
         match &self.mixed {

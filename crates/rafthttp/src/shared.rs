@@ -82,7 +82,10 @@ impl Shared {
     /// Passes messages from a member that runs etcd to raft. Drops those that are invalid, because raft resends what
     /// matters.
     pub fn step(&self, from: MemberId, messages: Vec<Message>) {
-        let Some(inbox) = self.inbox.get() else { return };
+        // These can come from a stream that this member has opened, which the check of incoming requests does not cover.
+        let Some(inbox) = self.inbox.get().filter(|_| !self.quorate.is_new()) else {
+            return;
+        };
         let mut accepted = Vec::with_capacity(messages.len());
         for message in messages {
             // A follower passes on requests of others with their original sender.

@@ -1,16 +1,22 @@
 //! Start with an empty data directory and automatic member replacement: joins the running cluster, or creates it.
 
 use crate::address::texts;
-use crate::bootstrap::{BootstrapResult, check_version};
+use crate::bootstrap::{BootstrapResult, check_version, to_member};
 use crate::config::Config;
 use crate::discover::{self, InitialMembers, Source};
+use crate::foundings::HELD_BACK;
 use crate::replacement::{Retry, ask_leader};
 use anyhow::{Context, anyhow, bail, ensure};
+use founding::{Candidate, LISTEN_TIME, Seeds, Stage};
 use futures::future::join_all;
 use membership::{Cluster, ReplacementPolicy};
-use model::MemberId;
-use peer::{ClusterMembers, Connector, JoinRequest, JoinResponse, members_of, nonce_of, request_join};
+use model::{ClusterId, MemberId};
+use peer::{
+    ClusterMembers, Connector, HeardClusters, JoinRequest, JoinResponse, clusters_heard_by, founding_of,
+    members_of, nonce_of, request_join,
+};
 use std::collections::BTreeSet;
+use tokio::time::Instant;
 use tracing::info;
 use wal::Wal;
 
@@ -20,6 +26,7 @@ pub async fn run(
     policy: ReplacementPolicy,
     connector: &dyn Connector,
     nonce: u64,
+    heard: &HeardClusters,
 ) -> anyhow::Result<BootstrapResult> {
     check_store_has_log(config)?;
     let joiner = Joiner {
@@ -27,6 +34,8 @@ pub async fn run(
         policy,
         connector,
         nonce,
+        heard,
+        began: Instant::now(),
     };
     let mut initial = discover::first_members(config).await?;
     let mut retry = Retry::default();
@@ -71,6 +80,8 @@ struct Joiner<'a> {
     policy: ReplacementPolicy,
     connector: &'a dyn Connector,
     nonce: u64,
+    heard: &'a HeardClusters,
+    began: Instant,
 }
 
 impl Joiner<'_> {
@@ -82,12 +93,18 @@ impl Joiner<'_> {
         if running.is_empty() {
             let (cluster, own) =
                 founding.context("no member responds, and this one cannot create the cluster")?;
+            // A standby is not among the initial members, and shows only by its calls.
+            tokio::time::sleep_until(self.began + LISTEN_TIME).await;
+            ensure!(!self.heard.contains(cluster.id()), HELD_BACK);
             self.check_all_empty(&cluster, own).await?;
             info!(
                 "member replacement: all initial members have empty data directories; creating the cluster"
             );
             return Ok(BootstrapResult::new_cluster(&cluster, own));
         }
+        let cluster = self.choose_cluster(initial, &running).await?;
+        let mut running = running;
+        running.retain(|(_, list)| list.cluster == cluster);
         // The other initial members have created the cluster, and this one has never been part of it.
         if let Ok((cluster, own)) = founding
             && running.iter().all(|(_, list)| list.cluster == cluster.id())
@@ -97,10 +114,48 @@ impl Joiner<'_> {
         }
         // The leader may have joined after the initial members.
         let listed = running.into_iter().flat_map(|(_, list)| list.members);
-        let running = self
+        let mut running = self
             .running(listed.flat_map(|member| member.peer_urls).collect())
             .await;
+        // Another cluster may have taken over the address of a lost member.
+        running.retain(|(_, list)| list.cluster == cluster);
         self.join(running.into_iter().map(|(url, _)| url).collect()).await
+    }
+
+    /// Returns the one running cluster that the settings confirm.
+    async fn choose_cluster(
+        &self,
+        initial: &InitialMembers,
+        running: &[(String, ClusterMembers)],
+    ) -> anyhow::Result<ClusterId> {
+        let seeds = Seeds {
+            members: &initial.members,
+            token: &initial.token,
+            own: &self.config.name,
+            has_names: !matches!(self.config.discovery, Source::Srv { .. }),
+        };
+        let mut confirmed = BTreeSet::new();
+        for (url, list) in running {
+            let same = running.iter().filter(|(_, other)| other.cluster == list.cluster);
+            let status = founding_of(self.connector, url, None).await.ok().flatten();
+            let candidate = Candidate {
+                cluster: &Cluster::from_members(list.cluster, list.members.iter().map(to_member).collect()),
+                urls: &same.map(|(url, _)| url.clone()).collect::<Vec<_>>(),
+                record: status.as_ref().map(|status| &status.record),
+            };
+            if seeds.confirm(&candidate) {
+                confirmed.insert(list.cluster.0);
+            }
+        }
+        if let (Some(cluster), 1) = (confirmed.first(), confirmed.len()) {
+            return Ok(ClusterId(*cluster));
+        }
+        let urls: Vec<&str> = running.iter().map(|(url, _)| url.as_str()).collect();
+        bail!(
+            "the initial members do not match the cluster at {}; correct the URL, or list two of its current members \
+             with their names",
+            urls.join(", ")
+        )
     }
 
     /// Returns the URLs at which a member responds, each with its list of members.
@@ -125,6 +180,17 @@ impl Joiner<'_> {
 
     /// Returns whether all running members confirm that this one has never started.
     async fn is_awaited(&self, running: &[(String, ClusterMembers)], own: MemberId) -> bool {
+        for (url, list) in running {
+            let may_start = match founding_of(self.connector, url, None).await {
+                Ok(Some(status)) if status.record.stage == Stage::New => !self.heard.contains(list.cluster),
+                Ok(Some(status)) => !status.record.directories.contains_key(&own.0),
+                Ok(None) => true,
+                Err(_) => false,
+            };
+            if !may_start {
+                return false;
+            }
+        }
         let request = JoinRequest::Bootstrap(own.0);
         let asked = join_all(
             running
@@ -144,6 +210,10 @@ impl Joiner<'_> {
             if let Some(Err(error)) = asked.into_iter().reduce(Result::or) {
                 bail!("a new cluster needs all initial members, with empty data directories: {error}");
             }
+            for url in &member.peer_urls {
+                let heard = clusters_heard_by(self.connector, url).await;
+                ensure!(!heard.is_ok_and(|heard| heard.contains(cluster.id())), HELD_BACK);
+            }
         }
         Ok(())
     }
@@ -159,7 +229,10 @@ impl Joiner<'_> {
             .await
             .map_err(|reason| anyhow!(reason))?;
         let running = members_of(self.connector, leader).await?;
+        let founding = founding_of(self.connector, leader, None)
+            .await?
+            .map(|status| status.record);
         info!(%member, cluster = %running.cluster, "member replacement: joining the running cluster");
-        Ok(BootstrapResult::joined(running, member))
+        Ok(BootstrapResult::joined(running, member, founding.as_ref()))
     }
 }

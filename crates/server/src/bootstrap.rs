@@ -4,14 +4,15 @@
 use crate::address::Address;
 use crate::command_line::ETCD_VERSION;
 use crate::config::Config;
-use crate::{auto_join, discover, identity};
+use crate::{auto_join, discover, foundings, identity};
 use anyhow::{Context, bail};
+use founding::{Record, Start};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use membership::{Cluster, InitialCluster, Member, Version};
 use model::{ClusterId, MemberId};
 use node::Bootstrap;
-use peer::{ClusterMembers, Connector, IncomingConnection, members_of, version_of};
+use peer::{ClusterMembers, Connector, HeardClusters, IncomingConnection, members_of, version_of};
 use std::io;
 use std::net::ToSocketAddrs;
 use std::time::Duration;
@@ -28,6 +29,8 @@ pub struct BootstrapResult {
     pub cluster: ClusterId,
     /// Initial membership; ignored if the data directory already contains a member.
     pub bootstrap: Bootstrap,
+    /// Its founding, which is not stored yet.
+    pub founding: Record,
 }
 
 impl BootstrapResult {
@@ -43,11 +46,12 @@ impl BootstrapResult {
             member,
             cluster,
             bootstrap,
+            founding: Record::at_start(None, (cluster.0, member.0), Start::Found, rand::random()),
         }
     }
 
     /// Returns the identity of a member that was added to a running cluster.
-    pub fn joined(running: ClusterMembers, member: MemberId) -> BootstrapResult {
+    pub fn joined(running: ClusterMembers, member: MemberId, founding: Option<&Record>) -> BootstrapResult {
         let ClusterMembers { cluster, members } = running;
         let bootstrap = Bootstrap::Join {
             member,
@@ -58,6 +62,7 @@ impl BootstrapResult {
             member,
             cluster,
             bootstrap,
+            founding: Record::at_start(None, (cluster.0, member.0), Start::Join(founding), rand::random()),
         }
     }
 }
@@ -80,7 +85,12 @@ pub async fn run(
     connector: &dyn Connector,
     incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
 ) -> anyhow::Result<BootstrapResult> {
-    if let Some((member, cluster)) = identity::stored(&config.log_dir())? {
+    if let Some(identity::Stored {
+        member,
+        cluster,
+        has_history,
+    }) = identity::stored(&config.log_dir())?
+    {
         if let Some(owner) = other_owner(config, member) {
             bail!(
                 "the data directory {} belongs to member {owner:?}, but this member is {:?}; two members with the same data \
@@ -91,13 +101,20 @@ pub async fn run(
             );
         }
         info!(%member, %cluster, "data directory has a member; ignoring --initial-cluster and discovery flags");
-        return Ok(BootstrapResult::new_cluster(&Cluster::new(cluster), member));
+        let founding = tokio::select! {
+            checked = foundings::check_stored(config, (member, cluster), has_history, connector) => checked?,
+            () = reject_connections(incoming) => bail!("the peer listeners were closed"),
+        };
+        return Ok(BootstrapResult {
+            founding,
+            ..BootstrapResult::new_cluster(&Cluster::new(cluster), member)
+        });
     }
     if let Some(policy) = config.replacement {
-        let nonce = rand::random();
+        let (nonce, heard) = (rand::random(), HeardClusters::default());
         tokio::select! {
-            result = auto_join::run(config, policy, connector, nonce) => return result,
-            () = peer::serve_nonce(incoming, nonce) => {}
+            result = auto_join::run(config, policy, connector, nonce, &heard) => return result,
+            () = peer::serve_empty(incoming, nonce, &heard) => {}
         }
     } else {
         tokio::select! {
@@ -178,7 +195,8 @@ async fn join(
                 let own = joined
                     .member_by_name(name)
                     .context("the running cluster does not contain this member; add it first")?;
-                return Ok(BootstrapResult::joined(running, own.id));
+                let founding = foundings::of_running(running.cluster, others, connector).await;
+                return Ok(BootstrapResult::joined(running, own.id, founding.as_ref()));
             }
             Err(error) => last = Some(error),
         }
@@ -192,7 +210,8 @@ async fn join(
     }
 }
 
-fn to_member(member: &model::pb::etcdserverpb::Member) -> Member {
+/// Converts a member of a running cluster.
+pub fn to_member(member: &model::pb::etcdserverpb::Member) -> Member {
     Member {
         id: MemberId(member.id),
         name: member.name.clone(),

@@ -5,9 +5,18 @@ use model::{ClusterId, MemberId};
 use std::path::Path;
 use wal::{Metadata, Wal};
 
-/// Returns the member and cluster IDs stored in a raft log. `None` if there is no log, or an empty one. Changes
-/// nothing, because the log may still belong to etcd.
-pub fn stored(log: &Path) -> anyhow::Result<Option<(MemberId, ClusterId)>> {
+/// The owner of a raft log.
+pub struct Stored {
+    /// The member.
+    pub member: MemberId,
+    /// Its cluster.
+    pub cluster: ClusterId,
+    /// Whether the log has entries of a leader. The initial members are added in term 1, before the first election.
+    pub has_history: bool,
+}
+
+/// Returns the owner of a raft log, and changes nothing. `None` if there is no log, or an empty one.
+pub fn stored(log: &Path) -> anyhow::Result<Option<Stored>> {
     let opening = || format!("cannot open the raft log in {}", log.display());
     if !Wal::exists(log).with_context(opening)? {
         return Ok(None);
@@ -31,5 +40,13 @@ pub fn stored(log: &Path) -> anyhow::Result<Option<(MemberId, ClusterId)>> {
     }
     let metadata =
         Metadata::decode(&recovered.metadata).context("cannot decode the member ID in the raft log")?;
-    Ok(Some((MemberId(metadata.member), ClusterId(metadata.cluster))))
+    Ok(Some(Stored {
+        member: MemberId(metadata.member),
+        cluster: ClusterId(metadata.cluster),
+        has_history: recovered
+            .entries
+            .last()
+            .map_or(recovered.marker.term, |entry| entry.term)
+            > 1,
+    }))
 }

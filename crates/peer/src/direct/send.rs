@@ -105,7 +105,7 @@ pub(crate) async fn connect(shared: &Shared, to: MemberId, url: &str) -> io::Res
         .header(UPGRADE, PROTOCOL);
     let mut request = request.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
     let mut identity = MetadataMap::new();
-    shared.identity.add_sender_headers(&mut identity, to);
+    shared.add_sender_headers(&mut identity, to);
     request.headers_mut().extend(identity.into_headers());
     let upgrade = async {
         let response = client.send_request(request).await.map_err(io::Error::other)?;

@@ -144,9 +144,7 @@ async fn attempt(
     };
     let _ = chunks.try_send(first);
     let mut request = Request::new(ReceiverStream::new(stream));
-    shared
-        .identity
-        .add_sender_headers(request.metadata_mut(), peer.id);
+    shared.add_sender_headers(request.metadata_mut(), peer.id);
     let mut client = PeerClient::new(channel?).max_encoding_message_size(CHUNK_BYTES_MAX);
     let response = tokio::time::timeout(STALL, client.snapshot(request)).await;
     let response = response.map_err(|_| interrupted("timed out waiting for the receiver".to_owned()))?;

@@ -1,0 +1,153 @@
+//! Keeps members of different foundings apart; see the crate `founding`.
+//!
+//! ```text
+//! GET  /quorate/founding   the status of the member
+//! POST /quorate/founding   the same, after the member has handled the status of the sender
+//! ```
+//!
+//! All other requests between members carry the sender's stage in a header. It is checked once for each request, and
+//! therefore not for each raft message.
+
+use crate::http::{TIMEOUT, call, json, text};
+use crate::identity::{CLUSTER, MEMBER};
+use crate::peers::Shared;
+use crate::{Connector, Error, Peers};
+use bytes::Bytes;
+use founding::{Stage, Status};
+use http::{HeaderMap, Method, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
+use model::{ClusterId, MemberId};
+use std::sync::Arc;
+use tokio::sync::watch;
+use tonic::metadata::{MetadataMap, MetadataValue};
+
+pub(crate) const PATH: &str = "/quorate/founding";
+const STAGE: &str = "quorate-founding";
+
+/// Largest accepted status: one with the greatest number of directories.
+const STATUS_BYTES_MAX: usize = 256 << 10;
+
+/// The founding of this member.
+#[tonic::async_trait]
+pub trait Founding: Send + Sync + 'static {
+    /// Returns the durable stage of this member.
+    fn stage(&self) -> &watch::Receiver<Stage>;
+
+    /// Reports a rejected call of a member with this cluster's ID.
+    fn on_rejected_call(&self, member: MemberId);
+
+    /// Handles the status of another member, if there is one. Returns the own status, unless it is not known yet.
+    async fn exchange(&self, status: Option<Status>) -> Option<Status>;
+}
+
+/// Fetches the status of the member at a peer URL, and sends it `own`. Returns `None` if etcd or an earlier version
+/// responds.
+pub async fn founding_of(
+    connector: &dyn Connector,
+    url: &str,
+    own: Option<&Status>,
+) -> Result<Option<Status>, Error> {
+    // Fails only for maps whose keys are neither strings nor numbers.
+    let body = own.map(|status| serde_json::to_vec(status).unwrap_or_default().into());
+    match call(connector, url, PATH, body).await {
+        Ok((_, status)) => Ok(Some(status)),
+        Err(error) if crate::http::is_not_found(&error) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+impl Peers {
+    /// Restricts the transport to members of one founding. Call it before any member is added. Later calls have no effect.
+    pub fn attach_founding(&self, founding: Arc<dyn Founding>) {
+        let _ = self.shared().founding.set(founding);
+    }
+
+    /// Returns whether this member waits for its founding, and therefore must not take part in raft.
+    pub fn is_new(&self) -> bool {
+        self.shared().stage() == Some(Stage::New)
+    }
+}
+
+impl Shared {
+    fn stage(&self) -> Option<Stage> {
+        self.founding.get().map(|founding| *founding.stage().borrow())
+    }
+
+    /// Adds the metadata that identifies this member, its founding and the recipient.
+    pub(crate) fn add_sender_headers(&self, metadata: &mut MetadataMap, to: MemberId) {
+        self.identity.add_sender_headers(metadata, to);
+        if let Some(Ok(stage)) = self.stage().map(|it| MetadataValue::try_from(it.to_string())) {
+            metadata.insert(STAGE, stage);
+        }
+    }
+
+    /// Waits until this member may take part in raft.
+    pub(crate) async fn founded(&self) {
+        if let Some(founding) = self.founding.get() {
+            let mut stage = founding.stage().clone();
+            if stage.wait_for(|stage| *stage != Stage::New).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Checks the stage of a request's sender. Returns the reason for a rejection.
+    pub(crate) fn check_founding(&self, headers: &HeaderMap) -> Result<(), &'static str> {
+        let (Some(founding), Some(own)) = (self.founding.get(), self.stage()) else {
+            return Ok(());
+        };
+        let caller = caller_of(headers);
+        // The later checks have the usual errors for another cluster ID.
+        if caller.is_some_and(|(cluster, _)| cluster != self.identity.cluster) {
+            return Ok(());
+        }
+        let parse = |value: &http::HeaderValue| value.to_str().ok()?.parse().ok();
+        let theirs = headers.get(STAGE).map(|value| parse(value).unwrap_or(Stage::New));
+        if own.accepts(theirs) {
+            return Ok(());
+        }
+        if let Some((_, member)) = caller {
+            founding.on_rejected_call(member);
+        }
+        Err(match (own, theirs.and_then(Stage::id)) {
+            (Stage::New, _) => "the member waits for the founding of its cluster",
+            (Stage::Identified(_), Some(_)) => "the member belongs to another founding of this cluster",
+            _ => "only one of the two members has a founding ID",
+        })
+    }
+}
+
+/// Returns the sender of a request in Quorate's or etcd's protocol.
+pub(crate) fn caller_of(headers: &HeaderMap) -> Option<(ClusterId, MemberId)> {
+    let id = |name| u64::from_str_radix(headers.get(name)?.to_str().ok()?, 16).ok();
+    let cluster = id(CLUSTER).or_else(|| id("x-etcd-cluster-id"))?;
+    let member = id(MEMBER).or_else(|| id("x-server-from"))?;
+    Some((ClusterId(cluster), MemberId(member)))
+}
+
+/// Handles a request for [`PATH`].
+pub(crate) async fn respond(request: Request<Incoming>, shared: &Shared) -> Response<Full<Bytes>> {
+    let Some(founding) = shared.founding.get() else {
+        return text(StatusCode::NOT_FOUND, "404 page not found\n");
+    };
+    let mut theirs = None;
+    if request.method() == Method::POST {
+        let body = Limited::new(request.into_body(), STATUS_BYTES_MAX).collect();
+        let body = tokio::time::timeout(TIMEOUT, body)
+            .await
+            .ok()
+            .and_then(Result::ok);
+        theirs = body.and_then(|body| serde_json::from_slice(&body.to_bytes()).ok());
+        if theirs.is_none() {
+            return text(StatusCode::BAD_REQUEST, "invalid founding status\n");
+        }
+    }
+    match founding.exchange(theirs).await {
+        Some(own) => json(&own),
+        None => text(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the member is starting or stopping\n",
+        ),
+    }
+}
