@@ -87,6 +87,8 @@ pub(crate) struct Shared {
     inbox: OnceLock<Arc<dyn Inbox>>,
     /// Serves members that run etcd, if there may be any.
     etcd: OnceLock<Arc<dyn EtcdProtocol>>,
+    /// Restricts the transport to one founding.
+    pub(crate) founding: OnceLock<Arc<dyn crate::Founding>>,
     /// Whether a request of a member that runs etcd was rejected and logged.
     warned_about_etcd: AtomicBool,
     /// Another member has reported that this one was removed from the cluster.
@@ -115,6 +117,7 @@ impl Peers {
             peers: RwLock::default(),
             inbox: OnceLock::new(),
             etcd: OnceLock::new(),
+            founding: OnceLock::new(),
             warned_about_etcd: AtomicBool::new(false),
             removed: watch::Sender::new(false),
             stopped: watch::Sender::new(false),
@@ -122,6 +125,10 @@ impl Peers {
         Ok(Self {
             shared: Arc::new(shared),
         })
+    }
+
+    pub(crate) fn shared(&self) -> &Shared {
+        &self.shared
     }
 
     /// Sets the receiver of incoming raft messages. Later calls have no effect.
@@ -336,9 +343,7 @@ impl Peers {
             .ok_or_else(|| unreachable("not connected".to_owned()))?;
         let client = PeerClient::new(channel).max_decoding_message_size(self.shared.message_bytes_max);
         let mut request = Request::new(message);
-        self.shared
-            .identity
-            .add_sender_headers(request.metadata_mut(), id);
+        self.shared.add_sender_headers(request.metadata_mut(), id);
         match tokio::time::timeout(self.shared.request_timeout, call(client, request)).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
             Ok(Err(status)) => Err(match rejection(&status) {

@@ -44,6 +44,7 @@ pub mod dev;
 pub mod discover;
 mod etcd_database;
 mod fd_budget;
+mod foundings;
 mod go_metrics;
 mod identity;
 pub mod logging;

@@ -7,6 +7,7 @@ use crate::config::{AutoCompaction, Config};
 use crate::continuous_backup::ContinuousBackup;
 use crate::etcd_database::{Converter, backup_source};
 use crate::fd_budget::FdBudget;
+use crate::foundings::{self, Foundings};
 use crate::listeners::Listeners;
 use crate::metrics;
 use crate::notify::ServiceManager;
@@ -132,11 +133,14 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
     options.archive = backup.as_ref().map(ContinuousBackup::log_archive);
     let tracer = traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
     options.tracer.clone_from(&tracer);
+    foundings::prepare(config, &bootstrapped.founding)?;
+    let foundings = Foundings::attach(config, bootstrapped.founding.clone(), &peers);
     let node = node::Handle::start(options)?;
     if let Err(error) = directory.record_log() {
         node.halt().await;
         return Err(error.into());
     }
+    foundings.start(&node, peers.clone(), connector.clone());
     let _ = weak_node.set(node.weak());
     let backup = backup.map(|backup| backup.start(node.clone()));
     peers.attach(Arc::new(node.raft().clone()));
@@ -179,6 +183,10 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
         () = process.stopped_early() => {
             node.halt().await;
             return Ok(None);
+        }
+        error = foundings.failed() => {
+            node.halt().await;
+            return Err(error);
         }
         error = &mut unsupported => {
             node.stop().await;
@@ -245,6 +253,7 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
             warn_removed();
             Ok(None)
         }
+        error = foundings.failed() => Err(error),
         // Without the gate, this member has found a quorum of members that run Quorate.
         error = &mut unsupported, if is_mixed => Err(error),
     };

@@ -25,6 +25,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("lease", &["model"]),
     ("auth", &["model", "seeded-bugs", "support", "x509"]),
     ("membership", &["model"]),
+    ("founding", &["membership", "seeded-bugs", "support"]),
     ("raft-engine", &["failpoint", "wal", "seeded-bugs", "support"]),
     (
         "apply",
@@ -85,6 +86,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "api",
             "distributed-tracing",
             "failpoint",
+            "founding",
             "model",
             "raft-engine",
             "support",
@@ -156,6 +158,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         "server",
         &[
             "failpoint",
+            "founding",
             "model",
             "storage",
             "storage-rocksdb",
