@@ -1,7 +1,8 @@
 //! `--force-new-cluster`: a member continues alone with its data after the others were lost permanently.
 //!
 //! The log gets committed entries that make this member a voter and remove all others. The next start applies them like
-//! any other entries. Uncommitted entries are dropped, since they were never acknowledged.
+//! any other entries. Entries beyond the stored commit index are committed too: that index lags behind, so they may
+//! be the last copy of acknowledged writes.
 
 use crate::{Error, Result};
 use membership::{Change, Cluster, Member};
@@ -39,7 +40,16 @@ pub(crate) fn force_single_member(
 ) -> Result<()> {
     let unreadable = || Error::Fault("the WAL contains no readable hard state".to_owned());
     let state = HardState::decode(recovered.hard_state.clone()).ok_or_else(unreadable)?;
-    let mut index = state.commit.max(recovered.marker.index);
+    let committed = state.commit.max(recovered.marker.index);
+    // This member could not continue after its own removal.
+    let kept = recovered
+        .entries
+        .iter()
+        .filter(|entry| entry.index > committed)
+        .take_while(|entry| !removes(entry, own));
+    let (mut index, term) = kept.last().map_or((committed, state.term), |entry| {
+        (entry.index, entry.term.max(state.term))
+    });
     let others: BTreeSet<u64> = known_members(recovered, index, cluster)
         .filter(|id| *id != own.0)
         .collect();
@@ -65,8 +75,8 @@ pub(crate) fn force_single_member(
             (index, change.encode_to_vec())
         })
         .collect();
-    let term = state.term;
     let state = HardState {
+        term,
         commit: index,
         ..state
     }
@@ -84,6 +94,17 @@ pub(crate) fn force_single_member(
     wal.append(&group)
         .and_then(|()| wal.sync())
         .map_err(|error| Error::Fault(error.to_string()))
+}
+
+/// Returns whether an entry removes a member.
+fn removes(entry: &wal::Entry, member: MemberId) -> bool {
+    entry.kind != 0
+        && raft_engine::ConfChange::decode(entry.kind, entry.data.clone()).is_ok_and(|change| {
+            change
+                .steps
+                .iter()
+                .any(|step| step.kind == ChangeKind::Remove && step.member == member.0)
+        })
 }
 
 /// Returns the change that makes this member a voter. Adding an existing voter again has no effect; a learner could not
