@@ -163,7 +163,7 @@ grpc-keepalive-timeout: 20s
 grpc-keepalive-min-time: 5s
 
 # Limits per client: for each user, otherwise each client certificate, otherwise each address. 0 means no limit. Rejected
-# requests can be repeated. See docs/operations.md.
+# requests can be repeated. See docs/limits.md.
 limits:
   requests-per-second: 0
   # Requests that may come at once after a pause. 0 means those of one second.

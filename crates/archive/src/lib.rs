@@ -5,7 +5,7 @@
 //! [`Catalog`] finds the objects that restore a point in time, and those that have expired. Both are pure: they get names
 //! and times as arguments. [`Uploader`] and [`Reader`] do the I/O through [`Destination`].
 //!
-//! Does not know the meaning of an entry, nor how a snapshot is made. Docs: docs/decisions/0018-log-archive.md.
+//! Does not know the meaning of an entry, nor how a snapshot is made. Docs: docs/development/design.md.
 
 mod entry;
 mod log_buffer;

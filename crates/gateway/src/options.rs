@@ -61,7 +61,7 @@ pub struct Options {
     pub call_histograms: bool,
     /// `--enable-distributed-tracing`: receives the spans of calls. Must be that of the node.
     pub tracer: Option<Arc<Tracer>>,
-    /// Prints the headers of HTTP/2 requests to standard error; see `GODEBUG` in docs/operations.md.
+    /// Prints the headers of HTTP/2 requests to standard error; see `GODEBUG` in docs/configuration.md.
     pub print_headers: bool,
     /// `--enable-grpc-gateway`: serves JSON under `/v3/`.
     pub json: bool,

@@ -1,4 +1,4 @@
-//! Decisions of automatic member replacement. docs/decisions/0021-member-replacement.md has the reasons.
+//! Decisions of automatic member replacement. docs/development/design.md has the reasons.
 //!
 //! The leader takes one step for each request of a member that wants to join or to vote. A step depends only on the
 //! current members and their health, so a new leader continues where the previous one stopped.

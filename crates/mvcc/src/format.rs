@@ -22,7 +22,8 @@
 //! version that a change made obsolete. With it, compaction finds obsolete versions without an index. The trailer is at
 //! the end so that a row of `current` is a suffix of its `log` row. Both rows, and the event for watchers, are slices
 //! of one buffer. A large value is stored in `log` only, because the engine rewrites `current` again and again, and
-//! `log` hardly ever (docs/decisions/0005). Version 1 stored all values in `current`; its rows remain readable.
+//! `log` hardly ever (docs/development/design.md). Version 1 stored all values in `current`; its rows remain
+//! readable.
 
 use crate::kv::{Fields, Input};
 use crate::{Error, Result, version_key};

@@ -1,4 +1,4 @@
-//! Keeps all rows of `current` in memory, as long as they fit (docs/decisions/0022).
+//! Keeps all rows of `current` in memory, as long as they fit (docs/development/design.md).
 //!
 //! The cache serves small values, so the engine stores them once, in `log`. When the store outgrows the cache, the
 //! following batches copy these values back into `current`, and the cache is dropped. Rows with and without their value

@@ -1,4 +1,4 @@
-//! The direct stream: raft messages to one member on a connection without HTTP/2 (docs/decisions/0023).
+//! The direct stream: raft messages to one member on a connection without HTTP/2 (docs/development/design.md).
 //!
 //! It begins as an HTTP/1.1 upgrade. Then the sender writes frames: a length (4 bytes, big endian) and a `RaftBatch`. The
 //! receiver writes one byte each second, to show that it is alive. The gRPC stream stays open next to it. That one
