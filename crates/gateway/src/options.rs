@@ -173,8 +173,7 @@ impl Options {
     }
 }
 
-/// Returns one thread per processor, at most four. A runtime with its own processor serves about 50,000 calls per
-/// second (16 to 28 µs each, measured). Four threads therefore handle more writes than the single apply thread can
+/// Returns one thread per processor, at most four. Four threads handle more writes than the single apply thread can
 /// take. More would take processors from it, and spread connections over more threads, which makes batches of proposals
 /// and responses smaller.
 fn default_rpc_threads() -> usize {

@@ -113,7 +113,8 @@ impl Settings {
             // in which writers wait for flushes.
             o.set_ratelimiter(rate, RATE_REFILL_MICROSECONDS, 10);
         }
-        // Write steadily: one large write-back would delay the raft log's fsync.
+        // Write steadily: one large write-back would delay the raft log's fsync. `O_DIRECT` would delay it even
+        // less, but data that was just flushed or compacted would have to be read from the disk again.
         o.set_writable_file_max_buffer_size(SYNC_STEP_BYTES);
         o.set_bytes_per_sync(SYNC_STEP_BYTES);
         o.set_compaction_readahead_size(MIB);

@@ -1,4 +1,6 @@
 //! Removes compacted history, in small steps with pauses between them.
+//!
+//! The thread keeps its normal priority: it writes, and would block the store's other writers while it waits for a core.
 
 use super::Job;
 use crate::shared::Shared;

@@ -124,6 +124,8 @@ impl RaftCore {
             id: options.id,
             raw,
             now: 0,
+            // Members that start at the same instant need different timeouts. The seed must not contain the ID too,
+            // because the two could cancel out.
             random: SplitMix64(options.seed ^ options.id.rotate_left(32)),
             election_timeout: 0,
             last_leader_change: LeaderChange {
