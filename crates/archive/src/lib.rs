@@ -17,12 +17,18 @@ mod schedule;
 mod key;
 mod seal;
 
+#[cfg(feature = "cloud")]
+mod cloud;
+#[cfg(feature = "cloud")]
+mod credentials;
 mod destination;
+mod download;
 mod error;
 #[cfg(feature = "cloud")]
 mod https;
 mod metrics;
 mod pieces;
+mod reload;
 mod snapshot;
 mod uploader;
 

@@ -59,6 +59,40 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ),
     // client: TLS for cloud storage.
     ("archive", &["client", "support"]),
+    // auth and lease: settings of the state machine that replays the log.
+    (
+        "restore",
+        &[
+            "apply",
+            "archive",
+            "auth",
+            "backup",
+            "lease",
+            "model",
+            "mvcc",
+            "seeded-bugs",
+            "storage",
+        ],
+    ),
+    ("restore-prefix", &["model", "mvcc", "seeded-bugs"]),
+    // raft-engine and wal: to create the log of a restored member.
+    (
+        "restore-cluster",
+        &[
+            "apply",
+            "archive",
+            "backup",
+            "membership",
+            "model",
+            "peer",
+            "raft-engine",
+            "restore",
+            "seeded-bugs",
+            "storage",
+            "support",
+            "wal",
+        ],
+    ),
     ("watch", &["model", "mvcc", "seeded-bugs"]),
     ("console", &["model", "mvcc"]),
     (
@@ -130,7 +164,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("grpc-proxy", &["api", "client", "model", "tls"]),
     ("ctl", &["client", "discovery", "model", "support"]),
     // ctl: Go's formats of tables, numbers and command lines. raft-engine and wal: to create the log of a restored
-    // member. auth and lease: settings of the state machine that replays a continuous backup.
+    // member. client: to restore keys into a running cluster.
     (
         "utl",
         &[
@@ -140,14 +174,15 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "storage-fjall",
             "mvcc",
             "membership",
-            "auth",
-            "lease",
             "apply",
             "raft-engine",
             "wal",
             "backup",
             "data-dir",
             "archive",
+            "restore",
+            "restore-prefix",
+            "client",
             "ctl",
             "support",
         ],
@@ -170,6 +205,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "backup",
             "data-dir",
             "archive",
+            "restore-cluster",
             "distributed-tracing",
             "node",
             "otlp",
@@ -276,6 +312,8 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     (
         "tokio",
         &[
+            "restore-cluster",
+            "utl",
             "archive",
             "distributed-tracing",
             "node",
