@@ -1,5 +1,7 @@
 //! Requests to a directory or to cloud storage.
 
+use crate::download::{collect, download};
+use crate::reload::Reloading;
 use crate::{Error, Object, Result, Timeline};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
@@ -10,8 +12,13 @@ use std::fmt;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 use url::Url;
+
+/// Time limit for one page of a listing. Cloud storage has shorter ones, but a network file system can block for ever.
+const LIST_TIMEOUT: Duration = Duration::from_secs(200);
 
 /// Place for backups: a directory, or a URL such as `s3://BUCKET/PATH`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,7 +39,7 @@ impl fmt::Display for Location {
 }
 
 impl Location {
-    /// Parses a path or URL.
+    /// Parses a path or URL. For cloud storage, also checks the form of its environment variables.
     pub fn parse(text: &str) -> Result<Location> {
         if !text.contains("://") {
             return Ok(Location::Directory(text.into()));
@@ -51,7 +58,9 @@ impl Location {
             "s3" | "gs" | "az" if url.host_str().is_none_or(str::is_empty) => {
                 Err(wrong("the bucket is missing"))
             }
-            "s3" | "gs" | "az" if cfg!(feature = "cloud") => Ok(Location::Cloud(url)),
+            #[cfg(feature = "cloud")]
+            "s3" | "gs" | "az" => crate::cloud::check(&url).map(|()| Location::Cloud(url)),
+            #[cfg(not(feature = "cloud"))]
             "s3" | "gs" | "az" => Err(wrong("this build supports only directories")),
             _ => Err(wrong("unknown kind of storage")),
         }
@@ -68,9 +77,8 @@ impl Location {
                 }
                 let store = LocalFileSystem::new_with_prefix(path)?.with_fsync(true);
                 Ok(Destination {
-                    store: Arc::new(store),
-                    root: Path::default(),
                     directory: Some(path.clone()),
+                    ..Destination::new(Arc::new(store), Path::default())
                 })
             }
             Location::Cloud(url) => open_cloud(url),
@@ -80,7 +88,7 @@ impl Location {
 
 #[cfg(feature = "cloud")]
 fn open_cloud(url: &Url) -> Result<Destination> {
-    crate::https::open(url)
+    crate::cloud::open(url)
 }
 
 #[cfg(not(feature = "cloud"))]
@@ -93,7 +101,7 @@ fn open_cloud(_: &Url) -> Result<Destination> {
 /// An opened destination.
 #[derive(Clone, Debug)]
 pub struct Destination {
-    store: Arc<dyn ObjectStore>,
+    store: Arc<Reloading>,
     /// Path of all objects.
     root: Path,
     /// Set for a directory.
@@ -106,8 +114,12 @@ pub(crate) type Part = std::io::Result<Bytes>;
 impl Destination {
     /// Uses the objects below `root` in any storage.
     pub fn new(store: Arc<dyn ObjectStore>, root: Path) -> Destination {
+        Destination::reloading(Reloading::fixed(store), root)
+    }
+
+    pub(crate) fn reloading(store: Reloading, root: Path) -> Destination {
         Destination {
-            store,
+            store: Arc::new(store),
             root,
             directory: None,
         }
@@ -126,7 +138,15 @@ impl Destination {
 
     /// Returns the paths and sizes of all objects.
     pub async fn list(&self) -> Result<Vec<(String, u64)>> {
-        let listed: Vec<_> = self.store.list(Some(&self.root)).try_collect().await?;
+        let mut objects = self.store.get().list(Some(&self.root));
+        let mut listed = Vec::new();
+        let stalled = |_| Error::Destination("the destination does not respond to a listing".to_owned());
+        while let Some(object) = timeout(LIST_TIMEOUT, objects.try_next())
+            .await
+            .map_err(stalled)??
+        {
+            listed.push(object);
+        }
         Ok(listed
             .into_iter()
             .filter_map(|object| Some((self.relative(&object.location)?, object.size)))
@@ -135,7 +155,7 @@ impl Destination {
 
     /// Returns all timelines, oldest first.
     pub(crate) async fn timelines(&self) -> Result<Vec<Timeline>> {
-        let listed = self.store.list_with_delimiter(Some(&self.root)).await?;
+        let listed = self.store.get().list_with_delimiter(Some(&self.root)).await?;
         let names = listed.common_prefixes.iter().filter_map(|path| path.filename());
         let mut timelines: Vec<Timeline> = names.filter_map(|name| name.parse().ok()).collect();
         timelines.sort();
@@ -152,9 +172,10 @@ impl Destination {
         let folder = self.path(&format!("{timeline}/{folder}"));
         let offset = folder.clone().join(after);
         let listed: Vec<_> = match after {
-            "" => self.store.list(Some(&folder)).try_collect().await?,
+            "" => self.store.get().list(Some(&folder)).try_collect().await?,
             _ => {
                 self.store
+                    .get()
                     .list_with_offset(Some(&folder), &offset)
                     .try_collect()
                     .await?
@@ -166,7 +187,10 @@ impl Destination {
 
     /// Writes a small object.
     pub async fn put(&self, object: &Object, bytes: Bytes) -> Result<()> {
-        self.store.put(&self.path(&object.path()), bytes.into()).await?;
+        self.store
+            .get()
+            .put(&self.path(&object.path()), bytes.into())
+            .await?;
         Ok(())
     }
 
@@ -177,7 +201,7 @@ impl Destination {
         object: &Object,
         read: impl FnOnce() -> mpsc::Receiver<Part>,
     ) -> Result<u64> {
-        let mut upload = self.store.put_multipart(&self.path(&object.path())).await?;
+        let mut upload = self.store.get().put_multipart(&self.path(&object.path())).await?;
         let mut parts = read();
         let mut bytes = 0;
         let result = loop {
@@ -209,13 +233,23 @@ impl Destination {
 
     /// Reads a small object.
     pub async fn get(&self, object: &Object) -> Result<Bytes> {
-        Ok(self.store.get(&self.path(&object.path())).await?.bytes().await?)
+        collect(self.stream(object).await?.1).await
     }
 
-    /// Reads a large object.
-    pub(crate) async fn stream(&self, object: &Object) -> Result<BoxStream<'static, Result<Bytes>>> {
-        let content = self.store.get(&self.path(&object.path())).await?.into_stream();
-        Ok(content.map_err(Error::from).boxed())
+    /// Reads a large object. Returns its size, and its parts in order.
+    pub(crate) async fn stream(&self, object: &Object) -> Result<(u64, BoxStream<'static, Result<Bytes>>)> {
+        download(self.store.clone(), self.path(&object.path())).await
+    }
+
+    /// Returns whether the path of the destination exists. Cloud storage has no empty folders, so a path without
+    /// objects counts only in a new bucket.
+    pub(crate) async fn exists(&self) -> Result<bool> {
+        let store = self.store.get();
+        if self.directory.is_some() || store.list(Some(&self.root)).try_next().await?.is_some() {
+            return Ok(true);
+        }
+        // The credentials may be limited to the path.
+        Ok(matches!(store.list(None).try_next().await, Ok(None)))
     }
 
     /// Deletes objects. Missing ones are not an error.
@@ -224,7 +258,10 @@ impl Destination {
             .iter()
             .map(|object| Ok(self.path(&object.path())))
             .collect();
-        let mut deleted = self.store.delete_stream(futures::stream::iter(paths).boxed());
+        let mut deleted = self
+            .store
+            .get()
+            .delete_stream(futures::stream::iter(paths).boxed());
         loop {
             match deleted.try_next().await {
                 Ok(Some(_)) | Err(object_store::Error::NotFound { .. }) => {}

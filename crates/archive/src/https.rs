@@ -1,198 +1,155 @@
-//! Cloud storage, over the HTTP and TLS libraries that the server already has. The default client of `object_store`
-//! would add a second TLS stack.
+//! The HTTP client for cloud storage: reqwest with time limits, proxies, and the TLS library of the server.
 
-use crate::{Destination, Error, Result};
+use crate::{Error, Result};
 use async_trait::async_trait;
 use client::{Tls, tls_config};
-use hyper::rt::{Read, ReadBufCursor, Write};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{Connected, Connection};
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use object_store::aws::AmazonS3Builder;
-use object_store::azure::MicrosoftAzureBuilder;
+use object_store::ClientConfigKey;
 use object_store::client::{
-    ClientOptions, HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
-    HttpResponse, HttpResponseBody, HttpService,
+    ClientOptions, HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
 };
-use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::{BackoffConfig, ObjectStore, ObjectStoreScheme, RetryConfig};
-use std::future::Future;
-use std::io;
-use std::pin::Pin;
+use reqwest::{NoProxy, Proxy};
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use url::Url;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time limit for a request up to the headers of the response. A part of a snapshot has 8 MiB.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// Requests are repeated for this time. The uploader then reports the error, and tries again by itself.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit up to the headers of a response, and between two parts of its body. An upload has up to 8 MiB.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time limit for a whole request. Ends a response that trickles.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// Opens cloud storage. Credentials, region and endpoint come from the environment variables of the provider's tools, or
-/// from the machine's identity.
-pub(crate) fn open(url: &Url) -> Result<Destination> {
-    let (scheme, root) = ObjectStoreScheme::parse(url).map_err(object_store::Error::from)?;
-    let connector = HttpsConnector {
-        tls: tls_config(&Tls::default(), &["http/1.1"])
-            .map_err(|error| Error::Destination(format!("TLS: {error}")))?,
-    };
-    let retry = RetryConfig {
-        backoff: BackoffConfig::default(),
-        max_retries: 3,
-        retry_timeout: RETRY_TIMEOUT,
-    };
-    let store: Arc<dyn ObjectStore> = match scheme {
-        ObjectStoreScheme::AmazonS3 => Arc::new(
-            AmazonS3Builder::from_env()
-                .with_url(url.as_str())
-                .with_allow_http(true)
-                .with_retry(retry)
-                .with_http_connector(connector)
-                .build()?,
-        ),
-        ObjectStoreScheme::GoogleCloudStorage => Arc::new(
-            GoogleCloudStorageBuilder::from_env()
-                .with_url(url.as_str())
-                .with_retry(retry)
-                .with_http_connector(connector)
-                .build()?,
-        ),
-        ObjectStoreScheme::MicrosoftAzure => Arc::new(
-            MicrosoftAzureBuilder::from_env()
-                .with_url(url.as_str())
-                .with_allow_http(true)
-                .with_retry(retry)
-                .with_http_connector(connector)
-                .build()?,
-        ),
-        _ => return Err(Error::Destination(format!("{url}: unknown kind of storage"))),
-    };
-    Ok(Destination::new(store, root))
-}
-
-/// Opens connections, with TLS for https.
-#[derive(Clone, Debug)]
-struct HttpsConnector {
+/// Creates the HTTP clients of one destination.
+#[derive(Debug)]
+pub(crate) struct Connector {
     tls: Arc<rustls::ClientConfig>,
 }
 
-impl HttpConnector for HttpsConnector {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = Client::builder(TokioExecutor::new()).build(self.clone());
-        Ok(HttpClient::new(HyperService { client }))
-    }
-}
-
-#[derive(Debug)]
-struct HyperService {
-    client: Client<HttpsConnector, HttpRequestBody>,
-}
-
-#[async_trait]
-impl HttpService for HyperService {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let response = tokio::time::timeout(REQUEST_TIMEOUT, self.client.request(request)).await;
-        let response = response
-            .map_err(|error| HttpError::new(HttpErrorKind::Timeout, error))?
-            .map_err(|error| {
-                let kind = if error.is_connect() {
-                    HttpErrorKind::Connect
-                } else {
-                    HttpErrorKind::Request
-                };
-                HttpError::new_boxed(kind, cause(error).into())
-            })?;
-        let (parts, body) = response.into_parts();
-        let body =
-            http_body_util::BodyExt::map_err(body, |error| HttpError::new(HttpErrorKind::Interrupted, error));
-        Ok(HttpResponse::from_parts(parts, HttpResponseBody::new(body)))
-    }
-}
-
-/// Returns the text of the innermost error, because hyper's own texts do not name the cause.
-fn cause(error: impl std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(inner) = source {
-        text = inner.to_string();
-        source = inner.source();
-    }
-    text
-}
-
-impl tower::Service<http::Uri> for HttpsConnector {
-    type Response = Stream;
-    type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
+impl Connector {
+    /// Trusts the certificates in `ca_bundle`, or else those of the system.
+    pub fn new(ca_bundle: Option<PathBuf>) -> Result<Connector> {
+        let tls = Tls {
+            trusted_ca: ca_bundle,
+            ..Tls::default()
+        };
+        let tls = tls_config(&tls, &["http/1.1"]).map_err(|error| {
+            Error::Destination(format!(
+                "cannot load the CA certificates for cloud storage: {error}"
+            ))
+        })?;
+        Ok(Connector { tls })
     }
 
-    fn call(&mut self, uri: http::Uri) -> Self::Future {
-        let tls = self.tls.clone();
-        Box::pin(async move {
-            let connect = connect(&uri, tls);
-            let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect).await;
-            connected.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "connecting timed out")))
+    fn builder(&self) -> reqwest::ClientBuilder {
+        reqwest::Client::builder()
+            .tls_backend_preconfigured(rustls::ClientConfig::clone(&self.tls))
+            .http1_only()
+            // A signature is valid for one host, and a redirect would pass a session token to another.
+            .redirect(reqwest::redirect::Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .read_timeout(READ_TIMEOUT)
+            .timeout(REQUEST_TIMEOUT)
+    }
+
+    fn service(&self, options: &ClientOptions) -> reqwest::Result<Service> {
+        // Without a proxy of its own, reqwest reads HTTP_PROXY, HTTPS_PROXY, ALL_PROXY and NO_PROXY.
+        let mut storage = self.builder();
+        if let Some(url) = options.get_config_value(&ClientConfigKey::ProxyUrl) {
+            let excluded = match options.get_config_value(&ClientConfigKey::ProxyExcludes) {
+                Some(hosts) => NoProxy::from_string(&hosts),
+                None => NoProxy::from_env(),
+            };
+            storage = storage.proxy(Proxy::all(url)?.no_proxy(excluded));
+        }
+        Ok(Service {
+            storage: storage.build()?,
+            metadata: self.builder().no_proxy().build()?,
         })
     }
 }
 
-async fn connect(uri: &http::Uri, tls: Arc<rustls::ClientConfig>) -> io::Result<Stream> {
-    let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidInput, reason);
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
-    let is_tls = uri.scheme_str() == Some("https");
-    let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
-    let stream = TcpStream::connect((&host[..], port)).await?;
-    stream.set_nodelay(true)?;
-    if !is_tls {
-        return Ok(Stream(TokioIo::new(Box::new(stream))));
-    }
-    let name = rustls::pki_types::ServerName::try_from(host).map_err(|error| invalid(error.to_string()))?;
-    let stream = tokio_rustls::TlsConnector::from(tls)
-        .connect(name, stream)
-        .await?;
-    Ok(Stream(TokioIo::new(Box::new(stream))))
-}
-
-trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
-
-/// A TCP or TLS connection.
-struct Stream(TokioIo<Box<dyn Io>>);
-
-impl Connection for Stream {
-    fn connected(&self) -> Connected {
-        Connected::new()
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let service = self
+            .service(options)
+            .map_err(|error| object_store::Error::Generic {
+                store: "HTTP client",
+                source: root_cause(&error).into(),
+            })?;
+        Ok(HttpClient::new(service))
     }
 }
 
-impl Read for Stream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: ReadBufCursor<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(cx, buf)
+#[derive(Debug)]
+struct Service {
+    storage: reqwest::Client,
+    /// Never uses a proxy, which would return the credentials of the proxy's machine.
+    metadata: reqwest::Client,
+}
+
+#[async_trait]
+impl HttpService for Service {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let client = match is_metadata_service(request.uri().host().unwrap_or_default()) {
+            true => &self.metadata,
+            false => &self.storage,
+        };
+        let response = client.call(request).await;
+        response.map_err(|error| HttpError::new_boxed(error.kind(), root_cause(&error).into()))
     }
 }
 
-impl Write for Stream {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, bytes)
+/// Returns whether a cloud serves the identity of the machine at this host.
+fn is_metadata_service(host: &str) -> bool {
+    host == "metadata.google.internal"
+        || host.starts_with("[fd00:ec2::")
+        || host.parse().is_ok_and(|ip: Ipv4Addr| ip.is_link_local())
+}
+
+/// Returns the text of the innermost error, because the outer ones do not name the cause.
+fn root_cause(mut error: &dyn std::error::Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use object_store::client::{HttpErrorKind, HttpRequestBody};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    /// Fault: a response that stops in its body blocks all later snapshots.
+    #[tokio::test]
+    async fn a_stalled_body_ends_with_an_error() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let server = tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
+            let head = b"HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nstart";
+            stream.write_all(head).await.unwrap();
+            stream
+        });
+        let client = Connector::new(None).unwrap().builder().no_proxy();
+        let mut request = HttpRequest::new(HttpRequestBody::empty());
+        *request.uri_mut() = url.parse().unwrap();
+        let response = client.build().unwrap().call(request).await.unwrap();
+        let _open = server.await.unwrap();
+        tokio::time::pause();
+        let error = response.into_body().bytes().await.unwrap_err();
+        assert_eq!(error.kind(), HttpErrorKind::Timeout);
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
+    #[test]
+    fn only_metadata_services_bypass_the_proxy() {
+        for host in ["169.254.0.1", "metadata.google.internal", "[fd00:ec2::23]"] {
+            assert!(is_metadata_service(host), "{host}");
+        }
+        for host in ["127.0.0.1", "10.0.0.1", "storage.example"] {
+            assert!(!is_metadata_service(host), "{host}");
+        }
     }
 }

@@ -1,30 +1,51 @@
 //! Reads objects for a restore. Blocks, because restores run in tools without a runtime.
 
+use crate::download::{PARALLEL_REQUESTS, Task};
 use crate::snapshot::read_hash;
 use crate::{
     Catalog, Destination, Entry, Error, Key, KvHash, Object, Opener, Result, SegmentName, SnapshotName,
     Timeline, decode_entries,
 };
 use bytes::Bytes;
-use futures::stream::{BoxStream, TryStreamExt};
+use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use std::io::{self, Read, Write};
-use tokio::runtime::Runtime;
+use tokio::runtime::{Handle, Runtime};
+
+/// Threads that download while the caller decodes and applies.
+const THREADS: usize = 2;
+const BUFFER_BYTES: usize = 256 << 10;
 
 /// Reader of a destination.
+///
+/// [`Error::Object`] means that an object is unusable. Other errors are those of the network or of a local disk.
 pub struct Reader {
-    runtime: Runtime,
+    /// Taken when the reader is dropped.
+    owned: Option<Runtime>,
+    runtime: Handle,
     destination: Destination,
     keys: Vec<Key>,
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        // A thread that reads from a hung mount never ends.
+        if let Some(runtime) = self.owned.take() {
+            runtime.shutdown_background();
+        }
+    }
 }
 
 impl Reader {
     /// Reads from an opened destination. `keys` are needed for encrypted objects.
     pub fn new(destination: Destination, keys: Vec<Key>) -> Result<Reader> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(THREADS)
+            .thread_name("download")
             .enable_all()
             .build()?;
         Ok(Reader {
-            runtime,
+            runtime: runtime.handle().clone(),
+            owned: Some(runtime),
             destination,
             keys,
         })
@@ -32,19 +53,59 @@ impl Reader {
 
     /// Lists all objects.
     pub fn catalog(&self) -> Result<Catalog> {
-        let listing = self.runtime.block_on(self.destination.list())?;
+        let listing = self.listing()?;
         Ok(Catalog::new(
             listing.iter().map(|(path, bytes)| (&path[..], *bytes)),
         ))
+    }
+
+    /// Returns the paths and sizes of all objects.
+    pub fn listing(&self) -> Result<Vec<(String, u64)>> {
+        self.runtime.block_on(self.destination.list())
+    }
+
+    /// Returns whether the path of the destination exists. A path in a bucket without any objects does.
+    pub fn exists(&self) -> Result<bool> {
+        self.runtime.block_on(self.destination.exists())
     }
 
     /// Returns the entries of a segment, or `None` if it no longer exists: the uploader replaces small segments by
     /// larger ones.
     pub fn entries(&self, timeline: Timeline, name: &SegmentName) -> Result<Option<Vec<Entry>>> {
         let object = Object::Segment(timeline, *name);
-        let path = object.path();
-        let sealed = match self.runtime.block_on(self.destination.get(&object)) {
-            Err(Error::Request(object_store::Error::NotFound { .. })) => return Ok(None),
+        self.decode(
+            timeline,
+            name,
+            self.runtime.block_on(self.destination.get(&object)),
+        )
+    }
+
+    /// Returns [`Reader::entries`] for each segment in order, and downloads the next ones meanwhile.
+    pub fn segments<'a>(
+        &'a self,
+        timeline: Timeline,
+        names: &'a [SegmentName],
+    ) -> impl Iterator<Item = (SegmentName, Result<Option<Vec<Entry>>>)> + 'a {
+        let start = move |name: &SegmentName| {
+            let (destination, object) = (self.destination.clone(), Object::Segment(timeline, *name));
+            Task::spawn(async move { destination.get(&object).await }).join()
+        };
+        let mut downloads = stream::iter(names).map(start).buffered(PARALLEL_REQUESTS);
+        names.iter().map_while(move |name| {
+            let sealed = self.runtime.block_on(downloads.next())?;
+            Some((*name, self.decode(timeline, name, sealed)))
+        })
+    }
+
+    fn decode(
+        &self,
+        timeline: Timeline,
+        name: &SegmentName,
+        sealed: Result<Bytes>,
+    ) -> Result<Option<Vec<Entry>>> {
+        let path = Object::Segment(timeline, *name).path();
+        let sealed = match sealed {
+            Err(error) if is_missing(&error) => return Ok(None),
             sealed => sealed?,
         };
         let mut bytes = Vec::with_capacity(sealed.len());
@@ -72,39 +133,76 @@ impl Reader {
         name: &SnapshotName,
         out: &mut impl Write,
     ) -> Result<Option<KvHash>> {
+        self.snapshot_with_progress(timeline, name, out, &|_, _| {})
+    }
+
+    /// Like [`Reader::snapshot`]. Calls `progress` with the bytes that were downloaded and the size of the object.
+    pub fn snapshot_with_progress(
+        &self,
+        timeline: Timeline,
+        name: &SnapshotName,
+        out: &mut impl Write,
+        progress: &dyn Fn(u64, u64),
+    ) -> Result<Option<KvHash>> {
         let object = Object::Snapshot(timeline, *name);
         let path = object.path();
-        let download = Download {
-            runtime: &self.runtime,
-            content: self.runtime.block_on(self.destination.stream(&object))?,
-            part: Bytes::new(),
+        let missing = |error| match is_missing(&error) {
+            true => Error::object(&path, "it was deleted"),
+            false => error,
         };
-        let damaged = |error: io::Error| Error::object(&path, error);
-        let mut opener = Opener::new(download, &path, &self.keys).map_err(damaged)?;
-        let hash = read_hash(&path, &mut opener)?;
-        io::copy(&mut opener, out).map_err(damaged)?;
-        Ok(hash)
+        let started = self.runtime.block_on(self.destination.stream(&object));
+        let (size, content) = started.map_err(missing)?;
+        let mut download = Download {
+            runtime: &self.runtime,
+            content,
+            part: Bytes::new(),
+            done: 0,
+            progress: &|done| progress(done, size),
+            error: None,
+        };
+        let copied = self.copy_snapshot(&path, &mut download, out);
+        download.error.map_or(copied, |error| Err(missing(error)))
     }
+
+    fn copy_snapshot(&self, path: &str, sealed: impl Read, out: &mut impl Write) -> Result<Option<KvHash>> {
+        let damaged = |error: io::Error| Error::object(path, error);
+        let mut opener = Opener::new(sealed, path, &self.keys).map_err(damaged)?;
+        let hash = read_hash(path, &mut opener)?;
+        let mut buffer = vec![0; BUFFER_BYTES];
+        loop {
+            match opener.read(&mut buffer).map_err(damaged)? {
+                0 => return Ok(hash),
+                len => out.write_all(&buffer[..len])?,
+            }
+        }
+    }
+}
+
+fn is_missing(error: &Error) -> bool {
+    matches!(error, Error::Request(object_store::Error::NotFound { .. }))
 }
 
 /// An object that is being downloaded.
 struct Download<'a> {
-    runtime: &'a Runtime,
+    runtime: &'a Handle,
     content: BoxStream<'static, Result<Bytes>>,
     part: Bytes,
+    done: u64,
+    progress: &'a dyn Fn(u64),
+    /// The cause of a failed read. The decoder would report it as damage.
+    error: Option<Error>,
 }
 
 impl Read for Download<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.part.is_empty() {
-            match self
-                .runtime
-                .block_on(self.content.try_next())
-                .map_err(io::Error::other)?
-            {
-                None => return Ok(0),
-                Some(part) => self.part = part,
+            match self.runtime.block_on(self.content.try_next()) {
+                Ok(None) => return Ok(0),
+                Ok(Some(part)) => self.part = part,
+                Err(error) => return Err(io::Error::other(self.error.insert(error).to_string())),
             }
+            self.done += self.part.len() as u64;
+            (self.progress)(self.done);
         }
         let len = out.len().min(self.part.len());
         out[..len].copy_from_slice(&self.part.split_to(len));
