@@ -1,6 +1,7 @@
 //! The grammar of the command line.
 
 use crate::Result;
+use crate::backup_cli::{Backup, PointInTime};
 use crate::directory::Engine;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueHint};
 use ctl::completion::words;
@@ -47,7 +48,7 @@ pub enum Command {
     Snapshot(Snapshot),
     /// Restore a continuous backup to any point in time
     Restore(PointInTime),
-    /// List and verify continuous backups
+    /// List, verify and maintain continuous backups
     #[command(subcommand, infer_subcommands = true)]
     Backup(Backup),
     /// Convert a data directory for another version of etcd
@@ -101,6 +102,11 @@ pub struct Restore {
     pub initial_memory_map_size: u64,
 }
 
+const DEFAULT_NAME: &str = "default";
+const DEFAULT_CLUSTER: &str = "default=http://localhost:2380";
+const DEFAULT_TOKEN: &str = "etcd-cluster";
+const DEFAULT_PEER_URL: &str = "http://localhost:2380";
+
 /// The member that a restore creates.
 #[derive(Args, Debug)]
 pub struct NewMember {
@@ -114,22 +120,22 @@ pub struct NewMember {
     #[arg(
         value_name = "NAME=URL,...",
         long,
-        default_value = "default=http://localhost:2380"
+        default_value = DEFAULT_CLUSTER
     )]
     pub initial_cluster: String,
     /// Token that distinguishes clusters with equal names and URLs
-    #[arg(value_name = "TOKEN", long, default_value = "etcd-cluster")]
+    #[arg(value_name = "TOKEN", long, default_value = DEFAULT_TOKEN)]
     pub initial_cluster_token: String,
     /// URLs at which other members reach this one
     #[arg(
         value_name = "URLS",
         long,
-        default_value = "http://localhost:2380",
+        default_value = DEFAULT_PEER_URL,
         value_delimiter = ','
     )]
     pub initial_advertise_peer_urls: Vec<String>,
     /// Name of this member
-    #[arg(long, default_value = "default")]
+    #[arg(long, default_value = DEFAULT_NAME)]
     pub name: String,
     /// Number of revisions to skip, so that clients never see a revision twice
     #[arg(value_name = "NUMBER", long, default_value = "0")]
@@ -142,66 +148,30 @@ pub struct NewMember {
     pub storage_backend: Engine,
 }
 
-/// A continuous backup.
-#[derive(Args, Debug)]
-pub struct Source {
-    /// Destination of the backup: a directory, or an s3://, gs:// or az:// URL
-    #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
-    pub from: String,
-    /// Key of an encrypted backup. Repeat it if the key was changed
-    #[arg(long = "encryption-key-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub encryption_key_files: Vec<PathBuf>,
-    /// Use only this history, as printed by backup list
-    #[arg(long, value_name = "TIMELINE")]
-    pub timeline: Option<archive::Timeline>,
-}
-
-#[derive(Args, Debug)]
-pub struct PointInTime {
-    #[command(flatten)]
-    pub source: Source,
-    /// Restore everything in the backup
-    #[arg(long)]
-    pub latest: bool,
-    /// Restore the state at this time, such as 2026-12-18T16:45:00Z. Without a zone, it is local time
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub to_time: Option<u64>,
-    /// Restore the state after this revision
-    #[arg(long, value_name = "REVISION")]
-    pub to_revision: Option<i64>,
-    /// Create this snapshot file instead of a data directory. etcd can restore it, too
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub output: Option<PathBuf>,
-    #[command(flatten)]
-    pub member: NewMember,
-}
-
-#[derive(Subcommand, Debug)]
-pub enum Backup {
-    /// Show what can be restored
-    List(Source),
-    /// Restore into a temporary directory, and compare hashes with those of the cluster
-    Verify(Verify),
-}
-
-#[derive(Args, Debug)]
-pub struct Verify {
-    #[command(flatten)]
-    pub source: Source,
-    /// Directory for temporary files [default: that of the system]
-    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub temp_dir: Option<PathBuf>,
-}
-
-/// Parses a time to milliseconds since 1970.
-fn parse_time(text: &str) -> Result<u64, String> {
-    let local = || {
-        let time: jiff::civil::DateTime = text.parse()?;
-        Ok::<_, jiff::Error>(time.to_zoned(jiff::tz::TimeZone::system())?.timestamp())
-    };
-    let time = text.parse::<jiff::Timestamp>().or_else(|_| local());
-    let time = time.map_err(|_| "expected a time such as 2026-12-18T16:45:00Z".to_owned())?;
-    u64::try_from(time.as_millisecond()).map_err(|_| "the time is before 1970".to_owned())
+impl NewMember {
+    /// Returns a flag that differs from its default.
+    pub fn changed_flag(&self) -> Option<&'static str> {
+        let flags = [
+            ("--bump-revision", self.bump_revision > 0),
+            ("--mark-compacted", self.mark_compacted),
+            ("--data-dir", self.data_dir.is_some()),
+            ("--wal-dir", self.wal_dir.is_some()),
+            ("--name", self.name != DEFAULT_NAME),
+            ("--initial-cluster", self.initial_cluster != DEFAULT_CLUSTER),
+            (
+                "--initial-cluster-token",
+                self.initial_cluster_token != DEFAULT_TOKEN,
+            ),
+            (
+                "--initial-advertise-peer-urls",
+                self.initial_advertise_peer_urls != [DEFAULT_PEER_URL],
+            ),
+            ("--storage-backend", self.storage_backend != Engine::RocksDb),
+        ];
+        flags
+            .into_iter()
+            .find_map(|(flag, is_changed)| is_changed.then_some(flag))
+    }
 }
 
 #[derive(Args, Debug)]
@@ -309,7 +279,22 @@ const PAGES: &[Page] = &[
     Page {
         path: "backup verify",
         args: &[],
-        examples: &[("Test a restore", "quorateutl backup verify --from=/mnt/backup")],
+        examples: &[
+            ("Test every object", "quorateutl backup verify --from=/mnt/backup"),
+            (
+                "Look for gaps",
+                "quorateutl backup verify --from=/mnt/backup --quick",
+            ),
+        ],
+    },
+    Page {
+        path: "backup restore-prefix",
+        args: &[("PREFIX", "Beginning of the keys to restore")],
+        examples: &[(
+            "Show the keys that were deleted by mistake, and bring them back",
+            "quorateutl backup restore-prefix /app/ --from=/mnt/backup --to-revision=1234\n\
+             quorateutl backup restore-prefix /app/ --from=/mnt/backup --to-revision=1234 --apply",
+        )],
     },
     Page {
         path: "migrate",
@@ -361,17 +346,4 @@ fn grammar() -> clap::Command {
 /// Returns `etcdutl` if the program is installed under that name, else `quorateutl`.
 pub fn program_name() -> String {
     grammar::program_name("etcdutl", "quorateutl")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_can_have_any_zone() {
-        assert_eq!(parse_time("1970-01-01T00:00:01Z"), Ok(1000));
-        assert_eq!(parse_time("1970-01-01 02:00:01.5+02:00"), Ok(1500));
-        assert!(parse_time("2026-12-18T16:45:00").is_ok());
-        assert!(parse_time("yesterday").is_err() && parse_time("1960-01-01T00:00:01Z").is_err());
-    }
 }

@@ -1,15 +1,16 @@
 //! `quorateutl`: etcdutl's commands, flags, exit codes and output.
 //!
 //! Works on snapshots, on continuous backups, and on the data directories of stopped servers, of Quorate and of etcd.
-//! Uses the network only for backups in cloud storage.
+//! Uses the network only for backups in cloud storage, and to restore keys into a running cluster.
 
+mod backup_cli;
 mod cli;
 mod command;
 mod directory;
 mod log;
 mod print;
 mod progress;
-mod replay;
+mod source;
 
 use ctl::Failure;
 use log::log;

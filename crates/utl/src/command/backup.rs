@@ -1,36 +1,22 @@
 //! `backup list` and `backup verify`
 
-use super::point_in_time::time;
-use crate::cli::{Source, Verify};
+use crate::backup_cli::{Source, Verify};
 use crate::print::Format;
-use crate::replay::{Replay, Stop};
-use crate::{Result, log};
-use archive::{Key, KvHash, Location, Object, Reader, Target, Timeline, TimelineObjects};
+use crate::{Result, log, source};
+use archive::{Timeline, TimelineObjects};
 use ctl::go::{self, Array, Object as JsonObject};
 use ctl::{Failure, write_out};
-use std::time::Duration;
+use restore::{Depth, format_time as time};
 
-/// Opens the destination of a backup.
-pub fn open(source: &Source) -> Result<Reader> {
-    let keys = source.encryption_key_files.iter().map(|file| Key::read(file));
-    let keys = keys
-        .collect::<archive::Result<Vec<Key>>>()
-        .map_err(Failure::error)?;
-    let destination = Location::parse(&source.from).and_then(|location| location.open());
-    destination
-        .and_then(|destination| Reader::new(destination, keys))
-        .map_err(Failure::error)
-}
-
-/// Prints the restorable range of each timeline, oldest first.
+/// Prints the restorable ranges of each timeline, oldest first.
 pub fn list(source: &Source, format: Format) -> Result {
-    let catalog = open(source)?.catalog().map_err(Failure::error)?;
+    let catalog = source::open(source)?.catalog().map_err(Failure::error)?;
     let timelines = catalog
         .timelines
         .iter()
         .filter(|(timeline, _)| source.timeline.is_none_or(|wanted| wanted == **timeline));
     let rows: Vec<Row> = timelines
-        .filter_map(|(timeline, objects)| Row::new(*timeline, objects))
+        .flat_map(|(timeline, objects)| Row::all(*timeline, objects))
         .collect();
     let text = match format {
         Format::Json => rows.iter().map(Row::json).collect::<Vec<_>>(),
@@ -44,31 +30,32 @@ pub fn list(source: &Source, format: Format) -> Result {
     write_out(format!("{}\n", Array::from(text).finish()).as_bytes())
 }
 
-/// The restorable range of a timeline.
+/// An unbroken range of a timeline.
 struct Row {
     timeline: Timeline,
     from_ms: u64,
     to_ms: u64,
     revisions: (i64, i64),
     snapshots: usize,
+    /// Size of the whole timeline.
     bytes: u64,
 }
 
 impl Row {
-    /// Returns `None` if the timeline has no snapshot.
-    fn new(timeline: Timeline, objects: &TimelineObjects) -> Option<Row> {
-        let (first, last) = (objects.snapshots.first()?, objects.snapshots.last()?);
-        let (segments, _) = objects.chain(last.index);
-        let end = segments
-            .last()
-            .map_or((last.time_ms, last.revision), |end| (end.time_ms, end.revision));
-        Some(Row {
-            timeline,
-            from_ms: first.time_ms,
-            to_ms: end.0.max(last.time_ms),
-            revisions: (first.revision, end.1),
-            snapshots: objects.snapshots.len(),
-            bytes: objects.bytes,
+    /// Returns a row for each unbroken range.
+    fn all(timeline: Timeline, objects: &TimelineObjects) -> impl Iterator<Item = Row> {
+        restore::ranges(objects).into_iter().map(move |(begin, end)| {
+            let snapshots = objects.snapshots.iter();
+            Row {
+                timeline,
+                from_ms: begin.time_ms,
+                to_ms: end.time_ms,
+                revisions: (begin.revision, end.revision),
+                snapshots: snapshots
+                    .filter(|name| (begin.index..=end.index).contains(&name.index))
+                    .count(),
+                bytes: objects.bytes,
+            }
         })
     }
 
@@ -96,69 +83,38 @@ impl Row {
     }
 }
 
-/// Restores the last two base snapshots and the log after them, and compares the hashes of the keys with those that the
-/// members recorded.
-pub fn verify(flags: &Verify, _timeout: Duration) -> Result {
-    let reader = open(&flags.source)?;
-    let catalog = reader.catalog().map_err(Failure::error)?;
-    let plan = catalog
-        .plan(Target::Latest, flags.source.timeline)
-        .map_err(Failure::error)?;
-    let snapshots = catalog
-        .timelines
-        .get(&plan.timeline)
-        .map(|objects| &objects.snapshots[..]);
-    let snapshots = snapshots.unwrap_or_default();
-    let snapshots = &snapshots[snapshots.len().saturating_sub(2)..];
-    let parent = flags.temp_dir.clone().unwrap_or_else(std::env::temp_dir);
-    let temporary = tempfile::tempdir_in(&parent)
-        .map_err(|error| Failure::io(format!("{}: {}", parent.display(), go::io_error(&error))))?;
-
-    let mut before: Option<Replay<'_>> = None;
-    for snapshot in snapshots {
-        let object = Object::Snapshot(plan.timeline, *snapshot).path();
-        let (replay, recorded) = Replay::begin(&reader, plan.timeline, snapshot, temporary.path())?;
-        let found = replay.hash()?;
-        compare(&object, "the restored snapshot", recorded.unwrap_or(found), found)?;
-        if let Some(mut before) = before.take() {
-            before.run(&catalog, Stop::Index(snapshot.index))?;
-            // After a gap in the log, only the newer snapshot can be used.
-            if before.applied() == snapshot.index {
-                compare(&object, "the log up to this snapshot", found, before.hash()?)?;
-            }
-        }
-        before = Some(replay);
-    }
-    let Some(mut last) = before else {
-        return Err(Failure::error(archive::PlanError::Empty));
+/// Checks the backup, and prints the newest state that it restores.
+pub fn verify(flags: &Verify) -> Result {
+    let reader = source::open(&flags.source)?;
+    // The quick check also runs on a file system that is read-only.
+    let temporary = (!flags.quick).then(|| source::temporary_dir(flags.temp_dir.as_deref()));
+    let temporary = temporary.transpose()?;
+    let (dir, depth) = match &temporary {
+        Some(dir) => (dir.path(), Depth::Contents),
+        None => (std::path::Path::new(""), Depth::Names),
     };
-    last.run(&catalog, Stop::End)?;
-    let hash = last.hash()?;
-    let text = format!(
-        "The backup is valid up to {}, revision {}, hash {}\n",
-        time(last.time_ms),
-        last.revision(),
-        hash.hash
-    );
-    write_out(text.as_bytes())
-}
-
-fn compare(object: &str, what: &str, expected: KvHash, found: KvHash) -> Result {
-    if found != expected {
-        return Err(Failure::error(format!(
-            "{object}: {what} has hash {} at revision {}, expected hash {} at revision {}. Do not use this backup, and keep \
-             the cluster running until there is a new one",
-            found.hash, found.revision, expected.hash, expected.revision
-        )));
+    let verified = restore::verify(&source::context(&reader, dir), flags.source.timeline, depth);
+    let verified = verified.map_err(source::failure)?;
+    let mut problems = verified.problems;
+    for gap in verified.old_gaps {
+        match flags.accept_old_gaps {
+            true => log("warn", "found a problem in the backup", &[("problem", &gap)]),
+            false => problems.push(format!("{gap}; --accept-old-gaps ignores this")),
+        }
     }
-    log(
-        "info",
-        "verified",
-        &[
-            ("object", object),
-            ("checked", what),
-            ("hash", &found.hash.to_string()),
-        ],
-    );
-    Ok(())
+    let Some(newest) = verified.newest.filter(|_| problems.is_empty()) else {
+        return Err(Failure::error(format!(
+            "the backup is incomplete or damaged:\n- {}\nKeep the cluster running until it has uploaded a new base snapshot.",
+            problems.join("\n- ")
+        )));
+    };
+    let (time, revision) = (time(newest.time_ms), newest.revision);
+    let text = match verified.hash {
+        Some(hash) => format!(
+            "The backup is valid up to {time}, revision {revision}, hash {}\n",
+            hash.hash
+        ),
+        None => format!("The backup is continuous up to {time}, revision {revision}. No object was read.\n"),
+    };
+    write_out(text.as_bytes())
 }

@@ -7,10 +7,12 @@ mod hash_kv;
 mod migrate;
 mod point_in_time;
 mod restore;
+mod restore_prefix;
 mod revert;
 mod status;
 
-use crate::cli::{Backup, Cli, Command, Snapshot};
+use crate::backup_cli::Backup;
+use crate::cli::{Cli, Command, Snapshot};
 use crate::print::Format;
 use crate::{ETCD_VERSION, Result};
 use ctl::{Failure, write_out};
@@ -26,7 +28,8 @@ pub fn run(cli: Cli) -> Result {
         Command::Snapshot(Snapshot::Status(flags)) => status::run(flags, timeout, format),
         Command::Restore(flags) => point_in_time::run(flags, timeout),
         Command::Backup(Backup::List(source)) => backup::list(source, format()?),
-        Command::Backup(Backup::Verify(flags)) => backup::verify(flags, timeout),
+        Command::Backup(Backup::Verify(flags)) => backup::verify(flags),
+        Command::Backup(Backup::RestorePrefix(flags)) => restore_prefix::run(flags),
         Command::Migrate(flags) => migrate::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),
         Command::Version => {

@@ -1,0 +1,88 @@
+//! Errors of a restore. Their texts name the flags of `quorateutl`.
+
+use crate::{Point, Shortfall};
+use archive::{PlanError, Timeline};
+use std::io;
+use std::path::Path;
+use thiserror::Error;
+
+/// Result of this crate.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// The cause of a failed restore or check.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The destination does not have the requested point.
+    #[error("{0}")]
+    Plan(#[from] PlanError),
+    /// The requested point is before the oldest snapshot.
+    #[error("the oldest state that can be restored is {0}")]
+    TooOld(Point),
+    /// Two timelines have different states for the request.
+    #[error(
+        "timeline {newer} does not continue timeline {older}: it begins at {begin}, but the older one reaches {end}. \
+         This happens when a cluster starts empty, or from an older state. Select one with --timeline"
+    )]
+    Choice {
+        /// The timeline that began first.
+        older: Timeline,
+        /// Its newest state.
+        end: Point,
+        /// The other timeline.
+        newer: Timeline,
+        /// Its oldest state.
+        begin: Point,
+    },
+    /// Only an earlier state can be restored.
+    #[error("{0}. Add --accept-loss to restore that state")]
+    Incomplete(Box<Shortfall>),
+    /// No base snapshot before the requested point can be read.
+    #[error("no base snapshot before the requested point can be read: {0}")]
+    NoBase(String),
+    /// An object cannot be used.
+    #[error("{object}: {reason}")]
+    Damaged {
+        /// Path of the object.
+        object: String,
+        /// Description of the fault.
+        reason: String,
+    },
+    /// The entry with this index has a request that this version does not know.
+    #[error("entry {0} of the log has an unknown request, and needs the version of Quorate that wrote it")]
+    UnknownEntry(u64),
+    /// The destination cannot be read. A later attempt may succeed.
+    #[error("{0}")]
+    Destination(archive::Error),
+    /// Temporary files or the temporary store cannot be used.
+    #[error("{0}")]
+    Local(String),
+}
+
+impl Error {
+    pub(crate) fn local(dir: &Path, error: io::Error) -> Error {
+        Error::Local(format!("{}: {error}", dir.display()))
+    }
+
+    pub(crate) fn store(error: &dyn std::error::Error) -> Error {
+        Error::Local(error.to_string())
+    }
+}
+
+impl From<archive::Error> for Error {
+    fn from(error: archive::Error) -> Error {
+        match error {
+            archive::Error::Object { object, reason } => Error::Damaged { object, reason },
+            error => Error::Destination(error),
+        }
+    }
+}
+
+impl From<apply::Error> for Error {
+    fn from(error: apply::Error) -> Error {
+        match std::error::Error::source(&error) {
+            Some(source) => Error::Local(format!("{error}: {source}")),
+            None => Error::store(&error),
+        }
+    }
+}

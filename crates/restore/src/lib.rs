@@ -1,0 +1,74 @@
+//! Restores and verifies a continuous backup.
+//!
+//! A restore returns the requested state or an error. It returns an earlier state only if the request accepts the loss.
+//! [`select`] and [`shortfall`] are pure. [`restore`] and [`verify`] read through an [`archive::Reader`], and apply the
+//! log with the state machine of the members.
+
+mod error;
+mod inventory;
+mod replay;
+mod run;
+mod select;
+mod verify;
+
+pub use error::{Error, Result};
+pub use replay::Replay;
+pub use run::restore;
+pub use select::{Point, Request, Shortfall, ranges, select, shortfall};
+pub use verify::{Depth, Verified, verify};
+
+use archive::{Reader, SnapshotName, Timeline};
+use std::path::Path;
+use std::sync::Arc;
+
+/// The backup, and the means to restore it.
+pub struct Context<'a> {
+    /// The backup.
+    pub reader: &'a Reader,
+    /// Directory for temporary files.
+    pub dir: &'a Path,
+    /// Creates a temporary store.
+    pub open_store: &'a dyn Fn(&Path) -> storage::Result<Arc<dyn storage::Backend>>,
+    /// Returns the receiver of the progress of one step, in bytes.
+    pub progress: fn(&'static str) -> backup::Progress,
+    /// Receives events for the operator.
+    pub report: &'a dyn Fn(Event),
+}
+
+/// An event for the operator.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Event {
+    /// A base snapshot is being read.
+    Snapshot(Timeline, SnapshotName),
+    /// The work continues despite this problem.
+    Problem(String),
+}
+
+/// Formats milliseconds since 1970 without rounding, so that the text selects the same state as the number.
+pub fn format_time(time_ms: u64) -> String {
+    let time = i64::try_from(time_ms).ok();
+    let time = time.and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
+    time.map_or_else(|| "unknown".to_owned(), |time| format!("{time:.3}"))
+}
+
+seeded_bugs::declare! {
+    /// Bugs that the model in this crate's tests must find.
+    pub enum RestoreBug {
+        /// A restore succeeds although the log ends at a gap.
+        IgnoresGap,
+        /// A time between two timelines restores the end of the first.
+        IgnoresLaterTimeline,
+        /// The newest timeline is used although it lacks the writes of an earlier one.
+        TrustsNewestTimeline,
+        /// A damaged object counts as one that never existed.
+        ForgetsDamagedObject,
+        /// A damaged snapshot ends the restore although an older one would do.
+        NoFallback,
+        /// An entry of a newer version is skipped.
+        SkipsUnknownEntry,
+        /// Entries with exactly the requested time are left out.
+        StopsBeforeTime,
+        /// The full check reads only the objects that a restore of the newest state needs.
+        VerifiesOnlyNewest,
+    }
+}

@@ -1,0 +1,181 @@
+//! A temporary store: a base snapshot, and then log entries, as a member applies them.
+
+use crate::{Context, Error, Event, RestoreBug, Result};
+use apply::{Client, StateMachine};
+use archive::{Entry, KvHash, Object, SnapshotName, Target, Timeline};
+use backup::BboltReader;
+use model::{ClusterId, LogIndex, Term};
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::sync::Arc;
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// Entries that are applied in one batch.
+const BATCH_ENTRIES: u64 = 1000;
+
+/// A restored state. Its files are removed when it is dropped.
+pub struct Replay {
+    machine: StateMachine,
+    timeline: Timeline,
+    version: String,
+    time_ms: u64,
+    /// Declared after the store, which must be closed first.
+    _dir: TempDir,
+}
+
+impl Replay {
+    /// Restores a base snapshot. Also returns the hash of the keys that the member recorded.
+    pub(crate) fn begin(
+        context: &Context<'_>,
+        timeline: Timeline,
+        snapshot: &SnapshotName,
+    ) -> Result<(Replay, Option<KvHash>)> {
+        (context.report)(Event::Snapshot(timeline, *snapshot));
+        let local = |error| Error::local(context.dir, error);
+        let damaged = |reason: String| Error::Damaged {
+            object: Object::Snapshot(timeline, *snapshot).path(),
+            reason,
+        };
+        let unreadable = |error: backup::Error| match error {
+            backup::Error::NoDatabase | backup::Error::Database(_) => damaged(error.to_string()),
+            error => Error::store(&error),
+        };
+        let dir = tempfile::tempdir_in(context.dir).map_err(local)?;
+        let path = dir.path().join("snapshot.db");
+        let mut file = BufWriter::new(File::create_new(&path).map_err(local)?);
+        let hash = {
+            let progress = (context.progress)("downloading");
+            let reader = context.reader;
+            reader.snapshot_with_progress(timeline, snapshot, &mut file, &progress)
+        };
+        let hash = hash.map_err(|error| match error {
+            archive::Error::Io(error) => local(error),
+            error => error.into(),
+        })?;
+        file.flush().map_err(local)?;
+        drop(file);
+
+        let database = BboltReader::open(&path).map_err(unreadable)?;
+        let database = database.with_progress((context.progress)("loading"));
+        let (index, _) = database.applied().map_err(unreadable)?;
+        if index.0 != snapshot.index {
+            return Err(damaged(format!("it ends at entry {index}, not as its name says")));
+        }
+        let backend =
+            (context.open_store)(&dir.path().join("store")).map_err(|error| Error::store(&error))?;
+        database.import_data_dir(backend.clone()).map_err(unreadable)?;
+        let version = database.storage_version().map_err(unreadable)?;
+        drop(database);
+        std::fs::remove_file(&path).map_err(local)?;
+        let tokens = auth::Tokens::open("", Duration::ZERO).map_err(|error| Error::store(&error))?;
+        let options = apply::Options {
+            cluster: ClusterId(timeline.cluster),
+            quota_bytes: None,
+            mvcc: mvcc::Options::default(),
+            lease: lease::Options::default(),
+            tokens: Arc::new(tokens),
+            // The restored cluster gets new members.
+            learners_max: usize::MAX,
+        };
+        let replay = Replay {
+            machine: StateMachine::open(backend, options)?,
+            timeline,
+            version: version.unwrap_or_default(),
+            time_ms: snapshot.time_ms,
+            _dir: dir,
+        };
+        Ok((replay, hash))
+    }
+
+    /// Returns the timeline of the state.
+    pub fn timeline(&self) -> Timeline {
+        self.timeline
+    }
+
+    /// Returns the index of the last applied entry.
+    pub fn applied(&self) -> u64 {
+        self.machine.applied().index.0
+    }
+
+    /// Returns the newest revision.
+    pub fn revision(&self) -> i64 {
+        self.machine.revision().0
+    }
+
+    /// Returns the time of the last applied entry or of the snapshot, in milliseconds since 1970.
+    pub fn time_ms(&self) -> u64 {
+        self.time_ms
+    }
+
+    /// Returns the keys.
+    pub fn view(&self) -> Arc<mvcc::View> {
+        self.machine.applied_state().store.view()
+    }
+
+    /// Applies and commits the entries up to `target` and the index `last`. Returns whether one was beyond these.
+    ///
+    /// After [`Error::UnknownEntry`], the state is that before the entry.
+    pub(crate) fn apply(&mut self, entries: &[Entry], target: Target, last: u64) -> Result<bool> {
+        let result = self.apply_uncommitted(entries, target, last);
+        if matches!(result, Ok(_) | Err(Error::UnknownEntry(_))) {
+            self.machine.commit()?;
+        }
+        result
+    }
+
+    fn apply_uncommitted(&mut self, entries: &[Entry], target: Target, last: u64) -> Result<bool> {
+        let applied = self.applied();
+        for entry in entries.iter().filter(|entry| entry.index > applied) {
+            let is_beyond = match target {
+                Target::Latest => false,
+                Target::Time(time_ms) if RestoreBug::StopsBeforeTime.is_on() => entry.time_ms >= time_ms,
+                Target::Time(time_ms) => entry.time_ms > time_ms,
+                Target::Revision(revision) => self.revision() >= revision,
+            };
+            if is_beyond || entry.index > last {
+                return Ok(true);
+            }
+            let (index, term) = (LogIndex(entry.index), Term(entry.term));
+            let command = entry.command.clone().map(|data| apply::decode_entry(index, data));
+            match command.transpose().map(Option::flatten) {
+                Ok(Some(command)) => drop(self.machine.apply(index, term, &command, Client::None)?),
+                Ok(None) => self.machine.skip(index, term)?,
+                Err(_) if RestoreBug::SkipsUnknownEntry.is_on() => self.machine.skip(index, term)?,
+                Err(_) => return Err(Error::UnknownEntry(entry.index)),
+            }
+            self.time_ms = self.time_ms.max(entry.time_ms);
+            if entry.index.is_multiple_of(BATCH_ENTRIES) {
+                self.machine.commit()?;
+            }
+        }
+        Ok(false)
+    }
+
+    /// Computes the hash of the keys.
+    pub fn hash(&self) -> Result<KvHash> {
+        let hash = self.view().hash_kv().map_err(|error| Error::store(&error))?;
+        Ok(KvHash {
+            hash: hash.hash,
+            compact_revision: hash.compact_revision.0,
+            revision: hash.hash_revision.0,
+        })
+    }
+
+    /// Writes the state as a snapshot file, which etcd can read. `file` must be empty, and open for reading too.
+    pub fn write(&self, file: &mut File) -> Result<()> {
+        let (applied, view) = (self.machine.applied(), self.view());
+        let source = backup::Source {
+            view: &view,
+            applied: (applied.index, applied.term),
+            configuration: &applied.configuration,
+            version: &self.version,
+        };
+        let mut write = || {
+            backup::write(&source, backup::compute_layout(&source)?, file)?;
+            backup::append_hash(file)?;
+            Ok::<_, backup::Error>(file.sync_all()?)
+        };
+        write().map_err(|error| Error::store(&error))
+    }
+}

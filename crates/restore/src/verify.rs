@@ -1,0 +1,181 @@
+//! Checks of a backup without a restore that is kept.
+
+use crate::inventory::Inventory;
+use crate::select::{base, gaps, reach};
+use crate::{Context, Error, Point, Replay, Request, RestoreBug, Result, select, shortfall};
+use archive::{Catalog, KvHash, Object, SegmentName, Target, Timeline};
+
+/// The extent of a check.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Depth {
+    /// Checks in a listing that the log has no gap. Downloads nothing.
+    Names,
+    /// Also reads every object, replays the log, and compares the hashes of the keys with those of the members.
+    Contents,
+}
+
+/// The result of a check.
+#[derive(Clone, PartialEq, Debug)]
+#[non_exhaustive]
+pub struct Verified {
+    /// The newest state that can be restored.
+    pub newest: Option<Point>,
+    /// Its hash, if the contents were checked.
+    pub hash: Option<KvHash>,
+    /// Reasons why the newest state cannot be restored, and damaged objects.
+    pub problems: Vec<String>,
+    /// Gaps in the log that a later base snapshot has closed.
+    pub old_gaps: Vec<String>,
+}
+
+/// Checks one timeline, or all.
+pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Result<Verified> {
+    let mut inventory = Inventory::list(context)?;
+    let mut request = Request::new(Target::Latest);
+    request.timeline = only;
+    let mut known = inventory.catalog();
+    let mut verified = check_names(&known, &request)?;
+    if !verified.problems.is_empty() || !verified.old_gaps.is_empty() {
+        inventory.refresh()?;
+        known = inventory.catalog();
+        verified = check_names(&known, &request)?;
+    }
+    if depth == Depth::Names {
+        return Ok(verified);
+    }
+    let newest = select(&known, &request).ok();
+    let timelines = known.timelines.keys().copied();
+    for timeline in timelines.filter(|timeline| only.is_none_or(|only| only == *timeline)) {
+        let replay = check_contents(context, &mut inventory, &known, timeline, &mut verified.problems)?;
+        if Some(timeline) == newest {
+            verified.newest = replay.as_ref().map(Point::of);
+            verified.hash = replay.as_ref().map(Replay::hash).transpose()?;
+            let missing = verified
+                .newest
+                .and_then(|reached| shortfall(&known, timeline, &request, reached));
+            if verified.problems.is_empty() {
+                verified
+                    .problems
+                    .extend(missing.map(|missing| missing.to_string()));
+            }
+        }
+    }
+    // The retention can have removed objects meanwhile.
+    inventory.refresh()?;
+    let damaged = inventory
+        .damaged
+        .iter()
+        .filter(|(path, _)| inventory.is_listed(path));
+    verified
+        .problems
+        .extend(damaged.map(|(path, reason)| format!("{path}: {reason}")));
+    if verified.newest.is_none() && verified.problems.is_empty() {
+        verified
+            .problems
+            .push("the base snapshots were deleted during the check".to_owned());
+    }
+    Ok(verified)
+}
+
+fn check_names(catalog: &Catalog, request: &Request) -> Result<Verified> {
+    let mut verified = Verified {
+        newest: None,
+        hash: None,
+        problems: Vec::new(),
+        old_gaps: Vec::new(),
+    };
+    let selected = select(catalog, request);
+    let newest = selected.as_ref().ok().copied();
+    match selected {
+        Err(error @ Error::Choice { .. }) => verified.problems.push(error.to_string()),
+        Err(error) => return Err(error),
+        Ok(timeline) => {
+            let objects = &catalog.timelines[&timeline];
+            verified.newest = base(objects, Target::Latest).map(|snapshot| reach(objects, &snapshot));
+            let missing = verified
+                .newest
+                .and_then(|reached| shortfall(catalog, timeline, request, reached));
+            verified
+                .problems
+                .extend(missing.map(|missing| missing.to_string()));
+        }
+    }
+    for (timeline, objects) in &catalog.timelines {
+        if request.timeline.is_none_or(|only| only == *timeline) {
+            let describe = |(end, begin)| format!("timeline {timeline} has a gap between {end} and {begin}");
+            verified
+                .old_gaps
+                .extend(gaps(objects, Some(*timeline) != newest).into_iter().map(describe));
+        }
+    }
+    Ok(verified)
+}
+
+/// Reads all objects of a timeline. Returns its newest state.
+fn check_contents(
+    context: &Context<'_>,
+    inventory: &mut Inventory<'_>,
+    known: &Catalog,
+    timeline: Timeline,
+    problems: &mut Vec<String>,
+) -> Result<Option<Replay>> {
+    let objects = &known.timelines[&timeline];
+    let mut advance = |inventory: &mut Inventory<'_>, replay: &mut Replay, last: u64| {
+        match inventory.replay(replay, Target::Latest, last) {
+            Err(error @ Error::UnknownEntry(_)) => problems.push(error.to_string()),
+            result => drop(result?),
+        }
+        Ok::<_, Error>(())
+    };
+    let skipped = match RestoreBug::VerifiesOnlyNewest.is_on() {
+        true => objects.snapshots.len().saturating_sub(1),
+        false => 0,
+    };
+    let mut mismatches = Vec::new();
+    let mut newest: Option<Replay> = None;
+    for snapshot in &objects.snapshots[skipped..] {
+        let begun = Replay::begin(context, timeline, snapshot);
+        let Some((replay, recorded)) = inventory.unless_damaged(begun)? else {
+            continue;
+        };
+        let path = Object::Snapshot(timeline, *snapshot).path();
+        let found = replay.hash()?;
+        mismatches.extend(recorded.and_then(|recorded| compare(&path, "the snapshot", recorded, found)));
+        if let Some(mut before) = newest.replace(replay) {
+            advance(inventory, &mut before, snapshot.index)?;
+            if before.applied() == snapshot.index {
+                mismatches.extend(compare(
+                    &path,
+                    "the log up to this snapshot",
+                    found,
+                    before.hash()?,
+                ));
+            }
+        }
+    }
+    if let Some(replay) = &mut newest {
+        let last = objects.segments.iter().map(|segment| segment.last).max();
+        advance(inventory, replay, last.unwrap_or_default())?;
+    }
+    problems.append(&mut mismatches);
+
+    // These overlap others, or follow a gap.
+    let is_unread = |name: &&SegmentName| {
+        let path = Object::Segment(timeline, **name).path();
+        !inventory.read.contains(&path) && !inventory.damaged.contains_key(&path)
+    };
+    let unread: Vec<SegmentName> = objects.segments.iter().filter(is_unread).copied().collect();
+    for (_, entries) in context.reader.segments(timeline, &unread) {
+        inventory.unless_damaged(entries.map_err(Error::from))?;
+    }
+    Ok(newest)
+}
+
+fn compare(object: &str, what: &str, expected: KvHash, found: KvHash) -> Option<String> {
+    (found != expected).then(|| {
+        format!(
+            "{object}: {what} has hash {} at revision {}, expected hash {} at revision {}",
+            found.hash, found.revision, expected.hash, expected.revision
+        )
+    })
+}

@@ -1,0 +1,4 @@
+//! Tests of restores against a model of the backup.
+
+mod decisions;
+mod history;

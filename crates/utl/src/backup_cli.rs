@@ -1,0 +1,164 @@
+//! The grammar of the commands for continuous backups.
+
+use crate::cli::NewMember;
+use clap::{Args, Subcommand, ValueHint};
+use ctl::go;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// A continuous backup.
+#[derive(Args, Debug)]
+pub struct Source {
+    /// Destination of the backup: a directory, or an s3://, gs:// or az:// URL
+    #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
+    pub from: String,
+    /// Key of an encrypted backup. Repeat it if the key was changed
+    #[arg(long = "encryption-key-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub encryption_key_files: Vec<PathBuf>,
+    /// Use only this history, as printed by backup list
+    #[arg(long, value_name = "TIMELINE")]
+    pub timeline: Option<archive::Timeline>,
+}
+
+/// The state to restore.
+#[derive(Args, Debug)]
+pub struct Point {
+    /// Restore everything in the backup
+    #[arg(long)]
+    pub latest: bool,
+    /// Restore the state at this time, such as 2026-12-18T16:45:00Z. Without a zone, it is local time
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub to_time: Option<u64>,
+    /// Restore the state after this revision
+    #[arg(long, value_name = "REVISION")]
+    pub to_revision: Option<i64>,
+    /// If the backup lacks that state, restore the newest one before it instead of failing
+    #[arg(long)]
+    pub accept_loss: bool,
+}
+
+#[derive(Args, Debug)]
+pub struct PointInTime {
+    #[command(flatten)]
+    pub source: Source,
+    #[command(flatten)]
+    pub point: Point,
+    /// Create this snapshot file instead of a data directory. etcd can restore it, too
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub output: Option<PathBuf>,
+    #[command(flatten)]
+    pub member: NewMember,
+}
+
+#[derive(Subcommand, Debug)]
+pub enum Backup {
+    /// Show what can be restored
+    List(Source),
+    /// Read every object, replay the log, and compare hashes with those of the cluster
+    Verify(Verify),
+    /// Restore the keys of one prefix into a running cluster
+    RestorePrefix(RestorePrefix),
+}
+
+#[derive(Args, Debug)]
+pub struct Verify {
+    #[command(flatten)]
+    pub source: Source,
+    /// Only check in a listing that the log has no gap. Downloads nothing
+    #[arg(long)]
+    pub quick: bool,
+    /// Do not fail because of gaps that a later base snapshot has closed
+    #[arg(long)]
+    pub accept_old_gaps: bool,
+    /// Directory for temporary files [default: that of the system]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub temp_dir: Option<PathBuf>,
+}
+
+#[derive(Args, Debug)]
+pub struct RestorePrefix {
+    pub args: Vec<OsString>,
+    #[command(flatten)]
+    pub source: Source,
+    #[command(flatten)]
+    pub point: Point,
+    /// Write to the cluster. Without it, only show the changes
+    #[arg(long)]
+    pub apply: bool,
+    /// Also replace keys that differ from the backup
+    #[arg(long)]
+    pub overwrite: bool,
+    /// Also delete keys that the backup does not have
+    #[arg(long)]
+    pub delete_extra: bool,
+    /// Also restore keys whose lease has expired, without a lease
+    #[arg(long)]
+    pub include_expired: bool,
+    /// Directory for temporary files [default: that of the system]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub temp_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+/// A running cluster. Flags and variables are those of quoratectl.
+#[derive(Args, Debug)]
+pub struct Connection {
+    /// Addresses of the cluster's members, separated by commas
+    #[arg(
+        long,
+        env = "ETCDCTL_ENDPOINTS",
+        value_name = "ADDRESSES",
+        value_delimiter = ',',
+        default_value = "127.0.0.1:2379"
+    )]
+    pub endpoints: Vec<String>,
+    /// CA certificates to verify servers with (PEM file)
+    #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub cacert: Option<PathBuf>,
+    /// Client certificate (PEM file)
+    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub cert: Option<PathBuf>,
+    /// Private key of the client certificate (PEM file)
+    #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub key: Option<PathBuf>,
+    /// User name
+    #[arg(
+        long,
+        env = "ETCDCTL_USER",
+        hide_env_values = true,
+        value_name = "USER[:PASSWORD]"
+    )]
+    pub user: Option<String>,
+    /// Password of the user
+    #[arg(long, env = "ETCDCTL_PASSWORD", hide_env_values = true)]
+    pub password: Option<String>,
+    /// Timeout for each request
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = go::parse_duration)]
+    pub command_timeout: Duration,
+}
+
+/// Parses a time to milliseconds since 1970.
+fn parse_time(text: &str) -> Result<u64, String> {
+    let local = || {
+        let time: jiff::civil::DateTime = text.parse()?;
+        Ok::<_, jiff::Error>(time.to_zoned(jiff::tz::TimeZone::system())?.timestamp())
+    };
+    let time = text.parse::<jiff::Timestamp>().or_else(|_| local());
+    let time = time.map_err(|_| "expected a time such as 2026-12-18T16:45:00Z".to_owned())?;
+    u64::try_from(time.as_millisecond()).map_err(|_| "the time is before 1970".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_can_have_any_zone() {
+        assert_eq!(parse_time("1970-01-01T00:00:01Z"), Ok(1000));
+        assert_eq!(parse_time("1970-01-01 02:00:01.5+02:00"), Ok(1500));
+        assert!(parse_time("2026-12-18T16:45:00").is_ok());
+        assert!(parse_time("yesterday").is_err() && parse_time("1960-01-01T00:00:01Z").is_err());
+    }
+}

@@ -1,0 +1,96 @@
+//! Opens a continuous backup, and restores a point of it into a temporary store.
+
+use crate::backup_cli::{Point, Source};
+use crate::directory::Engine;
+use crate::{Result, log, progress};
+use archive::{Key, Location, Reader, Target};
+use ctl::Failure;
+use restore::{Context, Event, Replay, Request, format_time};
+use std::path::Path;
+use tempfile::TempDir;
+
+/// Opens the destination of a backup. Fails if it does not exist.
+pub fn open(source: &Source) -> Result<Reader> {
+    let open = || {
+        let keys = source.encryption_key_files.iter().map(|file| Key::read(file));
+        let keys = keys.collect::<archive::Result<Vec<Key>>>()?;
+        let reader = Reader::new(Location::parse(&source.from)?.open()?, keys)?;
+        Ok::<_, archive::Error>(reader.exists()?.then_some(reader))
+    };
+    let missing = || {
+        format!(
+            "{} does not exist: the bucket has no object below this path",
+            source.from
+        )
+    };
+    open()
+        .map_err(Failure::error)?
+        .ok_or_else(|| Failure::error(missing()))
+}
+
+/// Creates a directory for temporary files in `parent`, or in that of the system.
+pub fn temporary_dir(parent: Option<&Path>) -> Result<TempDir> {
+    let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
+    let dir = tempfile::Builder::new()
+        .prefix(".quorate-restore-")
+        .tempdir_in(&parent);
+    dir.map_err(|error| Failure::io(format!("{}: {}", parent.display(), ctl::go::io_error(&error))))
+}
+
+/// Returns the means to restore into `dir`.
+pub fn context<'a>(reader: &'a Reader, dir: &'a Path) -> Context<'a> {
+    Context {
+        reader,
+        dir,
+        open_store: &|path| Engine::DEFAULT.open(path),
+        progress: progress::bar,
+        report: &|event| match event {
+            Event::Snapshot(timeline, name) => {
+                let (timeline, revision) = (timeline.to_string(), name.revision.to_string());
+                log(
+                    "info",
+                    "reading base snapshot",
+                    &[("timeline", &timeline), ("revision", &revision)],
+                );
+            }
+            Event::Problem(problem) => log("warn", "found a problem in the backup", &[("problem", &problem)]),
+        },
+    }
+}
+
+/// Converts the flags that select a state.
+pub fn request(source: &Source, point: &Point) -> Result<Request> {
+    let mut request = Request::new(match (point.latest, point.to_time, point.to_revision) {
+        (true, None, None) => Target::Latest,
+        (false, Some(time_ms), None) => Target::Time(time_ms),
+        (false, None, Some(revision)) => Target::Revision(revision),
+        _ => {
+            let message = "restore requires exactly one of --latest, --to-time and --to-revision";
+            return Err(Failure::arguments(message));
+        }
+    });
+    request.timeline = source.timeline;
+    request.accept_loss = point.accept_loss;
+    Ok(request)
+}
+
+/// Restores a state into a temporary store in `dir`.
+pub fn replay(source: &Source, request: &Request, dir: &Path) -> Result<Replay> {
+    let reader = open(source)?;
+    let replay = restore::restore(&context(&reader, dir), request).map_err(failure)?;
+    let (revision, time) = (replay.revision().to_string(), format_time(replay.time_ms()));
+    log(
+        "info",
+        "replayed the log",
+        &[("revision", &revision), ("last-write", &time)],
+    );
+    Ok(replay)
+}
+
+/// Converts an error, with the exit code of its kind.
+pub fn failure(error: restore::Error) -> Failure {
+    match error {
+        restore::Error::Local(_) => Failure::io(error),
+        _ => Failure::error(error),
+    }
+}
