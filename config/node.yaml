@@ -229,6 +229,8 @@ backup:
   retention: 168h
   # File with 64 hexadecimal digits, from: openssl rand -hex 32
   encryption-key-file: ""
+  # If all initial members start with empty data directories, they restore the newest state of the backup.
+  restore-on-start: false
 
 # --- Logging ----------------------------------------------------------------------------------------------------------
 # debug, info, warn or error.

@@ -139,6 +139,8 @@ pub struct Config {
     pub(crate) storage: Storage,
     /// Continuous backup, if there is a destination.
     pub(crate) backup: Option<Backup>,
+    /// Members that all start empty found the cluster from the backup.
+    pub(crate) restore_on_start: bool,
     /// Audit log.
     pub(crate) audit: AuditSettings,
     /// Limits per client.
@@ -358,6 +360,7 @@ impl Config {
             },
             tracing: Tracing::from_settings(settings)?,
             backup: backup(settings)?,
+            restore_on_start: restore_on_start(settings)?,
             audit: AuditSettings {
                 output: text("audit-output"),
                 max_file_megabytes: number("audit-max-file-megabytes"),
@@ -570,6 +573,22 @@ fn backup(settings: &Settings) -> Result<Option<Backup>, SettingsError> {
             .filter(|file| !file.is_empty())
             .map(PathBuf::from),
     }))
+}
+
+fn restore_on_start(settings: &Settings) -> Result<bool, SettingsError> {
+    let is_on = value::boolean(settings.get("backup-restore-on-start")).unwrap_or_default();
+    let has_service = ["discovery", "discovery-endpoints"].map(|name| !settings.get(name).is_empty());
+    let missing = match is_on {
+        true if settings.get("backup-destination").is_empty() => "--backup-destination",
+        true if settings.get("storage-backend") == "memory" => "a --storage-backend with files",
+        true if has_service.contains(&true) => {
+            "--initial-cluster or --discovery-srv, not a discovery service"
+        }
+        _ => return Ok(is_on),
+    };
+    Err(SettingsError(format!(
+        "--backup-restore-on-start requires {missing}"
+    )))
 }
 
 fn leader_loss_timeout(text: &str, election_timeout: Duration) -> Result<Option<Duration>, SettingsError> {

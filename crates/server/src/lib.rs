@@ -58,6 +58,7 @@ mod quotas;
 #[cfg(test)]
 mod reference;
 mod replacement;
-pub mod rotation;
+pub mod restore_on_start;
+mod rotation;
 pub mod signal;
 mod store;

@@ -16,7 +16,7 @@ use crate::peer_bridge::{PeerClient, PeerRequestHandler, StatusBridge};
 use crate::replacement::JoinHandler;
 use crate::signal;
 use crate::traces::TraceExport;
-use crate::{data_dir, mixed_cluster, store, system_memory};
+use crate::{data_dir, mixed_cluster, restore_on_start, store, system_memory};
 use anyhow::Context;
 use futures::StreamExt;
 use node::SnapshotSource;
@@ -72,17 +72,18 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
     if let Some(audit) = &gateway_options.audit {
         drop((audit.open)().context("cannot open the audit log")?);
     }
-    // Reading and importing gigabytes from etcd takes longer than systemd's start timeout.
+    let connector = listeners.connector;
+    let mut incoming = futures::stream::select_all(listeners.peers).boxed();
+    // Restoring or importing gigabytes takes longer than systemd's start timeout.
     let extension = service.extend_start();
+    let start = restore_on_start::run(config, &open_store, connector.as_ref(), &mut incoming).await?;
     let directory = data_dir::open(config, open_store.clone())?;
     if let Some(members) = directory.etcd_members()? {
-        mixed_cluster::check_before_import(config, members, listeners.connector.as_ref()).await?;
+        mixed_cluster::check_before_import(config, members, connector.as_ref()).await?;
     }
     drop(extension);
     service.status("contacting the other members");
-    let connector = listeners.connector;
-    let mut incoming = futures::stream::select_all(listeners.peers).boxed();
-    let bootstrapped = bootstrap::run(config, connector.as_ref(), &mut incoming)
+    let bootstrapped = bootstrap::run(&start, connector.as_ref(), &mut incoming)
         .await
         .context("bootstrap failed")?;
     let traces = config.tracing.as_ref();

@@ -301,6 +301,8 @@ flags! {
             "Keep every point of this time restorable";
         "backup-encryption-key-file" Text, "FILE", "" at "backup.encryption-key-file" => Full,
             "Encrypt with the key that openssl rand -hex 32 printed";
+        "backup-restore-on-start" Bool, "", "false" at "backup.restore-on-start" => Full,
+            "Restore the backup if all members start empty";
     }
 
     "Storage and tuning" {
