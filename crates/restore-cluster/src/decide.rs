@@ -33,7 +33,7 @@ pub enum Peer {
     Running {
         /// ID of that cluster.
         cluster: ClusterId,
-        /// The cluster has the deciding member, and that one has never started.
+        /// The cluster has no record of an earlier start of the deciding member.
         awaits_member: bool,
     },
 }

@@ -193,10 +193,11 @@ async fn agree(settings: &Settings, own: Option<Proposal>, connector: &dyn Conne
 async fn ask(other: &Member, own: MemberId, connector: &dyn Connector) -> Peer {
     for url in &other.peer_urls {
         if let Ok(Ok(running)) = timeout(ASK_TIMEOUT, members_of(connector, url)).await {
+            // A member that has just started lists the others only after it has applied its first entries.
             let listed = running.members.iter().find(|member| member.id == own.0);
             return Peer::Running {
                 cluster: running.cluster,
-                awaits_member: listed.is_some_and(|member| member.client_urls.is_empty()),
+                awaits_member: listed.is_none_or(|member| member.client_urls.is_empty()),
             };
         }
         if let Ok(Ok(digest)) = timeout(ASK_TIMEOUT, nonce_of(connector, url)).await {
