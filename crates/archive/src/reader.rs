@@ -69,6 +69,11 @@ impl Reader {
         self.runtime.block_on(self.destination.exists())
     }
 
+    /// Deletes objects. Missing ones are not an error.
+    pub fn delete(&self, objects: &[Object]) -> Result<()> {
+        self.runtime.block_on(self.destination.delete(objects))
+    }
+
     /// Returns the entries of a segment, or `None` if it no longer exists: the uploader replaces small segments by
     /// larger ones.
     pub fn entries(&self, timeline: Timeline, name: &SegmentName) -> Result<Option<Vec<Entry>>> {

@@ -1,4 +1,4 @@
-//! Restores and verifies a continuous backup.
+//! Restores, verifies and prunes a continuous backup.
 //!
 //! A restore returns the requested state or an error. It returns an earlier state only if the request accepts the loss.
 //! [`select`] and [`shortfall`] are pure. [`restore`] and [`verify`] read through an [`archive::Reader`], and apply the
@@ -6,12 +6,14 @@
 
 mod error;
 mod inventory;
+mod prune;
 mod replay;
 mod run;
 mod select;
 mod verify;
 
 pub use error::{Error, Result};
+pub use prune::expired;
 pub use replay::Replay;
 pub use run::restore;
 pub use select::{Point, Request, Shortfall, ranges, select, shortfall};
@@ -70,5 +72,9 @@ seeded_bugs::declare! {
         StopsBeforeTime,
         /// The full check reads only the objects that a restore of the newest state needs.
         VerifiesOnlyNewest,
+        /// A clock that is ahead expires history.
+        PruneTrustsClock,
+        /// Objects are deleted although the snapshot that replaces them is damaged.
+        PruneTrustsBase,
     }
 }

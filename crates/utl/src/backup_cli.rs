@@ -59,6 +59,20 @@ pub enum Backup {
     Verify(Verify),
     /// Restore the keys of one prefix into a running cluster
     RestorePrefix(RestorePrefix),
+    /// Delete old objects of one timeline
+    Prune(Prune),
+}
+
+#[derive(Args, Debug)]
+pub struct Prune {
+    #[command(flatten)]
+    pub source: Source,
+    /// Keep every point of this time before the newest write restorable, such as 48h
+    #[arg(long, value_name = "DURATION", value_parser = go::parse_duration)]
+    pub retention: Duration,
+    /// Delete the objects. Without it, only show them
+    #[arg(long)]
+    pub apply: bool,
 }
 
 #[derive(Args, Debug)]

@@ -288,6 +288,14 @@ const PAGES: &[Page] = &[
         ],
     },
     Page {
+        path: "backup prune",
+        args: &[],
+        examples: &[(
+            "Show what is older than two days",
+            "quorateutl backup prune --from=/mnt/backup --retention=48h",
+        )],
+    },
+    Page {
         path: "backup restore-prefix",
         args: &[("PREFIX", "Beginning of the keys to restore")],
         examples: &[(

@@ -182,6 +182,26 @@ fn check_verify(context: &Context<'_>, histories: &[History]) -> Result<(), Stri
     Ok(())
 }
 
+/// Prunes with a clock that is far ahead.
+fn check_prune(context: &Context<'_>, histories: &mut [History], retention_ms: u64) -> Result<(), String> {
+    let expired = restore::expired(context.reader, None, u64::MAX, retention_ms).unwrap_or_default();
+    for history in histories {
+        let end_ms = history
+            .listed()
+            .map_or(0, |(_, last)| history.states[last].time_ms);
+        let is_kept = |index: &usize| history.states[*index].time_ms + retention_ms >= end_ms;
+        let indexes = (1..history.states.len()).filter(is_kept);
+        let before: Vec<usize> = indexes.filter(|index| history.is_restorable(*index)).collect();
+        history
+            .objects
+            .retain(|stored| expired.iter().all(|(object, _)| *object != stored.object));
+        if let Some(index) = before.iter().find(|index| !history.is_restorable(**index)) {
+            return Err(format!("pruning loses entry {index} of {}", history.timeline));
+        }
+    }
+    Ok(())
+}
+
 fn check(seed: u64) -> Result<(), String> {
     let random = &mut SplitMix64(seed);
     let mut histories: Vec<History> = Vec::new();
@@ -209,6 +229,7 @@ fn check(seed: u64) -> Result<(), String> {
     (0..REQUESTS)
         .try_for_each(|_| check_restore(&context, &histories, &random_request(random, &histories)))
         .and_then(|()| check_verify(&context, &histories))
+        .and_then(|()| check_prune(&context, &mut histories, random.below(80)))
         .map_err(|error| format!("seed {seed}: {error}"))
 }
 

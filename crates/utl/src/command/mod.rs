@@ -6,6 +6,7 @@ mod defrag;
 mod hash_kv;
 mod migrate;
 mod point_in_time;
+mod prune;
 mod restore;
 mod restore_prefix;
 mod revert;
@@ -30,6 +31,7 @@ pub fn run(cli: Cli) -> Result {
         Command::Backup(Backup::List(source)) => backup::list(source, format()?),
         Command::Backup(Backup::Verify(flags)) => backup::verify(flags),
         Command::Backup(Backup::RestorePrefix(flags)) => restore_prefix::run(flags),
+        Command::Backup(Backup::Prune(flags)) => prune::run(flags),
         Command::Migrate(flags) => migrate::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),
         Command::Version => {
