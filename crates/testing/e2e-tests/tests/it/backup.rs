@@ -1,8 +1,9 @@
 //! Continuous backup to a directory, and restores after all members were lost.
 
 use crate::restore::{ok, refused};
-use anyhow::ensure;
-use e2e_tests::{Cluster, Setup, eventually, get};
+use anyhow::{Context, ensure};
+use e2e_tests::{Cluster, Setup, binary, eventually, get};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -34,6 +35,18 @@ async fn wait_uploaded(destination: &Path, revision: i64) {
         Ok(())
     })
     .await;
+}
+
+fn list(destination: &Path) -> Vec<serde_json::Value> {
+    serde_json::from_str(&ok(&[
+        "backup",
+        "list",
+        "--from",
+        text(destination),
+        "-w",
+        "json",
+    ]))
+    .unwrap()
 }
 
 fn text(path: &Path) -> &str {
@@ -142,23 +155,31 @@ async fn a_lost_cluster_is_restored_to_any_point() {
     // The restored cluster continues with a history of its own.
     let after = put(&new, "account", "200").await;
     assert_eq!(after, mistake);
-    eventually(TIMEOUT, async || {
-        let file = files.path().join("again");
-        let _ = std::fs::remove_file(&file);
-        ok(&[
-            "restore",
-            "--from",
-            text(destination.path()),
-            "--latest",
-            "--output",
-            text(&file),
-        ]);
-        let expected = new.client_of(0).await.hash_kv(after).await?.hash();
-        let found = ok(&["hashkv", text(&file)]);
-        ensure!(found.starts_with(&format!("{expected}, {after}, ")), "{found}");
-        Ok(())
+    let timeline = eventually(TIMEOUT, async || {
+        let rows = list(destination.path());
+        let row = rows
+            .last()
+            .filter(|row| rows.len() > 1 && row["lastRevision"] == after);
+        Ok(row.context("the new timeline is incomplete")?["timeline"]
+            .to_string()
+            .replace('"', ""))
     })
     .await;
+    let file = files.path().join("again");
+    let from = text(destination.path());
+    ok(&[
+        "restore",
+        "--from",
+        from,
+        "--latest",
+        "--output",
+        text(&file),
+        "--timeline",
+        &timeline,
+    ]);
+    let expected = new.client_of(0).await.hash_kv(after).await.unwrap().hash();
+    let found = ok(&["hashkv", text(&file)]);
+    assert!(found.starts_with(&format!("{expected}, {after}, ")), "{found}");
 }
 
 /// Fault: a damaged backup is noticed only when it is needed.
@@ -221,6 +242,12 @@ async fn verify_finds_damaged_objects() {
         std::fs::write(damaged, content).unwrap();
     }
     ok(&verify);
+
+    let prune = [&["backup", "prune", "--retention=0s"], &verify[2..]].concat();
+    assert!(ok(&prune).contains("preview") && objects(&storage, "snapshot").len() >= 2);
+    ok(&[&prune[..], &["--apply"]].concat());
+    assert_eq!(objects(&storage, "snapshot").len(), 1);
+    ok(&verify);
 }
 
 /// Fault: a member does not start or serve without its backup destination, or never uses it once it exists.
@@ -251,4 +278,209 @@ async fn a_missing_destination_does_not_affect_clients() {
     let revision = put(&cluster, "key", "value").await;
     wait_uploaded(&destination, revision).await;
     assert_eq!(objects(&destination, "snapshot").len(), 1);
+}
+
+/// Fault: a restore or a check succeeds although writes are missing, or a flag has no effect.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gap_fails_until_the_loss_is_accepted() {
+    let (destination, files) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let mut cluster = setup(destination.path()).start(1).await;
+    let mut revisions = Vec::new();
+    for _ in 0..3 {
+        revisions.push(put(&cluster, "key", "value").await);
+        wait_uploaded(destination.path(), revisions[revisions.len() - 1]).await;
+    }
+    cluster.members[0].kill();
+    let (from, file) = (text(destination.path()), files.path().join("out.db"));
+    let restore = ["restore", "--from", from, "--output", text(&file)];
+    let restored_revision = |flags: &[&str]| {
+        ok(&[&restore, flags].concat());
+        let hash = ok(&["hashkv", text(&file)]);
+        std::fs::remove_file(&file).unwrap();
+        hash.split(", ").nth(1).unwrap().parse::<i64>().unwrap()
+    };
+    let row = list(destination.path()).remove(0);
+    for (time, revision) in [("from", "firstRevision"), ("to", "lastRevision")] {
+        assert!(
+            row[revision] == restored_revision(&["--to-time", row[time].as_str().unwrap()]),
+            "{row}"
+        );
+    }
+    for flag in [
+        "--bump-revision=1",
+        "--mark-compacted",
+        "--name=a",
+        "--data-dir=a",
+    ] {
+        let (_, message) = refused(&[&restore[..], &["--latest", flag]].concat());
+        assert!(message.contains("has no effect with --output"), "{message}");
+    }
+
+    let mut segments = objects(destination.path(), "log");
+    segments.sort();
+    std::fs::remove_file(&segments[segments.len() - 2]).unwrap();
+    let (code, message) = refused(&[&restore[..], &["--latest"]].concat());
+    let named = format!("can be restored is revision {} ", revisions[0]);
+    assert!(
+        code == 1 && message.contains(&named) && message.contains("--accept-loss"),
+        "{message}"
+    );
+    assert_eq!(restored_revision(&["--latest", "--accept-loss"]), revisions[0]);
+    for depth in ["--quick", "--quick=false"] {
+        let (code, message) = refused(&["backup", "verify", "--from", from, depth]);
+        assert!(code == 1 && message.contains("gap"), "{message}");
+    }
+}
+
+/// Fault: the commands in the manual do not work.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_commands_of_the_manual_work() {
+    let (destination, work) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let cluster = setup(destination.path()).start(1).await;
+    put(&cluster, "/app/deleted", "saved").await;
+    let before = put(&cluster, "/app/changed", "saved").await;
+    wait_uploaded(destination.path(), before).await;
+    let time = now();
+    let mut client = cluster.client().await;
+    client.delete("/app/deleted", None).await.unwrap();
+    wait_uploaded(destination.path(), put(&cluster, "/app/changed", "newer").await).await;
+
+    let page = include_str!("../../../../../docs/backup.md").replace("\\\n", "");
+    let commands: Vec<&str> = page
+        .lines()
+        .map(str::trim)
+        .filter(|line| line.starts_with("quorateutl "))
+        .collect();
+    assert!(commands.len() >= 8, "{commands:?}");
+    for command in commands {
+        let command = command
+            .replace("s3://my-bucket/quorate", text(destination.path()))
+            .replace("2026-12-18T16:45:00Z", &time)
+            .replace("/var/backups/quorate/backup.db", "latest.db")
+            .replace("/var/lib/quorate", "data");
+        if command.contains('$') {
+            // Part of the script for snapshots, with the same command as the restore of a member.
+            continue;
+        }
+        let output = Command::new(binary("QUORATEUTL_BIN", "quorateutl"))
+            .args(command.split_whitespace().skip(1))
+            .env("ETCDCTL_ENDPOINTS", cluster.members[0].endpoint())
+            .current_dir(work.path())
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success(),
+            "{command}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        if command.contains("restore-prefix") {
+            let printed = String::from_utf8(output.stdout).unwrap();
+            assert!(
+                printed.starts_with("keep-changed \"/app/changed\"\ncreate \"/app/deleted\"\n"),
+                "{printed}"
+            );
+            let found = client.get("/app/deleted", None).await.unwrap().count();
+            assert_eq!(found == 1, command.contains("--apply"));
+        }
+    }
+    assert_eq!(
+        client.get("/app/changed", None).await.unwrap().kvs()[0].value(),
+        b"newer"
+    );
+}
+
+/// Fault: after the loss of all disks, the cluster starts empty, or with different data on its members.
+#[tokio::test(flavor = "multi_thread")]
+async fn empty_members_found_the_cluster_from_its_backup() {
+    let destination = TempDir::new().unwrap();
+    let mut cluster = setup(destination.path())
+        .flag("--backup-restore-on-start")
+        .start(3)
+        .await;
+    for round in 0..2 {
+        let revision = put(&cluster, &format!("key{round}"), "value").await;
+        wait_uploaded(destination.path(), revision).await;
+        cluster.members.iter_mut().for_each(|member| member.kill());
+        for member in &cluster.members {
+            std::fs::remove_dir_all(member.data_dir()).unwrap();
+        }
+        // The restored state survives a restart while the member waits.
+        cluster.members[0].start();
+        cluster.members[0]
+            .wait_for_log("waiting for all initial members")
+            .await;
+        cluster.members[0].kill();
+        cluster.start_all();
+        cluster.wait_ready().await;
+        assert_eq!(cluster.assert_same_hash().await, revision + 1_000_000_000);
+        assert_eq!(cluster.client().await.get("key0", None).await.unwrap().count(), 1);
+    }
+
+    // One empty member must not return to the backup's state.
+    let lost = &mut cluster.members[0];
+    lost.kill();
+    std::fs::remove_dir_all(lost.data_dir()).unwrap();
+    lost.start();
+    assert!(!lost.wait(TIMEOUT).await.success());
+    assert!(
+        lost.log().contains("already been bootstrapped"),
+        "{}",
+        lost.log_tail()
+    );
+}
+
+/// Fault: the proxy variables are ignored, or a misspelled path looks like an empty backup.
+#[test]
+fn cloud_storage_is_listed_through_a_proxy() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxy = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for stream in listener.incoming() {
+            let mut stream = stream.unwrap();
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            // Only a request to a proxy has the whole URL.
+            let has_objects = head[0].starts_with("GET http://") && !head[0].contains("typo");
+            let object = "<Contents><Key>path/a</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>";
+            let body = format!(
+                "<ListBucketResult>{}</ListBucketResult>",
+                if has_objects { object } else { "" }
+            );
+            let len = body.len();
+            write!(
+                stream,
+                "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {len}\r\n\r\n{body}"
+            )
+            .unwrap();
+        }
+    });
+    let list = |from: &str, variable: &str, endpoint: &str| {
+        let output = Command::new(binary("QUORATEUTL_BIN", "quorateutl"))
+            .args(["backup", "list", "--from", from])
+            .env_clear()
+            .envs([
+                ("AWS_ACCESS_KEY_ID", "made-up"),
+                ("AWS_SECRET_ACCESS_KEY", "made-up"),
+            ])
+            .envs([("AWS_ENDPOINT_URL", endpoint), (variable, &proxy)])
+            .output()
+            .unwrap();
+        (output.status.code(), String::from_utf8(output.stderr).unwrap())
+    };
+    for variable in ["HTTP_PROXY", "http_proxy", "AWS_PROXY_URL"] {
+        assert_eq!(
+            list("s3://bucket/path", variable, &proxy),
+            (Some(0), String::new())
+        );
+        let (code, message) = list("s3://bucket/typo", variable, &proxy);
+        assert!(
+            code == Some(1) && message.contains("does not exist"),
+            "{variable}: {message}"
+        );
+    }
+    let (code, message) = list("s3://bucket/path", "HTTP_PROXY", &proxy["http://".len()..]);
+    assert!(
+        code == Some(1) && message.contains("AWS_ENDPOINT_URL"),
+        "{message}"
+    );
 }
