@@ -32,7 +32,7 @@ const COMMON_VARIABLES: [&str; 2] = ["CI", "QUORATE_TOOLS"];
 /// | `"go"` | a program with this name is in the `PATH` |
 /// | `"$NAME"` | this environment variable is set |
 ///
-/// ```
+/// ```text
 /// #[prerequisites::needs(etcd, "go")]
 /// #[test]
 /// fn go_client_reads_from_etcd() {}
