@@ -110,6 +110,7 @@ pub async fn run(
             ..BootstrapResult::new_cluster(&Cluster::new(cluster), member)
         });
     }
+    foundings::check_log_is_not_missing(config)?;
     if let Some(policy) = config.replacement {
         let (nonce, heard) = (rand::random(), HeardClusters::default());
         tokio::select! {

@@ -2,7 +2,7 @@
 
 mod before_start;
 
-pub use before_start::{check_stored, of_running, prepare};
+pub use before_start::{check_log_is_not_missing, check_stored, of_running, prepare};
 
 use crate::config::Config;
 use anyhow::{Context, anyhow};

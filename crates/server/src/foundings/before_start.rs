@@ -91,6 +91,19 @@ pub async fn check_stored(
     Ok(own.record.clone())
 }
 
+/// Rejects a data directory without its log. A start as a new member would replace the record that the log belongs to.
+pub fn check_log_is_not_missing(config: &Config) -> anyhow::Result<()> {
+    let has_history = matches!(file::load(&config.data_dir), Ok(Some(record)) if record.has_history);
+    anyhow::ensure!(
+        !has_history || !config.data_dir.join("member/store").exists(),
+        "{} has a store, but {} has no raft log; mount the log's disk, or empty the data directory and \
+         rebuild this member from the others or from a backup",
+        config.data_dir.display(),
+        config.log_dir().display()
+    );
+    Ok(())
+}
+
 /// Returns the record of the founding that most of the members at `urls` belong to; `None` if none of them has an ID.
 pub async fn of_running(cluster: ClusterId, urls: &[String], connector: &dyn Connector) -> Option<Record> {
     let asked = urls
