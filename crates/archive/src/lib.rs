@@ -11,7 +11,10 @@ mod entry;
 mod log_buffer;
 mod names;
 
+mod audit;
 mod catalog;
+mod clock;
+mod restorable;
 mod schedule;
 
 mod key;
@@ -42,6 +45,7 @@ pub use key::Key;
 pub use log_buffer::{LogBuffer, Segment};
 pub use names::{SegmentName, SnapshotName, Timeline};
 pub use reader::Reader;
+pub use restorable::{PruneBug, RestorableRange};
 pub use schedule::{Role, Schedule, Step, Tail};
 pub use seal::{Opener, Sealer};
 pub use snapshot::{KvHash, Snapshot, WriteDatabase};

@@ -69,6 +69,18 @@ impl Segment {
     pub fn bytes(&self) -> usize {
         self.parts.iter().map(Bytes::len).sum()
     }
+
+    /// Removes the entries before `index`. The destination has them, possibly with other times.
+    pub(crate) fn skip_to(&mut self, index: u64) {
+        let Some(part) = self.parts.first_mut() else {
+            return;
+        };
+        let mut at = 0;
+        while self.first < index.min(self.last) && decode(part, &mut at).is_some() {
+            self.first += 1;
+        }
+        *part = part.slice(at..);
+    }
 }
 
 impl LogBuffer {

@@ -1,10 +1,9 @@
 //! Merges small log segments. A segment every second would leave 86,400 objects a day.
 //!
-//! Merged segments are deleted only after the next merge. Until then, other members see the newest ones in their
-//! listings, and restores that have begun find them.
+//! The pieces are deleted only after a listing has shown the merged segment.
 
 use crate::schedule::SEGMENT_BYTES_MAX;
-use crate::{Object, SegmentName, Timeline};
+use crate::{SegmentName, Timeline};
 use bytes::Bytes;
 
 /// Number of segments that are replaced by one.
@@ -16,16 +15,12 @@ pub(crate) struct Pieces {
     timeline: Option<Timeline>,
     names: Vec<SegmentName>,
     parts: Vec<Bytes>,
-    /// Segments that the last merge replaced.
-    replaced: Vec<Object>,
 }
 
 /// A segment that replaces others.
 pub(crate) struct Merged {
     pub name: SegmentName,
     pub parts: Vec<Bytes>,
-    /// Segments to delete once this one is uploaded: those that the merge before replaced.
-    pub obsolete: Vec<Object>,
 }
 
 impl Pieces {
@@ -45,14 +40,9 @@ impl Pieces {
         }
         let (names, parts) = (std::mem::take(&mut self.names), std::mem::take(&mut self.parts));
         let first = names.first().filter(|_| names.len() > 1)?.first;
-        let replaced = names
-            .into_iter()
-            .map(|name| Object::Segment(timeline, name))
-            .collect();
         Some(Merged {
             name: SegmentName { first, ..name },
             parts,
-            obsolete: std::mem::replace(&mut self.replaced, replaced),
         })
     }
 }
@@ -86,9 +76,9 @@ mod tests {
         // After a gap, earlier segments stay as they are.
         let merged = (10..70).map(|at| add(at * 10 + 1)).last().flatten().unwrap();
         assert_eq!((merged.name.first, merged.name.last), (101, 700));
-        assert_eq!((merged.parts.len(), merged.obsolete.len()), (60, 0));
+        assert_eq!(merged.parts.len(), 60);
         let merged = (70..130).map(|at| add(at * 10 + 1)).last().flatten().unwrap();
-        assert_eq!((merged.name.first, merged.obsolete.len()), (701, 60));
+        assert_eq!(merged.name.first, 701);
     }
 
     /// Fault: a large segment is uploaded twice, and deleted as a piece of itself.

@@ -188,8 +188,27 @@ impl Schedule {
         if !buffer.reaches_back_to(position.next) {
             return None;
         }
-        let segment = buffer.read(position.next, SEGMENT_BYTES_MAX)?;
+        let mut segment = buffer.read(position.next, SEGMENT_BYTES_MAX)?;
+        segment.skip_to(position.next);
         Some((position.timeline, segment))
+    }
+
+    /// Returns the timeline that this member uploads to, and the index up to which it has uploaded.
+    pub(crate) fn position(&self) -> Option<(Timeline, u64)> {
+        self.position
+            .map(|position| (position.timeline, position.next.saturating_sub(1)))
+    }
+
+    /// Makes a base snapshot due, because the destination cannot restore the end of the log.
+    pub(crate) fn require_snapshot(&mut self) {
+        if let Some(position) = &mut self.position {
+            position.snapshot_ms = None;
+        }
+    }
+
+    /// Continues the listed log whatever the role is, because this member stops and may be the last one.
+    pub(crate) fn take_over(&mut self, buffer: &mut LogBuffer) {
+        self.position = self.position.or_else(|| self.join(buffer));
     }
 
     fn stop_uploading(&mut self) {
@@ -209,7 +228,8 @@ impl Schedule {
             return rank == 0 || has_waited;
         };
         // This member was restarted, or the uploader became the leader and stopped.
-        let is_vacant = tail.member == self.own || (tail.member == leader && rank == 0);
+        let is_vacant = (tail.member == self.own && (self.own != leader || rank == 0))
+            || (tail.member == leader && rank == 0);
         // After a restart, the member may still have to catch up. After a restore, it never does.
         (is_vacant && buffer.last() >= tail.last) || (has_waited && buffer.last() != tail.last)
     }
@@ -238,9 +258,11 @@ impl Schedule {
             buffer.release(tail.last);
         }
         let Some(position) = self.position else { return };
-        // The one with the lower ID continues, and the one in the newer timeline. A leader stops by itself.
+        // The one with the lower ID continues, and the one in the newer timeline. A leader yields to any follower.
         let is_rival = |(member, last): &(u64, u64)| {
-            *member < self.own && *member != leader && self.listed_next.is_some_and(|next| *last >= next)
+            (*member < self.own || self.own == leader)
+                && *member != leader
+                && self.listed_next.is_some_and(|next| *last >= next)
         };
         let rival = tail.other.filter(is_rival);
         self.listed_next = Some(position.next);

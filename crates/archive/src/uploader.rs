@@ -1,5 +1,7 @@
 //! Uploads log segments and base snapshots as [`Schedule`] decides.
 
+use crate::audit::{self, Audit};
+use crate::clock::SteadyClock;
 use crate::destination::Part;
 use crate::metrics::Metrics;
 use crate::pieces::Pieces;
@@ -31,7 +33,13 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// Longest pause after failed requests.
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// Time limit for the upload of the last entries when the member stops.
-const LAST_UPLOAD_TIMEOUT: Duration = Duration::from_secs(3);
+const LAST_UPLOAD_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longest time that a stopping member gives the uploader to store the last entries.
+const LAST_UPLOAD_WAIT: Duration = Duration::from_millis(1500);
+/// Pause after a failed deletion. A bucket with Object Lock can refuse it for a long time.
+const PRUNE_RETRY: Duration = Duration::from_secs(60);
+/// Rank of the leader among the candidates. It has the most work, so it uploads only if no follower does.
+const LEADER_RANK: u32 = 1;
 /// Nice value of the thread that reads a base snapshot. Clients wait for writes, but not for the backup.
 #[cfg(target_os = "linux")]
 const BACKGROUND_PRIORITY: i32 = 10;
@@ -71,6 +79,14 @@ pub struct Archive {
     /// Error of the last base snapshot, until one succeeds.
     snapshot_error: Mutex<Option<String>>,
     metrics: Metrics,
+    started: Instant,
+    clock: Mutex<SteadyClock>,
+    /// Time since which listings show no base snapshot, or a gap after the newest one.
+    broken_since: Mutex<Option<Instant>>,
+    /// Time of the last complete listing.
+    audited: Mutex<Instant>,
+    /// Time between two uploads, by which a listing can be late.
+    interval: Mutex<Duration>,
 }
 
 impl Archive {
@@ -81,6 +97,11 @@ impl Archive {
             error: Mutex::default(),
             snapshot_error: Mutex::default(),
             metrics: Metrics::register(registry)?,
+            started: Instant::now(),
+            clock: Mutex::default(),
+            broken_since: Mutex::new(Some(Instant::now())),
+            audited: Mutex::new(Instant::now()),
+            interval: Mutex::default(),
         })
     }
 
@@ -91,6 +112,7 @@ impl Archive {
         revision: i64,
         time_ms: u64,
     ) {
+        let time_ms = self.steady(time_ms);
         let mut buffer = self.buffer.lock();
         for (index, term, command) in entries {
             buffer.append(index, term, command, revision, time_ms);
@@ -102,6 +124,10 @@ impl Archive {
         let pending = self.pending(time_ms);
         if pending >= PENDING_MAX {
             let error = self.error.lock().clone();
+            let error = error.or_else(|| self.snapshot_error.lock().clone()).or_else(|| {
+                let reason = "the destination lacks a base snapshot or a part of the log";
+                self.broken_since.lock().map(|_| reason.to_owned())
+            });
             let cause = error.map_or(String::new(), |error| format!(": {error}"));
             return Some(format!(
                 "continuous backup is {}s behind{cause}",
@@ -114,9 +140,23 @@ impl Archive {
         ))
     }
 
+    fn steady(&self, time_ms: u64) -> u64 {
+        self.clock.lock().read(self.started.elapsed(), time_ms)
+    }
+
+    /// Returns for how long a write has not been restorable, or the destination has not been checked.
     fn pending(&self, time_ms: u64) -> Duration {
+        let time_ms = self.steady(time_ms);
         let oldest = self.buffer.lock().oldest_pending();
-        Duration::from_millis(oldest.map_or(0, |oldest| time_ms.saturating_sub(oldest)))
+        let waiting = Duration::from_millis(oldest.map_or(0, |oldest| time_ms.saturating_sub(oldest)));
+        let broken = self
+            .broken_since
+            .lock()
+            .map_or(Duration::ZERO, |since| since.elapsed());
+        let unchecked = self.audited.lock().elapsed();
+        waiting
+            .max(broken)
+            .max(unchecked.saturating_sub(audit::INTERVAL_MAX + *self.interval.lock()))
     }
 }
 
@@ -138,6 +178,9 @@ pub struct Uploader {
     pieces: Pieces,
     snapshot: Option<(Timeline, JoinHandle<Result<SnapshotName>>)>,
     failures: u32,
+    audit: Audit,
+    /// Running deletion, which must not delay the log.
+    pruning: Option<JoinHandle<()>>,
 }
 
 impl Uploader {
@@ -149,6 +192,7 @@ impl Uploader {
         member: Arc<dyn Member>,
     ) -> Uploader {
         let schedule = Schedule::new(member.ids().1, options.snapshot_interval);
+        *archive.interval.lock() = options.interval;
         Uploader {
             options,
             open,
@@ -161,6 +205,8 @@ impl Uploader {
             pieces: Pieces::default(),
             snapshot: None,
             failures: 0,
+            audit: Audit::default(),
+            pruning: None,
         }
     }
 
@@ -188,15 +234,95 @@ impl Uploader {
         if let Some((_, task)) = self.snapshot.take() {
             task.abort();
         }
-        let rest = self.schedule.pending_log(&mut self.archive.buffer.lock());
-        if let Some((timeline, segment)) = rest {
-            let upload = self.upload_log(timeline, segment);
-            match tokio::time::timeout(LAST_UPLOAD_TIMEOUT, upload).await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "the last writes are not in the continuous backup"),
-                Err(_) => tracing::warn!("the last writes are not in the continuous backup: timeout"),
+        if let Some(task) = self.pruning.take() {
+            task.abort();
+        }
+        match tokio::time::timeout(LAST_UPLOAD_TIMEOUT, self.upload_rest()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "the last writes are not in the continuous backup"),
+            Err(_) => tracing::warn!("the last writes are not in the continuous backup: timeout"),
+        }
+    }
+
+    /// Uploads the entries that the destination lacks, even if another member was the uploader.
+    async fn upload_rest(&mut self) -> Result<()> {
+        let deadline = Instant::now() + (self.options.interval * 2).min(LAST_UPLOAD_WAIT);
+        while !self.schedule.is_uploading() {
+            let tail = self.list().await?;
+            let now = self.started.elapsed();
+            self.schedule
+                .listed(now, 0, tail, &mut self.archive.buffer.lock());
+            if self.archive.buffer.lock().oldest_pending().is_none() {
+                break;
+            }
+            if Instant::now() >= deadline {
+                self.schedule.take_over(&mut self.archive.buffer.lock());
+                break;
+            }
+            tokio::time::sleep(LAST_UPLOAD_WAIT / 6).await;
+        }
+        loop {
+            let rest = self.schedule.pending_log(&mut self.archive.buffer.lock());
+            let Some((timeline, segment)) = rest else { break };
+            self.upload_log(timeline, segment).await?;
+        }
+        self.audit().await?;
+        let is_pending = self.archive.buffer.lock().oldest_pending().is_some();
+        if is_pending || self.archive.broken_since.lock().is_some() {
+            let reason = "the destination lacks a base snapshot or a part of the log";
+            return Err(Error::Destination(reason.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Lists all objects, and records whether they restore the end of the log. Returns the objects to delete.
+    async fn audit(&mut self) -> Result<Vec<Object>> {
+        let listing = self.open()?.list().await?;
+        let catalog = Catalog::new(listing.iter().map(|(path, bytes)| (&path[..], *bytes)));
+        let (now, cluster) = (self.started.elapsed(), self.member.ids().0);
+        self.audit.listed(now, listing.len());
+        let position = self.schedule.position();
+        let newest = catalog.timelines.keys().rfind(|found| found.cluster == cluster);
+        let (timeline, uploaded) = position.map_or((newest.copied(), 0), |(own, last)| (Some(own), last));
+        let objects = timeline.and_then(|timeline| catalog.timelines.get(&timeline));
+        *self.archive.audited.lock() = Instant::now();
+        if objects.is_some_and(|objects| audit::is_restorable(objects, uploaded)) {
+            *self.archive.broken_since.lock() = None;
+        } else {
+            self.archive.broken_since.lock().get_or_insert_with(Instant::now);
+            if self.snapshot.is_none() {
+                self.schedule.require_snapshot();
             }
         }
+        // Only the timeline that this member continues is provably its own.
+        let (Some((timeline, _)), Some(objects)) = (position, objects) else {
+            return Ok(Vec::new());
+        };
+        let (retention, interval) = (self.options.retention, self.options.snapshot_interval);
+        Ok(self.audit.prunable(now, timeline, objects, retention, interval))
+    }
+
+    /// Deletes objects in the background. Failures only cost space, and a later listing repeats the attempt.
+    fn prune(&mut self, objects: Vec<Object>) -> Result<()> {
+        if objects.is_empty() || self.pruning.as_ref().is_some_and(|task| !task.is_finished()) {
+            return Ok(());
+        }
+        let (destination, archive) = (self.open()?, self.archive.clone());
+        self.pruning = Some(tokio::spawn(async move {
+            let error = match tokio::time::timeout(STEP_TIMEOUT, destination.delete(&objects)).await {
+                Ok(Ok(())) => return,
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => "timeout".to_owned(),
+            };
+            archive.metrics.failures.inc();
+            tracing::warn!(error, "cannot remove expired objects of the continuous backup");
+            tokio::time::sleep(PRUNE_RETRY).await;
+        }));
+        Ok(())
+    }
+
+    fn time_ms(&self) -> u64 {
+        self.archive.steady(self.member.time_ms())
     }
 
     /// Does the next step. Returns the pause after it.
@@ -246,8 +372,17 @@ impl Uploader {
 
     /// Does the next step. Returns the pause after it, or `None` if no request was needed.
     async fn step(&mut self) -> Result<Option<Duration>> {
-        let (role, leader) = self.member.role();
-        let (now, time_ms) = (self.started.elapsed(), self.member.time_ms());
+        if self.started.elapsed() >= self.audit.due {
+            let prunable = self.audit().await?;
+            self.prune(prunable)?;
+        }
+        let (role, leader) = match self.member.role() {
+            (Role::Standby, leader) if leader == self.member.ids().1 => {
+                (Role::Candidate { rank: LEADER_RANK }, leader)
+            }
+            other => other,
+        };
+        let (now, time_ms) = (self.started.elapsed(), self.time_ms());
         let step = self
             .schedule
             .next(now, time_ms, role, leader, &mut self.archive.buffer.lock());
@@ -305,7 +440,7 @@ impl Uploader {
             }
         }
         let snapshot_interval = self.options.snapshot_interval.as_millis() as u64;
-        let is_due = |last| self.member.time_ms().saturating_sub(last) >= snapshot_interval;
+        let is_due = |last| self.time_ms().saturating_sub(last) >= snapshot_interval;
         if tail.snapshot_ms.is_none_or(is_due) {
             let snapshots = destination.list_after(timeline, "snapshot", "").await?;
             let times = snapshots.iter().filter_map(|object| match object {
@@ -340,8 +475,7 @@ impl Uploader {
             Object::Segment(timeline, merged.name),
             &merged.parts,
         )
-        .await?;
-        destination.delete(&merged.obsolete).await
+        .await
     }
 
     async fn put(&self, destination: &Destination, object: Object, parts: &[Bytes]) -> Result<()> {
@@ -357,7 +491,7 @@ impl Uploader {
     async fn start_snapshot(&mut self, timeline: Option<Timeline>) -> Result<()> {
         let destination = self.open()?;
         let snapshot = self.member.snapshot().await.map_err(Error::Destination)?;
-        let ((cluster, member), time_ms) = (self.member.ids(), self.member.time_ms());
+        let ((cluster, member), time_ms) = (self.member.ids(), self.time_ms());
         // The newest timeline is the valid one, even if the clocks of the members differ.
         let newest_ms = self
             .listed
@@ -378,7 +512,6 @@ impl Uploader {
         self.schedule
             .snapshot_started(timeline, snapshot.index, &self.archive.buffer.lock());
         let (archive, key) = (self.archive.clone(), self.options.key.clone());
-        let keep_since_ms = time_ms.saturating_sub(self.options.retention.as_millis() as u64);
         let task = tokio::spawn(async move {
             let object = Object::Snapshot(timeline, name);
             let path = object.path();
@@ -387,7 +520,6 @@ impl Uploader {
                 .await?;
             archive.metrics.snapshot_bytes.inc_by(bytes);
             tracing::info!(%timeline, revision = name.revision, bytes, "uploaded a base snapshot");
-            remove_expired(&destination, keep_since_ms).await;
             Ok(name)
         });
         self.snapshot = Some((timeline, task));
@@ -407,6 +539,7 @@ impl Uploader {
                     .snapshot_time
                     .set((name.time_ms / 1000) as i64);
                 self.schedule.snapshot_uploaded(timeline, &name);
+                self.audit.due = Duration::ZERO;
             }
             Err(error) => self.fail_snapshot(&error),
         }
@@ -420,22 +553,6 @@ impl Uploader {
         if before.is_none() {
             tracing::warn!(destination = self.options.destination, %error, "cannot upload a base snapshot; retrying");
         }
-    }
-}
-
-/// Deletes what the retention policy does not need. Failures only cost space, so the next base snapshot repeats it.
-async fn remove_expired(destination: &Destination, keep_since_ms: u64) {
-    let remove = async {
-        let listing = destination.list().await?;
-        let listing = listing.iter().map(|(path, bytes)| (&path[..], *bytes));
-        let expired = Catalog::new(listing).expired(keep_since_ms);
-        destination.delete(&expired).await?;
-        Ok::<usize, Error>(expired.len())
-    };
-    match remove.await {
-        Ok(0) => {}
-        Ok(objects) => tracing::info!(objects, "removed expired objects of the continuous backup"),
-        Err(error) => tracing::warn!(%error, "cannot remove expired objects of the continuous backup"),
     }
 }
 

@@ -2,5 +2,6 @@
 
 mod catalog;
 mod faulty;
+mod pruning;
 mod schedule;
 mod uploads;

@@ -283,3 +283,28 @@ async fn a_long_outage_leads_to_a_new_snapshot() {
     }
     panic!("no new snapshot: {:?}", setup.restore());
 }
+
+/// Fault: the base snapshot disappears, and the uploader continues a log that cannot be restored.
+#[tokio::test(start_paused = true)]
+async fn a_lost_snapshot_is_replaced() {
+    let store = FaultyStore::new(Fault::None);
+    let setup = Setup::start(&store, None, 100);
+    setup.apply(5);
+    setup.wait_restorable(5).await;
+    setup.apply(9);
+    setup.wait_restorable(9).await;
+    let listing = destination(&store).list().await.unwrap();
+    let objects = listing
+        .iter()
+        .filter_map(|(path, _)| archive::Object::parse(path));
+    let snapshots: Vec<_> = objects
+        .filter(|object| matches!(object, archive::Object::Snapshot(..)))
+        .collect();
+    destination(&store).delete(&snapshots).await.unwrap();
+    store.set(Fault::Full);
+    tokio::time::sleep(Duration::from_secs(100)).await;
+    let problem = setup.archive.problem(setup.member.time_ms()).expect("a problem");
+    assert!(problem.contains("behind"), "{problem}");
+    store.set(Fault::None);
+    setup.wait_restorable(9).await;
+}
