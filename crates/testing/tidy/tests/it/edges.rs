@@ -58,7 +58,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         ],
     ),
     // client: TLS for cloud storage.
-    ("archive", &["client", "support"]),
+    ("archive", &["client", "seeded-bugs", "support"]),
     // auth and lease: settings of the state machine that replays the log.
     (
         "restore",
