@@ -106,7 +106,6 @@ fn replace_store(data_dir: &Path, database: &Path) {
             removed.unwrap();
         }
     }
-    fs::create_dir(member.join("snap")).unwrap();
     fs::copy(database, member.join("snap/db")).unwrap();
 }
 
@@ -136,7 +135,7 @@ async fn members_import_databases_of_different_ages() {
     assert_eq!(visible_state(&cluster).await, before);
     assert_continues(&cluster, lease).await;
 
-    // The database still exists, but must not be imported again.
+    // The kept database must not be imported again.
     let now = cluster.assert_same_hash().await;
     for member in &mut cluster.members {
         assert!(

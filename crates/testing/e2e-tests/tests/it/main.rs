@@ -14,6 +14,7 @@ mod ctl;
 mod damage;
 mod dev;
 mod discovery;
+mod etcd_histories;
 mod failover_times;
 mod failpoints;
 mod faults;
