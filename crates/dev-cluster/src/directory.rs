@@ -7,6 +7,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 const PREFIX: &str = "quorate-dev-";
+/// File that marks a temporary directory. The name alone could be that of a user's directory.
+const TEMPORARY_FILE: &str = "temporary";
 
 /// A directory that is locked by this process as long as this value lives.
 pub struct Directory {
@@ -31,6 +33,7 @@ impl Directory {
             if let Some(lock) = lock(&path).map_err(failed)?
                 && path.exists()
             {
+                fs::write(path.join(TEMPORARY_FILE), "").map_err(failed)?;
                 return Ok(Directory {
                     path,
                     is_kept: false,
@@ -124,7 +127,7 @@ fn remove_abandoned_in(parent: &Path) -> Vec<PathBuf> {
             fs::symlink_metadata(path)
                 .is_ok_and(|data| data.is_dir() && data.uid() == rustix::process::getuid().as_raw())
         };
-        name.starts_with(PREFIX) && is_ours()
+        name.starts_with(PREFIX) && is_ours() && path.join(TEMPORARY_FILE).is_file()
     };
     let found = entries.flatten().map(|entry| entry.path()).filter(is_abandoned);
     found
@@ -156,9 +159,11 @@ mod tests {
         let make = |name: &str| {
             let path = parent.path().join(name);
             fs::create_dir_all(path.join("m1")).unwrap();
+            fs::write(path.join(TEMPORARY_FILE), "").unwrap();
             path
         };
         let (dead, live, other) = (make("quorate-dev-a"), make("quorate-dev-b"), make("other"));
+        fs::remove_file(make("quorate-dev-notes").join(TEMPORARY_FILE)).unwrap();
         let lock = lock(&live).unwrap();
         assert!(lock.is_some());
         assert_eq!(remove_abandoned_in(parent.path()), std::slice::from_ref(&dead));

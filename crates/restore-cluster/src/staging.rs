@@ -1,9 +1,9 @@
 //! A restored store beside the member's own files, and its conversion into a member.
 //!
 //! ```text
-//! restoring/store      the restored store
-//! restoring/digest     written when the store is complete
-//! restoring/decided    written when all members have agreed; removed before the member runs
+//! quorate-restoring/store      the restored store
+//! quorate-restoring/digest     written when the store is complete
+//! quorate-restoring/decided    written when all members have agreed; removed before the member runs
 //! ```
 
 use crate::Error;
@@ -33,7 +33,7 @@ pub(crate) struct Staging {
 impl Staging {
     pub fn new(data_dir: &Path, log_dir: &Path) -> Staging {
         Staging {
-            dir: data_dir.join("restoring"),
+            dir: data_dir.join("quorate-restoring"),
             member: data_dir.join("member"),
             log: log_dir.to_owned(),
         }

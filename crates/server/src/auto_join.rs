@@ -65,11 +65,9 @@ fn check_store_has_log(config: &Config) -> anyhow::Result<()> {
 /// Removes a log without records, which an interrupted start has left. It may name another member ID.
 fn remove_empty_log(config: &Config) -> anyhow::Result<()> {
     if Wal::exists(&config.log_dir())? {
-        for entry in std::fs::read_dir(config.log_dir())? {
-            let path = entry?.path();
-            if path.extension().is_some_and(|extension| extension == "wal") {
-                std::fs::remove_file(path)?;
-            }
+        let dir = wal::Disk::open(&config.log_dir())?;
+        for name in Wal::inspect(&dir)?.map(|log| log.files).unwrap_or_default() {
+            wal::Dir::remove(&dir, &name)?;
         }
     }
     Ok(())

@@ -85,12 +85,7 @@ impl Recorder {
         let root = fs::metadata(&self.root).unwrap().ino();
         let image = |chance: u64| {
             let mut image = Image::new();
-            self.build(
-                root,
-                Path::new(""),
-                &mut || random.below(2) < chance,
-                &mut image,
-            );
+            self.build(root, Path::new(""), &mut || random.below(2) < chance, &mut image);
             image
         };
         [0, 1, 1, 2].into_iter().map(image).collect()
