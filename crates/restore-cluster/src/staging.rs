@@ -181,7 +181,7 @@ impl Staging {
 /// Returns the position after one entry for each member, as in the log of any new cluster.
 fn applied(voters: &[u64]) -> ConsistentIndex {
     let configuration = Configuration {
-        voters: voters.iter().copied().collect(),
+        voters: voters.to_vec(),
         ..Configuration::default()
     };
     ConsistentIndex {
