@@ -155,3 +155,11 @@ groups:
         annotations:
           summary: "the continuous backup lacks the last {{ $value | humanizeDuration }} of {{ $labels.instance }}"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#backupbehind
+      - alert: CertificateExpiresSoon
+        # The second condition spares certificates that are renewed every few days.
+        expr: quorate_tls_certificate_not_after_timestamp_seconds - time() < 21 * 86400 and quorate_tls_certificate_not_after_timestamp_seconds - time() < (quorate_tls_certificate_not_after_timestamp_seconds - quorate_tls_certificate_not_before_timestamp_seconds) / 4
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "certificate {{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#certificateexpiressoon

@@ -51,6 +51,7 @@ fn cases() -> Vec<Case> {
 }
 
 /// Fault: a certificate, key or file has another effect than in etcd.
+#[prerequisites::needs(etcd)]
 #[test]
 fn certificates_have_the_same_effect_as_in_etcd() {
     let server = variable("ETCD_BIN").expect("ETCD_BIN names an etcd");
