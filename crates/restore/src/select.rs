@@ -221,25 +221,22 @@ pub(crate) fn base(objects: &TimelineObjects, target: Target) -> Option<Snapshot
 
 /// Returns the newest state that the unbroken log after a snapshot reaches.
 pub(crate) fn reach(objects: &TimelineObjects, snapshot: &SnapshotName) -> Point {
-    let (segments, index) = objects.chain(snapshot.index);
-    segments.last().map_or(Point::at(snapshot), |last| Point {
-        index,
-        revision: last.revision,
-        time_ms: last.time_ms.max(snapshot.time_ms),
-    })
+    let mut ends = ranges(objects).into_iter().map(|(_, end)| end);
+    let end = ends.find(|end| end.index >= snapshot.index);
+    end.unwrap_or(Point::at(snapshot))
 }
 
 /// Returns the first and the last state of each unbroken range that can be restored, oldest first.
 pub fn ranges(objects: &TimelineObjects) -> Vec<(Point, Point)> {
-    let mut ranges: Vec<(Point, Point)> = Vec::new();
-    for snapshot in &objects.snapshots {
-        let end = reach(objects, snapshot);
-        match ranges.last_mut() {
-            Some(range) if range.1.index >= snapshot.index => range.1 = end,
-            _ => ranges.push((Point::at(snapshot), end)),
-        }
-    }
-    ranges
+    let ranges = objects.restorable_ranges().into_iter().map(|range| {
+        let end = Point {
+            index: range.last_index,
+            revision: range.last_revision,
+            time_ms: range.last_time_ms,
+        };
+        (Point::at(&range.base), end)
+    });
+    ranges.collect()
 }
 
 /// Returns the states before and after each gap that a snapshot has closed. `with_end` adds a gap after the last one.
