@@ -71,8 +71,12 @@ async fn observe(context: &Context) -> Result<ClusterState> {
     };
     let mut clients = Vec::new();
     for member in &cluster.members {
-        let endpoint = member.client_urls.first().cloned().unwrap_or_default();
-        let status = match context.client_at(&endpoint).await? {
+        let Some(endpoint) = member.client_urls.first() else {
+            cluster.status.push(Err("it has never started".to_owned()));
+            cluster.programs.push(None);
+            continue;
+        };
+        let status = match context.client_at(endpoint).await? {
             Ok(client) => {
                 let status = client.status_and_program().await;
                 clients.push(client);

@@ -117,6 +117,7 @@ async fn logged(member: &Member, text: &str) {
 
 /// Catches functions that do not work over TLS: elections, writes through followers, forwarded keep-alives, snapshots,
 /// and adding and promoting a member.
+#[prerequisites::needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_works_with_mutual_tls() {
     let authority = Authority::new();
@@ -204,6 +205,7 @@ async fn cluster_works_with_mutual_tls() {
 }
 
 /// Catches invalid client certificates that are accepted, or rejected without the cause in the TLS alert and the log.
+#[prerequisites::needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_client_certificates_are_rejected_with_cause() {
     let authority = Authority::new();
@@ -258,6 +260,7 @@ async fn invalid_client_certificates_are_rejected_with_cause() {
     assert_eq!(caller(Some(&ada)).ok(&["get", "a"]), "a\n1\n");
 }
 
+#[prerequisites::needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn common_name_of_certificate_is_the_user() {
     let authority = Authority::new();
@@ -354,6 +357,7 @@ async fn certificate_files_are_reloaded() {
     caller.refused("CertificateRevoked").await;
 }
 
+#[prerequisites::needs("etcdctl")]
 #[tokio::test(flavor = "multi_thread")]
 async fn auto_tls_generates_certificates() {
     let setup = Setup::default()
