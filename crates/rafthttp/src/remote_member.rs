@@ -92,6 +92,8 @@ struct Streams {
     message: Option<OpenStream>,
     /// Number of the next stream.
     next: u64,
+    /// Whether the member was removed from the transport, so that its streams get no more messages.
+    is_stopped: bool,
 }
 
 /// The sending side of a stream.
@@ -154,6 +156,7 @@ impl RemoteMember {
         self.state.lock().connected_since = None;
         self.posts.clear();
         let mut streams = self.streams.lock();
+        streams.is_stopped = true;
         for stream in [streams.append.take(), streams.message.take()]
             .into_iter()
             .flatten()
@@ -244,7 +247,10 @@ impl RemoteMember {
             outbox: Arc::default(),
             replaced: Arc::default(),
         };
-        if let Some(before) = streams.of(kind).replace(stream.clone()) {
+        if streams.is_stopped {
+            // etcd would keep the silent stream, and never open one to the instance that replaces this one.
+            stream.replaced.notify_one();
+        } else if let Some(before) = streams.of(kind).replace(stream.clone()) {
             before.replaced.notify_one();
         }
         stream
