@@ -58,7 +58,7 @@ pub enum Backup {
     /// Read every object, replay the log, and compare hashes with those of the cluster
     Verify(Verify),
     /// Restore the keys of one prefix into a running cluster
-    RestorePrefix(RestorePrefix),
+    RestorePrefix(Box<RestorePrefix>),
     /// Delete old objects of one timeline
     Prune(Prune),
 }
