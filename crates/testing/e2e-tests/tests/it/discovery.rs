@@ -78,7 +78,7 @@ async fn v3_discovery_bootstraps_three_members() {
 async fn v2_discovery_bootstraps_three_members() {
     let service = service().await;
     let port = service.members[0].client_port;
-    let (status, url) = get(port, "/new?size=3", "").await.unwrap();
+    let (status, url) = get(port, "/new?size=3").await.unwrap();
     assert_eq!(status, 200);
     let flags = [format!(
         "--discovery={}",
