@@ -7,9 +7,10 @@ use e2e_tests::{Cluster, Setup, get};
 use etcd_client::CompactionOptions;
 use regex::Regex;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
 /// Returns the routes that these literals from the sources may stand for.
 pub(super) fn route_candidates(literals: &BTreeSet<String>) -> Surface {
