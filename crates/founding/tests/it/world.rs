@@ -94,7 +94,7 @@ impl Directory {
         for entry in &self.log {
             match *entry {
                 Entry::Publish(member) => {
-                    drop(members.entry(member).and_modify(|it| it.has_published = true))
+                    members.entry(member).and_modify(|it| it.has_published = true);
                 }
                 Entry::Add {
                     member,
