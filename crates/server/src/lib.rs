@@ -58,7 +58,7 @@ mod quotas;
 #[cfg(test)]
 mod reference;
 mod replacement;
-pub mod restore_on_start;
-mod rotation;
+mod restore_on_start;
+pub mod rotation;
 pub mod signal;
 mod store;

@@ -244,6 +244,7 @@ mod tests {
         let mut index = Index::new(10);
         for sequence in 7..10 {
             index.push_segment(Arc::new(Segment {
+                continued_by_etcd: OnceLock::new(),
                 sequence,
                 name: String::new(),
                 seed: None,
