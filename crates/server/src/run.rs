@@ -68,10 +68,6 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
     let backup = backup
         .map(|settings| ContinuousBackup::new(settings, &registry))
         .transpose()?;
-    let mut gateway_options = gateway_options(config);
-    if let Some(audit) = &gateway_options.audit {
-        drop((audit.open)().context("cannot open the audit log")?);
-    }
     let connector = listeners.connector;
     let mut incoming = futures::stream::select_all(listeners.peers).boxed();
     // Restoring or importing gigabytes takes longer than systemd's start timeout.
@@ -204,6 +200,7 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
         compactions: Some(config.compact_hash_check_interval)
             .filter(|_| config.features.is_enabled("CompactHashCheck")),
     });
+    let mut gateway_options = gateway_options(config);
     gateway_options.console = gateway::ConsoleOptions {
         enabled: config.console,
         descriptors,

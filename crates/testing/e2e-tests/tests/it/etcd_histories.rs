@@ -196,7 +196,7 @@ async fn only_one_program_starts_on_a_directory() {
     set_program(&mut cluster, 0, None);
     for (flag, value) in [
         ("auth-token", "jwt,pub-key=/missing.pem,sign-method=RS256"),
-        ("audit-output", "/proc/missing/audit.log"),
+        ("console-descriptors", "/missing.pb"),
     ] {
         cluster.members[0].replace_flag(flag, &[format!("--{flag}={value}")]);
         assert_does_not_start(&mut cluster.members[0], "missing").await;
