@@ -32,7 +32,7 @@ const FOREIGN_IN_WAL_DIR: [&str; 3] = ["backup.db", "my.wal", "spare-keys.tmp"];
 /// Kind and data of an entry.
 pub type Payload = (u8, Bytes);
 
-/// What the cluster has acknowledged, and the settings of a history.
+/// The acknowledged state of the cluster, and the settings of a history.
 #[derive(Clone)]
 pub struct Facts {
     pub keys: BTreeSet<Vec<u8>>,
