@@ -5,12 +5,15 @@ use etcd_client::Client;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::task::JoinHandle;
 
 /// Writes `prefix/N` = N for N = 0, 1, …, each key once, over several connections. After an error, the key is not
 /// reused.
 pub struct Writer {
     stop: Arc<AtomicBool>,
+    /// Pause of each client between two writes, in milliseconds.
+    pause: Arc<AtomicU64>,
     acknowledged: Arc<AtomicU64>,
     /// Time of the last response, in nanoseconds of the kernel's monotonic clock.
     last: Arc<AtomicU64>,
@@ -24,6 +27,7 @@ impl Writer {
     /// Starts `clients` writers, distributed over the endpoints.
     pub fn start(endpoints: &[String], prefix: &str, clients: usize) -> Writer {
         let stop = Arc::new(AtomicBool::new(false));
+        let pause = Arc::new(AtomicU64::new(0));
         let acknowledged = Arc::new(AtomicU64::new(0));
         let last = Arc::new(AtomicU64::new(0));
         let tasks = (0..clients)
@@ -34,6 +38,7 @@ impl Writer {
                     endpoint,
                     prefix,
                     stop.clone(),
+                    pause.clone(),
                     acknowledged.clone(),
                     last.clone(),
                 ))
@@ -41,10 +46,16 @@ impl Writer {
             .collect();
         Writer {
             stop,
+            pause,
             acknowledged,
             last,
             tasks,
         }
+    }
+
+    /// Sets the pause of each client between two writes. It also applies to a pause that has begun.
+    pub fn set_pause(&self, pause: Duration) {
+        self.pause.store(pause.as_millis() as u64, Ordering::Relaxed);
     }
 
     /// Returns the number of acknowledged writes so far.
@@ -90,6 +101,7 @@ async fn write(
     endpoint: String,
     prefix: String,
     stop: Arc<AtomicBool>,
+    pause: Arc<AtomicU64>,
     acknowledged: Arc<AtomicU64>,
     last: Arc<AtomicU64>,
 ) -> BTreeMap<String, i64> {
@@ -98,6 +110,11 @@ async fn write(
     for n in 0u64.. {
         if stop.load(Ordering::Relaxed) {
             break;
+        }
+        let mut paused = 0;
+        while paused < pause.load(Ordering::Relaxed) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            paused += 10;
         }
         let key = format!("{prefix}/{n:08}");
         match client.put(key.clone(), n.to_string(), None).await {
@@ -111,7 +128,7 @@ async fn write(
                 );
             }
             // The member is down or has no leader; the next attempt may succeed.
-            Err(_) => tokio::time::sleep(std::time::Duration::from_millis(20)).await,
+            Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
     revisions
