@@ -9,11 +9,13 @@
 
 use crate::crash::{Image, Recorder, read_image};
 use crate::etcd::{Etcd, Refusal};
-use crate::quorate::{Quorate, revert, take_over};
+use crate::quorate::{Quorate, open_store, revert, take_over};
 use crate::world::World;
+use apply::ConsistentIndex;
 use data_dir::{DataDirBug, Disk};
 use std::collections::BTreeSet;
 use std::panic::catch_unwind;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -82,13 +84,31 @@ fn go_there(world: &mut World) {
     assert_eq!(Etcd::start(world).err(), Some(Refusal::InvalidDatabase));
 }
 
+/// The way back needs the members from the store. An import from an etcd that was killed before its first commit has
+/// none, and the refusal then says to start Quorate once.
+fn fill_empty_store(world: &mut World, conversion: Conversion) {
+    let store = data_dir::current_store(&world.data_dir()).unwrap();
+    let is_empty = |store: PathBuf| {
+        let applied = ConsistentIndex::load(&*open_store(&store).unwrap().snapshot().unwrap());
+        applied.unwrap().index.0 == 0
+    };
+    if conversion == Conversion::Revert && store.is_some_and(is_empty) {
+        if let Err(error) = revert(world, Disk::default()) {
+            assert!(error.to_string().contains("start quorate"), "{error}");
+        }
+        Quorate::start(world).flush();
+    }
+}
+
 fn go_back(world: &mut World) {
+    fill_empty_store(world, Conversion::Revert);
     revert(world, Disk::default()).unwrap();
     assert_eq!(data_dir::current_store(&world.data_dir()).unwrap(), None);
     Etcd::start(world).unwrap().run(world);
 }
 
 fn fail_at_a_random_step(world: &mut World, conversion: Conversion) {
+    fill_empty_store(world, conversion);
     let remaining = AtomicU64::new(world.pick(20));
     let disk = Disk::observed(move |_| match remaining.fetch_sub(1, Ordering::Relaxed) {
         0 => Err(std::io::Error::other("injected")),
@@ -101,6 +121,7 @@ fn fail_at_a_random_step(world: &mut World, conversion: Conversion) {
 
 /// Runs a conversion, and continues from each state that a crash could have left.
 fn crash_at_each_step(world: &mut World, conversion: Conversion) -> usize {
+    fill_empty_store(world, conversion);
     let before = read_image(world.root.path());
     let etcd_before = Etcd::start(&copy(world, &before)).err();
     let seed = world.pick(1 << 32);
