@@ -21,9 +21,9 @@ pub type Surface = BTreeSet<String>;
 
 /// Returns the surface of a build, whose sources are in `source`.
 pub async fn record(build: &Build, source: &Path) -> Result<Surface> {
-    let mut items = command_line::candidates(build, &literals(&source.join("crates/server/src"))?)?;
-    let mut paths = literals(&source.join("crates/gateway/src"))?;
-    paths.extend(literals(&source.join("crates/peer/src"))?);
+    let flags = literals_of(source, &["server", "app/config", "frontend/grpc-proxy"])?;
+    let mut items = command_line::candidates(build, &flags)?;
+    let paths = literals_of(source, &["gateway", "peer", "frontend/gateway", "cluster/peer"])?;
     items.extend(http::route_candidates(&paths));
     let rejected = missing(build, source, &items).await?;
     items.retain(|item| !rejected.contains(item));
@@ -71,4 +71,16 @@ fn literals(dir: &Path) -> Result<BTreeSet<String>> {
         }
     }
     Ok(found)
+}
+
+/// Returns the literals of those of the crates that exist: their places differ between releases.
+fn literals_of(source: &Path, crates: &[&str]) -> Result<BTreeSet<String>> {
+    let mut all = BTreeSet::new();
+    for name in crates {
+        let directory = source.join("crates").join(name).join("src");
+        if directory.is_dir() {
+            all.extend(literals(&directory)?);
+        }
+    }
+    Ok(all)
 }
