@@ -1,9 +1,9 @@
 //! Host for the members of `quorate dev`.
 
-use crate::command_line::{CommandLineError, Request, parse};
-use crate::logging::{self, Options, Output};
-use crate::occupancy::Occupancy;
-use crate::run::run_in;
+use config::command_line::{CommandLineError, Request, parse};
+use logging::{Options, Output};
+use member::occupancy::Occupancy;
+use member::run::run_in;
 use std::path::Path;
 use tokio::sync::oneshot;
 use tracing_subscriber::filter::LevelFilter;

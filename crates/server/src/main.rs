@@ -3,10 +3,11 @@
 #[cfg(feature = "jemalloc")]
 mod allocator;
 
+use config::command_line::{self, Request};
+use member::{run, signal};
+use proxies::{gateway_command, grpc_proxy_command};
 use rustix::fs::Mode;
 use rustix::process::umask;
-use server::command_line::{self, Request};
-use server::{gateway_command, grpc_proxy_command, logging, run, signal};
 use std::process::ExitCode;
 use tracing::{error, warn};
 

@@ -3,6 +3,8 @@
 pub mod fs;
 pub mod go_duration;
 mod random;
+mod settings_error;
 pub mod varint;
 
 pub use random::{SplitMix64, mix};
+pub use settings_error::SettingsError;

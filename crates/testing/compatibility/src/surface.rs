@@ -21,7 +21,7 @@ pub type Surface = BTreeSet<String>;
 
 /// Returns the surface of a build, whose sources are in `source`.
 pub async fn record(build: &Build, source: &Path) -> Result<Surface> {
-    let flags = literals_of(source, &["server", "app/config", "frontend/grpc-proxy"])?;
+    let flags = literals_of(source, &["server", "app/config", "app/proxies"])?;
     let mut items = command_line::candidates(build, &flags)?;
     let paths = literals_of(source, &["gateway", "peer", "frontend/gateway", "cluster/peer"])?;
     items.extend(http::route_candidates(&paths));

@@ -1,0 +1,195 @@
+//! Settings for the discovery of the initial members.
+
+use crate::settings::{Settings, SettingsError};
+use crate::value;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Source of the initial members.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Source {
+    /// The flag `--initial-cluster`.
+    Flag,
+    /// DNS SRV records.
+    Srv {
+        /// The domain.
+        domain: String,
+        /// Suffix of the service names, without the hyphen; may be empty.
+        suffix: String,
+    },
+    /// Keys in a running cluster: etcd's v3 discovery.
+    Registry(Box<RegistryOptions>),
+    /// URL of a v2 discovery service.
+    Url(String),
+}
+
+/// Discovery cluster and connection settings.
+#[derive(Clone, PartialEq, Debug)]
+pub struct RegistryOptions {
+    /// Token that identifies the new cluster.
+    pub token: String,
+    /// Endpoints of the discovery cluster.
+    pub endpoints: Vec<String>,
+    /// Time limit for a connection.
+    pub dial_timeout: Duration,
+    /// Time limit for a request.
+    pub request_timeout: Duration,
+    /// Idle time before a ping, and the time limit for its response.
+    pub keepalive: (Duration, Duration),
+    /// User and password.
+    pub credentials: Option<(String, String)>,
+    /// File with the CAs of the discovery cluster.
+    pub trusted_ca: Option<PathBuf>,
+    /// Files with the certificate and key of this member.
+    pub identity: Option<(PathBuf, PathBuf)>,
+    /// Connect with TLS.
+    pub tls: bool,
+    /// Accept any certificate.
+    pub skip_verify: bool,
+}
+
+impl Source {
+    /// Reads the flags. The errors are etcd's.
+    pub fn from_settings(settings: &Settings) -> Result<Source, SettingsError> {
+        let invalid = |reason: &str| Err(SettingsError(reason.to_owned()));
+        let text = |name: &str| settings.get(name).to_owned();
+        let endpoints = settings.get("discovery-endpoints");
+        let (url, domain) = (text("discovery"), text("discovery-srv"));
+        let sources = [
+            settings.is_set("initial-cluster") && !settings.get("initial-cluster").is_empty(),
+            !domain.is_empty(),
+            !endpoints.is_empty(),
+            !url.is_empty(),
+        ];
+        if sources.into_iter().filter(|is_set| *is_set).count() > 1 {
+            return invalid(
+                "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \
+                 \"discovery-endpoints\" or \"discovery-srv\"",
+            );
+        }
+        if endpoints.is_empty() != settings.get("discovery-token").is_empty() {
+            return invalid("both --discovery-token and --discovery-endpoints must be set");
+        }
+        if !url.is_empty() {
+            return Ok(Source::Url(url));
+        }
+        if !domain.is_empty() {
+            let suffix = text("discovery-srv-name");
+            return Ok(Source::Srv { domain, suffix });
+        }
+        if endpoints.is_empty() {
+            return Ok(Source::Flag);
+        }
+        if endpoints.split(',').any(|endpoint| endpoint.trim().is_empty()) {
+            return invalid("--discovery-endpoints must not contain empty endpoints");
+        }
+        RegistryOptions::from_settings(settings).map(|options| Source::Registry(Box::new(options)))
+    }
+
+    /// Returns whether an external service provides the members.
+    pub fn is_service(&self) -> bool {
+        matches!(self, Source::Registry(_) | Source::Url(_))
+    }
+}
+
+impl RegistryOptions {
+    fn from_settings(settings: &Settings) -> Result<RegistryOptions, SettingsError> {
+        let flag = |name: &str| value::boolean(settings.get(name)).unwrap_or_default();
+        let duration = |name: &str| value::duration(settings.get(name)).unwrap_or_default();
+        let file = |name: &str| {
+            Some(settings.get(name))
+                .filter(|file| !file.is_empty())
+                .map(PathBuf::from)
+        };
+        let identity = match (file("discovery-cert"), file("discovery-key")) {
+            (None, None) => None,
+            (Some(certificate), Some(key)) => Some((certificate, key)),
+            _ => {
+                return Err(SettingsError(
+                    "both --discovery-cert and --discovery-key must be set".to_owned(),
+                ));
+            }
+        };
+        let trusted_ca = file("discovery-cacert");
+        let skip_verify = flag("discovery-insecure-skip-tls-verify");
+        let plain = flag("discovery-insecure-transport");
+        let endpoints = value::list(settings.get("discovery-endpoints"));
+        let credentials = match (settings.get("discovery-user"), settings.get("discovery-password")) {
+            ("", _) => None,
+            (user, "") => user
+                .split_once(':')
+                .map(|(user, password)| (user.to_owned(), password.to_owned())),
+            (user, password) => Some((user.to_owned(), password.to_owned())),
+        };
+        if credentials.is_none() && !settings.get("discovery-user").is_empty() {
+            return Err(SettingsError(
+                "--discovery-user needs a password: --discovery-password, or user:password".to_owned(),
+            ));
+        }
+        Ok(RegistryOptions {
+            token: settings.get("discovery-token").to_owned(),
+            dial_timeout: duration("discovery-dial-timeout"),
+            request_timeout: duration("discovery-request-timeout"),
+            keepalive: (
+                duration("discovery-keepalive-time"),
+                duration("discovery-keepalive-timeout"),
+            ),
+            credentials,
+            tls: trusted_ca.is_some() || identity.is_some() || skip_verify || !plain,
+            trusted_ca,
+            identity,
+            skip_verify,
+            endpoints,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn source(line: &str) -> Result<Source, SettingsError> {
+        let (settings, _) = Settings::from_args(line.split_whitespace().map(str::to_owned)).unwrap();
+        Source::from_settings(&settings)
+    }
+
+    #[test]
+    fn one_source_is_selected_by_the_flags() {
+        assert_eq!(source("--initial-cluster a=http://a:1"), Ok(Source::Flag));
+        let Ok(Source::Registry(registry)) =
+            source("--discovery-token t --discovery-endpoints http://a:1,http://b:1")
+        else {
+            panic!("a registry")
+        };
+        assert_eq!((registry.token.as_str(), registry.endpoints.len()), ("t", 2));
+        assert!(!registry.tls);
+        assert_eq!(
+            source("--discovery-srv example.com --discovery-srv-name x"),
+            Ok(Source::Srv {
+                domain: "example.com".into(),
+                suffix: "x".into()
+            })
+        );
+        assert_eq!(
+            source("--discovery http://a:1/discovery/t"),
+            Ok(Source::Url("http://a:1/discovery/t".into()))
+        );
+    }
+
+    #[test]
+    fn contradictions_are_rejected_with_etcds_messages() {
+        let message = |line| source(line).unwrap_err().0;
+        assert!(
+            message("--initial-cluster a=http://a:1 --discovery-srv example.com")
+                .starts_with("multiple discovery or bootstrap flags are set")
+        );
+        assert_eq!(
+            message("--discovery-token t"),
+            "both --discovery-token and --discovery-endpoints must be set"
+        );
+        assert_eq!(
+            message("--discovery-token t --discovery-endpoints http://a:1,"),
+            "--discovery-endpoints must not contain empty endpoints"
+        );
+    }
+}

@@ -1,0 +1,257 @@
+//! All sockets that a member listens on, with their TLS settings, and the connector to its peers.
+
+use crate::listen::{self, bind};
+use crate::tls_sockets::{ClientTlsAcceptor, PeerConnector, PeerTlsAcceptor, accept_peers};
+use anyhow::Context;
+use config::Config;
+use config::address::Address;
+use config::tls_config::TlsEndpointConfig;
+use futures::stream::BoxStream;
+use gateway::{AllowedProtocols, Listener, Secure};
+use peer::IncomingConnection;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::SystemTime;
+use tracing::{info, warn};
+
+/// Listening sockets. They are bound before anything else, so that an occupied port fails the start early.
+pub struct Listeners {
+    /// Incoming connections from peers.
+    pub peers: Vec<BoxStream<'static, io::Result<IncomingConnection>>>,
+    /// Client listeners.
+    pub clients: Vec<Listener>,
+    /// Opens connections to peers.
+    pub connector: Arc<PeerConnector>,
+}
+
+impl Listeners {
+    /// Binds all sockets and loads all certificates.
+    pub fn open(config: &Config) -> anyhow::Result<Listeners> {
+        let options = listen::Options {
+            reuse_port: config.reuse_port,
+        };
+        let sockets = config
+            .listen_peer
+            .iter()
+            .map(|address| Ok((address, bind(address, options)?)))
+            .collect::<anyhow::Result<Vec<_>>>()
+            .context("--listen-peer-urls")?;
+        let mut addresses = BindAddresses::default();
+        let protocols = match config.listen_client_http.is_empty() {
+            true => AllowedProtocols::All,
+            false => AllowedProtocols::Grpc,
+        };
+        for (list, protocols) in [
+            (&config.listen_client, protocols),
+            (&config.listen_client_http, AllowedProtocols::Http),
+        ] {
+            list.iter().for_each(|address| addresses.add(address, protocols));
+        }
+        let mut bound = addresses.bind(options).context("--listen-client-urls")?;
+        for address in &config.listen_metrics {
+            let socket = bind(address, options).context("--listen-metrics-urls")?;
+            bound.push((BindAddress::new(address, AllowedProtocols::Metrics), socket));
+        }
+
+        let (clients, peer_tls) = (client_tls(config)?, peer_tls(config)?);
+        let tls_acceptor = match &peer_tls.certificate {
+            Some(_) if config.listen_peer.iter().any(|address| address.scheme.is_tls()) => {
+                Some(Arc::new(PeerTlsAcceptor {
+                    tls: tls::Server::new(peer_tls.clone()).context("peer TLS")?,
+                    skip_san_verification: config.security.peer.skip_san_verification,
+                }))
+            }
+            _ => None,
+        };
+        let connector = PeerConnector {
+            tls: tls::Client::new(peer_tls).context("peer TLS")?,
+            local: local_address(config),
+        };
+        Ok(Listeners {
+            peers: sockets
+                .into_iter()
+                .map(|(address, socket)| {
+                    accept_peers(socket, tls_acceptor.clone().filter(|_| address.scheme.is_tls()))
+                })
+                .collect(),
+            clients: bound
+                .into_iter()
+                .map(|(bind_address, socket)| {
+                    match (clients.clone(), bind_address.secure, bind_address.plain) {
+                        (Some(clients), true, true) => {
+                            Listener::either(socket, bind_address.protocols, clients)
+                        }
+                        (Some(clients), true, false) => {
+                            Listener::secure(socket, bind_address.protocols, clients)
+                        }
+                        _ => Listener::plain(socket, bind_address.protocols),
+                    }
+                })
+                .collect(),
+            connector: Arc::new(connector),
+        })
+    }
+}
+
+/// Addresses to bind. An `http` and an `https` URL with the same port share one socket.
+#[derive(Default)]
+struct BindAddresses(BTreeMap<String, (Address, BindAddress)>);
+
+#[derive(Clone, Copy)]
+struct BindAddress {
+    protocols: AllowedProtocols,
+    secure: bool,
+    plain: bool,
+}
+
+impl BindAddress {
+    fn new(address: &Address, protocols: AllowedProtocols) -> BindAddress {
+        BindAddress {
+            protocols,
+            secure: address.scheme.is_tls(),
+            plain: !address.scheme.is_tls(),
+        }
+    }
+}
+
+impl BindAddresses {
+    fn add(&mut self, address: &Address, protocols: AllowedProtocols) {
+        let new = BindAddress::new(address, protocols);
+        let entry = self
+            .0
+            .entry(address.bind_target())
+            .or_insert_with(|| (address.clone(), new));
+        entry.1.secure |= new.secure;
+        entry.1.plain |= new.plain;
+    }
+
+    fn bind(self, options: listen::Options) -> anyhow::Result<Vec<(BindAddress, gateway::Accept)>> {
+        self.0
+            .into_values()
+            .map(|(address, bind_address)| Ok((bind_address, bind(&address, options)?)))
+            .collect()
+    }
+}
+
+/// Returns the TLS acceptor for clients, or `None` if no URL uses TLS, whatever the flags say.
+fn client_tls(config: &Config) -> anyhow::Result<Option<Arc<dyn Secure>>> {
+    let endpoint = &config.security.client;
+    let client = config.listen_client.iter().chain(&config.listen_client_http);
+    for address in client.clone().filter(|address| !address.scheme.is_tls()) {
+        if endpoint.has_certificate() {
+            warn!(
+                "client-url" = address.to_string(),
+                "scheme is http or unix while key and cert files are present; ignoring key and cert files"
+            );
+        }
+        if endpoint.tls.require_certificate {
+            warn!(
+                "client-url" = address.to_string(),
+                "scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL"
+            );
+        }
+    }
+    let secure = client
+        .clone()
+        .chain(&config.listen_metrics)
+        .any(|address| address.scheme.is_tls());
+    let hosts: Vec<_> = client.map(|address| address.host.clone()).collect();
+    let tls = with_certificate(endpoint, "client", config, &hosts)?;
+    if !secure || tls.certificate.is_none() {
+        return Ok(None);
+    }
+    log_start(endpoint, "starting with client TLS");
+    let server = tls::Server::new(tls).context("client TLS")?;
+    Ok(Some(Arc::new(ClientTlsAcceptor(server))))
+}
+
+fn peer_tls(config: &Config) -> anyhow::Result<tls::Options> {
+    let endpoint = &config.security.peer;
+    for address in config
+        .listen_peer
+        .iter()
+        .filter(|address| !address.scheme.is_tls())
+    {
+        if endpoint.has_certificate() {
+            warn!(
+                "peer-url" = address.to_string(),
+                "scheme is HTTP while key and cert files are present; ignoring key and cert files"
+            );
+        }
+        if endpoint.tls.require_certificate {
+            warn!(
+                "peer-url" = address.to_string(),
+                "scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL"
+            );
+        }
+    }
+    if endpoint.has_certificate() {
+        log_start(endpoint, "starting with peer TLS");
+    }
+    let hosts: Vec<_> = config
+        .listen_peer
+        .iter()
+        .map(|address| address.host.clone())
+        .collect();
+    with_certificate(endpoint, "peer", config, &hosts)
+}
+
+fn log_start(endpoint: &TlsEndpointConfig, message: &'static str) {
+    info!(
+        "tls-info" = endpoint.summary(),
+        "auto-tls" = endpoint.auto,
+        "{message}"
+    );
+}
+
+/// Returns the TLS options with a generated certificate if auto TLS is enabled and no certificate is given. As in etcd,
+/// no CA is configured then: auto TLS provides encryption without authentication.
+fn with_certificate(
+    endpoint: &TlsEndpointConfig,
+    name: &str,
+    config: &Config,
+    hosts: &[String],
+) -> anyhow::Result<tls::Options> {
+    if !endpoint.auto {
+        return Ok(endpoint.tls.clone());
+    }
+    if endpoint.tls.certificate.is_some() {
+        warn!("ignoring {name} auto TLS since certs given");
+        return Ok(endpoint.tls.clone());
+    }
+    if endpoint.tls.requests_certificate() {
+        warn!("auto TLS has no CA certificate; {name} certificates will not be verified");
+    }
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a certificate says from when on it is valid"
+    )]
+    let now = SystemTime::now();
+    let dir = config.data_dir.join("fixtures").join(name);
+    let made = tls::self_signed(&dir, hosts, config.security.self_signed_years, now)
+        .with_context(|| format!("failed to get {name} self-signed certs"))?;
+    Ok(tls::Options {
+        protocol: endpoint.tls.protocol.clone(),
+        ..made
+    })
+}
+
+/// Implements the feature SetMemberLocalAddr: connects to peers from an address that this member advertises, and that
+/// its certificate therefore names.
+fn local_address(config: &Config) -> Option<IpAddr> {
+    if !config.features.is_enabled("SetMemberLocalAddr") {
+        return None;
+    }
+    let found = config
+        .advertise_peer
+        .iter()
+        .filter_map(|address| address.host.parse::<IpAddr>().ok())
+        .find(|address| !address.is_loopback() && !address.is_unspecified());
+    match found {
+        Some(address) => info!(LocalAddr = address.to_string(), "setting member local address"),
+        None => warn!("unable to set a member local address due to lack of suitable local addresses"),
+    }
+    found
+}

@@ -1,0 +1,199 @@
+//! Conditions for members that run etcd and Quorate in one cluster.
+
+use anyhow::{Context, anyhow, bail};
+use config::Config;
+use data_dir::KnownMembers;
+use membership::Version;
+use node::{Bootstrap, Handle};
+use peer::{Connector, members_of, version_of};
+use rafthttp::{Peers, SUPPORTED_ETCD, is_supported};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+use tracing::{debug, error, info, warn};
+
+/// The feature gate.
+pub const GATE: &str = "MixedCluster";
+
+/// Timeout for asking a member for its version.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A member that has just started lists earlier members until it has replayed its log, so a difference must last.
+const COMPARE_VOTERS_ATTEMPTS: u32 = 4;
+
+/// Interval between comparisons of all data with the other members. Each reads all keys, so large stores are compared
+/// less often: [`COMPARE_SHARE`] times as long passes as a comparison takes.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(60);
+const COMPARE_SHARE: u32 = 20;
+
+/// Versions of the members that run etcd, with the number of members of each.
+type Etcds = BTreeMap<Version, usize>;
+
+/// Checks the running members before etcd's data is imported: they must run a supported version, and agree on the voters.
+pub async fn check_before_import(
+    config: &Config,
+    known: &KnownMembers,
+    connector: &dyn Connector,
+) -> anyhow::Result<()> {
+    let others = || known.peers().map(|member| member.peer_urls.clone());
+    check_etcds(config, &find_etcds(others(), connector).await)?;
+    if config.force_new_cluster {
+        return Ok(());
+    }
+    let mut attempts = 1..COMPARE_VOTERS_ATTEMPTS;
+    loop {
+        let asked = others().flatten().map(|url| async move {
+            tokio::time::timeout(VERSION_TIMEOUT, members_of(connector, &url))
+                .await
+                .ok()?
+                .ok()
+        });
+        let running = futures::future::join_all(asked).await.into_iter().flatten();
+        match known.compare(running.map(|running| (running.cluster, running.members))) {
+            Err(_) if attempts.next().is_some() => tokio::time::sleep(VERSION_TIMEOUT).await,
+            compared => return compared.context("cannot import etcd's data directory"),
+        }
+    }
+}
+
+/// Checks all other members known to the node. Completes when they are acceptable.
+pub async fn check_members(
+    config: &Config,
+    node: &Handle,
+    bootstrap: &Bootstrap,
+    connector: &dyn Connector,
+) -> anyhow::Result<()> {
+    let own = node.member_id();
+    let cluster = node.cluster();
+    let known = cluster.members().filter(|member| member.id != own);
+    let mut urls: Vec<_> = known.map(|member| member.peer_urls.clone()).collect();
+    if urls.is_empty() {
+        // A member that joins has not received the log yet.
+        let (Bootstrap::New { members, .. } | Bootstrap::Join { members, .. }) = bootstrap;
+        let others = members.iter().filter(|member| member.id != own.0);
+        urls = others.map(|member| member.peer_urls.clone()).collect();
+    }
+    let etcds = find_etcds(urls.into_iter(), connector).await;
+    check_etcds(config, &etcds)?;
+    if !etcds.is_empty() {
+        info!("{}", describe(&etcds));
+    }
+    Ok(())
+}
+
+/// Completes with an error when this member's data differs from that of a majority, while other members run etcd. Without
+/// this, a difference between the two programs would only show when the wrong one is read.
+pub async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
+    let mut pause = COMPARE_INTERVAL;
+    loop {
+        tokio::time::sleep(pause).await;
+        if peers.etcd_members() == 0 {
+            continue;
+        }
+        let started = Instant::now();
+        let differing = node.differing_members().await;
+        pause = COMPARE_INTERVAL.max(started.elapsed() * COMPARE_SHARE);
+        match differing {
+            Ok(members) if members.is_empty() => debug!("all members have the same data"),
+            Ok(members) if is_majority(members.len(), node.cluster().members().count()) => {
+                return anyhow!(
+                    "the data of this member differs from that of the majority, {members:?}; remove it from the cluster, \
+                     delete its data directory, and add it again"
+                );
+            }
+            Ok(members) => error!(
+                ?members,
+                "the data of other members differs from that of this member"
+            ),
+            Err(error) => warn!(%error, "cannot compare the data of all members; will retry"),
+        }
+    }
+}
+
+fn is_majority(count: usize, members: usize) -> bool {
+    count > members / 2
+}
+
+/// Asks all members concurrently for their versions. Skips those that do not respond in time.
+async fn find_etcds(members: impl Iterator<Item = Vec<String>>, connector: &dyn Connector) -> Etcds {
+    let asked = members.map(|urls| async move {
+        for url in urls {
+            if let Ok(Ok(versions)) = tokio::time::timeout(VERSION_TIMEOUT, version_of(connector, &url)).await
+            {
+                let is_etcd = versions.quorate.is_empty();
+                return is_etcd.then(|| versions.server.parse::<Version>().ok()).flatten();
+            }
+        }
+        None
+    });
+    let mut etcds = Etcds::new();
+    for version in futures::future::join_all(asked).await.into_iter().flatten() {
+        *etcds.entry(version).or_default() += 1;
+    }
+    etcds
+}
+
+fn check_etcds(config: &Config, etcds: &Etcds) -> anyhow::Result<()> {
+    let found = list(etcds);
+    if !etcds.is_empty() && !config.features.is_enabled(GATE) {
+        bail!(
+            "this cluster has {found}; to run Quorate beside etcd, set --feature-gates={GATE}=true; to replace all \
+             members at once, stop etcd on all of them first"
+        );
+    }
+    if !etcds.keys().copied().all(is_supported) {
+        bail!(
+            "this cluster has {found}, but Quorate can only run beside etcd {SUPPORTED_ETCD}; use such a version, or \
+             migrate through a snapshot"
+        );
+    }
+    Ok(())
+}
+
+/// Returns, for example, `2 etcd 3.7.1 members`.
+fn list(etcds: &Etcds) -> String {
+    let parts = etcds.iter().map(|(version, count)| {
+        let plural = if *count == 1 { "" } else { "s" };
+        format!("{count} etcd {version} member{plural}")
+    });
+    parts.collect::<Vec<_>>().join(" and ")
+}
+
+fn describe(etcds: &Etcds) -> String {
+    format!("joining a cluster of {}", list(etcds))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use config::settings::Settings;
+
+    fn config(gates: &str) -> Config {
+        let flag = format!("--feature-gates={gates}");
+        let (settings, _) = Settings::from_args([flag]).unwrap();
+        Config::from_settings(&settings).unwrap()
+    }
+
+    #[test]
+    fn members_that_run_etcd_need_the_gate_and_a_supported_version() {
+        let etcds = Etcds::from([("3.7.1".parse().unwrap(), 2)]);
+        assert_eq!(describe(&etcds), "joining a cluster of 2 etcd 3.7.1 members");
+        let error = check_etcds(&config("MixedCluster=false"), &etcds)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("2 etcd 3.7.1 members") && error.contains("MixedCluster=true"),
+            "{error}"
+        );
+        check_etcds(&config("MixedCluster=true"), &etcds).unwrap();
+        let old = Etcds::from([("3.4.23".parse().unwrap(), 1), ("3.7.1".parse().unwrap(), 1)]);
+        let error = check_etcds(&config("MixedCluster=true"), &old)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("1 etcd 3.4.23 member and 1 etcd 3.7.1 member"),
+            "{error}"
+        );
+        check_etcds(&config(""), &Etcds::new()).unwrap();
+    }
+}

@@ -1,0 +1,256 @@
+//! Connects the node with the peer transport: outgoing requests to other members, and handlers for incoming ones.
+
+use crate::replacement::JoinHandler;
+use config::command_line::{ETCD_VERSION, VERSION};
+use distributed_tracing::TracedRequest;
+use gateway::{MemberStatus, StatusExchange, StatusSource};
+use model::pb::etcdserverpb as pb;
+use model::{LeaseId, MemberId, Rejection, Revision};
+use node::{BoxFuture, Handle, WeakHandle};
+use peer::{Error, JoinRequest, JoinResponse, Versions};
+use rafthttp::Peers;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// Requests of the node to other members.
+pub struct PeerClient {
+    /// Connections to the other members.
+    pub peers: Peers,
+    /// This member, to which no connection is opened.
+    pub local_member: MemberId,
+}
+
+impl node::Peers for PeerClient {
+    fn keep_alive(&self, leader: MemberId, lease: LeaseId) -> BoxFuture<node::Result<i64>> {
+        let renewed = node::Peers::keep_alives(self, leader, &[lease]);
+        Box::pin(async move { Ok(renewed.await?.into_iter().sum()) })
+    }
+
+    fn keep_alives(&self, leader: MemberId, leases: &[LeaseId]) -> BoxFuture<node::Result<Vec<i64>>> {
+        let (peers, ids) = (self.peers.clone(), leases.iter().map(|lease| lease.0).collect());
+        Box::pin(async move { peers.keep_alives(leader, ids).await.map_err(to_node_error) })
+    }
+
+    fn time_to_live(
+        &self,
+        leader: MemberId,
+        request: pb::LeaseTimeToLiveRequest,
+    ) -> BoxFuture<node::Result<pb::LeaseTimeToLiveResponse>> {
+        let peers = self.peers.clone();
+        Box::pin(async move { peers.time_to_live(leader, request).await.map_err(to_node_error) })
+    }
+
+    fn promote(
+        &self,
+        leader: MemberId,
+        learner: MemberId,
+        token: Option<String>,
+    ) -> BoxFuture<node::Result<Vec<pb::Member>>> {
+        let peers = self.peers.clone();
+        Box::pin(async move { peers.promote(leader, learner, token).await.map_err(to_node_error) })
+    }
+
+    fn version(&self, member: MemberId) -> BoxFuture<Option<String>> {
+        let peers = self.peers.clone();
+        Box::pin(async move {
+            peers
+                .version_of(member)
+                .await
+                .ok()
+                .map(|versions| versions.server)
+        })
+    }
+
+    fn hash_kv(&self, member: MemberId, revision: Revision) -> BoxFuture<node::Result<pb::HashKvResponse>> {
+        let peers = self.peers.clone();
+        Box::pin(async move {
+            let request = pb::HashKvRequest { revision: revision.0 };
+            peers.hash_kv(member, request).await.map_err(to_node_error)
+        })
+    }
+
+    fn announce_traces(&self, member: MemberId, requests: Vec<TracedRequest>) -> BoxFuture<()> {
+        let peers = self.peers.clone();
+        Box::pin(async move {
+            // Without the announcement, the traces lack the spans of the member.
+            let _ = peers.announce_traces(member, requests).await;
+        })
+    }
+
+    fn connected_for(&self, member: MemberId) -> Option<Duration> {
+        self.peers.connected_for(member)
+    }
+
+    fn has_etcd_members(&self) -> bool {
+        self.peers.etcd_members() > 0
+    }
+
+    fn members_changed(&self, members: &[pb::Member]) {
+        for known in self.peers.members() {
+            if !members.iter().any(|member| member.id == known.0) {
+                self.peers.remove(known);
+            }
+        }
+        for member in members.iter().filter(|member| member.id != self.local_member.0) {
+            self.peers.add(MemberId(member.id), member.peer_urls.clone());
+        }
+    }
+}
+
+/// Keeps a failed connection apart from a rejection: the node repeats a forwarded request only after the former.
+fn to_node_error(error: Error) -> node::Error {
+    match error {
+        Error::Rejected(rejection) => rejection.into(),
+        error => node::Error::Fault(error.to_string()),
+    }
+}
+
+/// Passes the state of members between the consoles.
+pub struct StatusBridge {
+    peers: Peers,
+    /// State of this member. Set once it serves clients.
+    source: OnceLock<StatusSource>,
+}
+
+impl StatusBridge {
+    /// Creates the bridge of a member.
+    pub fn new(peers: Peers) -> Arc<StatusBridge> {
+        Arc::new(StatusBridge {
+            peers,
+            source: OnceLock::new(),
+        })
+    }
+}
+
+impl StatusExchange for StatusBridge {
+    fn fetch(&self, member: MemberId) -> BoxFuture<Result<MemberStatus, String>> {
+        let peers = self.peers.clone();
+        Box::pin(async move { peers.status(member).await.map_err(|error| error.to_string()) })
+    }
+
+    fn serve(&self, source: StatusSource) {
+        // A member starts its gateway once.
+        let _ = self.source.set(source);
+    }
+}
+
+/// Handler for requests from other members. Open connections do not keep the store of a stopped member open.
+pub struct PeerRequestHandler {
+    /// This member.
+    pub node: WeakHandle,
+    /// Its state for other consoles.
+    pub status: Arc<StatusBridge>,
+    /// Automatic member replacement, if it is configured.
+    pub joins: Option<JoinHandler>,
+}
+
+impl PeerRequestHandler {
+    fn get(&self) -> Option<Handle> {
+        self.node.upgrade()
+    }
+
+    fn handle(&self) -> Result<Handle, Rejection> {
+        self.get().ok_or(Rejection::NoLeader)
+    }
+}
+
+fn node_rejection(error: node::Error) -> Rejection {
+    match error {
+        node::Error::Rejected(rejection) => rejection,
+        _ => Rejection::Stopped,
+    }
+}
+
+#[peer::async_trait]
+impl peer::Requests for PeerRequestHandler {
+    async fn keep_alives(&self, ids: Vec<i64>) -> Result<Vec<i64>, Rejection> {
+        let ids: Vec<LeaseId> = ids.into_iter().map(LeaseId).collect();
+        let ttls = self.handle()?.keep_alives_as_leader(&ids).await;
+        ttls.map_err(node_rejection)
+    }
+
+    async fn time_to_live(
+        &self,
+        request: pb::LeaseTimeToLiveRequest,
+    ) -> Result<pb::LeaseTimeToLiveResponse, Rejection> {
+        self.handle()?
+            .time_to_live_as_leader(request)
+            .await
+            .map_err(node_rejection)
+    }
+
+    async fn promote(
+        &self,
+        request: pb::MemberPromoteRequest,
+    ) -> Result<pb::MemberPromoteResponse, Rejection> {
+        let node = self.handle()?;
+        let change = node
+            .member_promote_as_leader(MemberId(request.id))
+            .await
+            .map_err(node_rejection)?;
+        Ok(pb::MemberPromoteResponse {
+            header: Some(node.header()),
+            members: change.members,
+        })
+    }
+
+    async fn join(&self, request: JoinRequest) -> JoinResponse {
+        match (self.get(), &self.joins) {
+            (Some(node), Some(joins)) => joins.handle(&node, request).await,
+            (Some(node), None) if node.is_leader() => {
+                JoinResponse::Wait("the leader runs without --target-voters".to_owned())
+            }
+            _ => JoinResponse::NotLeader,
+        }
+    }
+
+    async fn hash_kv(&self, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Rejection> {
+        // Learners respond too: corruption checks compare all members.
+        let node = self.handle()?;
+        let hash = node.hash_kv_unchecked(model::Revision(request.revision));
+        hash.await.map_err(node_rejection)
+    }
+
+    fn status(&self) -> Result<MemberStatus, Rejection> {
+        let status = self.status.source.get().and_then(|source| source());
+        status.ok_or(Rejection::Stopped)
+    }
+
+    fn add_announced_traces(&self, requests: Vec<TracedRequest>) {
+        if let Some(node) = self.get() {
+            node.add_announced_traces(requests);
+        }
+    }
+
+    fn versions(&self) -> Versions {
+        let node = self.get();
+        let version = |of: fn(&Handle) -> Option<String>, without: &str| {
+            node.as_ref().and_then(of).unwrap_or_else(|| without.to_owned())
+        };
+        Versions {
+            server: ETCD_VERSION.to_owned(),
+            cluster: version(Handle::cluster_version, "not_decided"),
+            storage: version(Handle::storage_version, "unknown"),
+            quorate: VERSION.to_owned(),
+        }
+    }
+
+    fn members(&self) -> Vec<pb::Member> {
+        self.get()
+            .map(|node| node.cluster().members().map(|member| member.to_pb()).collect())
+            .unwrap_or_default()
+    }
+
+    fn is_removed(&self, id: MemberId) -> bool {
+        self.get().is_some_and(|node| node.cluster().is_removed(id))
+    }
+
+    fn downgrade_enabled(&self) -> bool {
+        self.get()
+            .is_some_and(|node| node.cluster().downgrade() != membership::Downgrade::Off)
+    }
+
+    fn healthy(&self) -> bool {
+        self.get().is_some_and(|node| node.leader().is_some())
+    }
+}

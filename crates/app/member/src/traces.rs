@@ -1,0 +1,53 @@
+//! Connects the node and the gateway with the exporter of spans.
+
+use anyhow::Context;
+use config::trace_settings::Tracing;
+use distributed_tracing::Tracer;
+use model::MemberId;
+use otlp::Exporter;
+use prometheus::Registry;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+/// A running exporter.
+pub struct TraceExport {
+    /// Receives the spans.
+    pub tracer: Arc<Tracer>,
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<()>,
+}
+
+impl TraceExport {
+    /// Starts the export. Does not wait for the collector, which need not exist yet.
+    pub fn start(settings: &Tracing, member: MemberId, registry: &Registry) -> anyhow::Result<TraceExport> {
+        let tracer = Arc::new(Tracer::new(settings.sampling_rate));
+        let instance_id = settings.instance_id.clone();
+        let options = otlp::Options {
+            address: settings.address.clone(),
+            service_name: settings.service_name.clone(),
+            instance_id: instance_id.unwrap_or_else(|| member.to_string()),
+        };
+        let exporter = Exporter::new(&options, Arc::clone(&tracer), registry);
+        let exporter = exporter.context("cannot use --distributed-tracing-address")?;
+        tracing::info!(
+            address = options.address,
+            "service-name" = options.service_name,
+            "instance-id" = options.instance_id,
+            "sampling-rate" = settings.sampling_rate,
+            "distributed tracing enabled"
+        );
+        let (stop, stopped) = oneshot::channel();
+        let task = tokio::spawn(exporter.run(async {
+            let _ = stopped.await;
+        }));
+        Ok(TraceExport { tracer, stop, task })
+    }
+
+    /// Sends the last spans. Call it after the node has stopped.
+    pub async fn stop(self) {
+        let _ = self.stop.send(());
+        // A panic has been reported already.
+        let _ = self.task.await;
+    }
+}

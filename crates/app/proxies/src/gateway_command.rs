@@ -1,0 +1,323 @@
+//! `quorate gateway start`: a TCP proxy in front of a cluster, for clients that know only one address.
+
+use crate::tcp_proxy::TcpProxy;
+use client::{Tls, tls_config};
+use config::command_line;
+use config::suggest;
+use config::value;
+use discovery::{Record, Resolver};
+use member::notify::ServiceManager;
+use std::collections::HashSet;
+use std::fmt::Display;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tracing::{info, warn};
+
+const HELP: &str = "\
+Forward TCP connections to the members of a cluster, for clients that know only one address.
+
+Usage:
+  quorate gateway start [FLAGS]
+
+Example:
+  quorate gateway start --endpoints http://10.0.0.1:2379,http://10.0.0.2:2379
+
+Flags, with defaults in brackets:
+  --listen-addr HOST:PORT     Address to listen on [127.0.0.1:23790]
+  --endpoints URLS            Client URLs of the members [127.0.0.1:2379]
+  --retry-delay TIME          Time until a failed member is tried again [1m0s]
+  --discovery-srv DOMAIN      Find the members in DNS SRV records of this domain instead
+  --discovery-srv-name TEXT   Suffix of the service: _etcd-client-TEXT._tcp
+  --trusted-ca-file FILE      CA certificates that must have signed those of found members
+  --insecure-discovery        Accept found members without TLS or with an unknown certificate
+";
+
+const FLAGS: &[&str] = &[
+    "listen-addr",
+    "endpoints",
+    "retry-delay",
+    "discovery-srv",
+    "discovery-srv-name",
+    "trusted-ca-file",
+    "insecure-discovery",
+];
+
+/// Parsed command line.
+#[derive(Clone, PartialEq, Debug)]
+struct Options {
+    listen: String,
+    endpoints: Vec<String>,
+    search: Search,
+    retry_delay: Duration,
+}
+
+/// Search for the members of a cluster in DNS.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(crate) struct Search {
+    /// Domain with SRV records; empty for no search.
+    pub domain: String,
+    /// Suffix of the service's name.
+    pub suffix: String,
+    /// Accept members without TLS or with an unknown certificate.
+    pub insecure: bool,
+    /// CA certificates that must have signed those of the members.
+    pub trusted_ca: Option<PathBuf>,
+}
+
+/// Runs the command; `args` are the arguments after `gateway`.
+pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
+    let options = match parse(args) {
+        Ok(Some(options)) => options,
+        Ok(None) => return command_line::print(HELP),
+        Err(error) => {
+            eprintln!("Error: {error}\nAll flags: quorate gateway --help");
+            return ExitCode::FAILURE;
+        }
+    };
+    if let Ok(log) = logging::Options::new("info", "json", vec!["default".into()]) {
+        let _ = logging::init(&log);
+    }
+    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(error) => return fail(error),
+    };
+    match runtime.block_on(serve(options)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => fail(error),
+    }
+}
+
+fn fail(error: impl Display) -> ExitCode {
+    eprintln!("{error}");
+    ExitCode::FAILURE
+}
+
+/// Parses the arguments; returns `None` if help is requested. The word `start` may have any position, as with cobra.
+fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Options>, String> {
+    let mut options = Options {
+        listen: "127.0.0.1:23790".to_owned(),
+        endpoints: vec!["127.0.0.1:2379".to_owned()],
+        search: Search::default(),
+        retry_delay: Duration::from_secs(60),
+    };
+    let mut words = Vec::new();
+    let mut args = args.into_iter();
+    while let Some(arg) = args.next() {
+        let Some(flag) = arg.strip_prefix("--") else {
+            match arg.as_str() {
+                "-h" => return Ok(None),
+                _ if arg.starts_with('-') => return Err(format!("unknown shorthand flag: {arg}")),
+                _ => words.push(arg),
+            }
+            continue;
+        };
+        let (name, inline) = match flag.split_once('=') {
+            Some((name, value)) => (name, Some(value.to_owned())),
+            None => (flag, None),
+        };
+        match (name, &inline) {
+            ("help", _) => return Ok(None),
+            ("insecure-discovery", None) => {
+                options.search.insecure = true;
+                continue;
+            }
+            _ => {}
+        }
+        if !FLAGS.contains(&name) {
+            let hint = suggest::closest(name, FLAGS.iter().copied());
+            let hint = hint.map(|meant| format!("; did you mean --{meant}?"));
+            return Err(format!("unknown flag: --{name}{}", hint.unwrap_or_default()));
+        }
+        let value = inline.or_else(|| args.next());
+        let value = value.ok_or_else(|| format!("flag needs an argument: --{name}"))?;
+        let invalid = || format!("invalid argument {value:?} for \"--{name}\" flag");
+        match name {
+            "listen-addr" => options.listen = value,
+            "endpoints" => options.endpoints = value::list(&value),
+            "discovery-srv" => options.search.domain = value,
+            "discovery-srv-name" => options.search.suffix = value,
+            "insecure-discovery" => options.search.insecure = value::boolean(&value).ok_or_else(invalid)?,
+            "trusted-ca-file" => {
+                options.search.trusted_ca = Some(value).filter(|file| !file.is_empty()).map(Into::into)
+            }
+            _ => options.retry_delay = value::duration(&value).ok_or_else(invalid)?,
+        }
+    }
+    match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["start"] => Ok(Some(options)),
+        [] => Ok(None),
+        [other, ..] => Err(format!("unknown command {other:?} for \"quorate gateway\"")),
+    }
+}
+
+async fn serve(options: Options) -> Result<(), String> {
+    let endpoints = endpoints(&options).await?;
+    reject_own_address(&options.listen, &endpoints).await?;
+    let listener = TcpListener::bind(&options.listen)
+        .await
+        .map_err(|error| format!("listen tcp {}: {error}", options.listen))?;
+    let delay = match options.retry_delay.is_zero() {
+        true => Duration::from_secs(300),
+        false => options.retry_delay,
+    };
+    ServiceManager::from_environment().ready(&format!("forwarding {}", options.listen));
+    Arc::new(TcpProxy::new(endpoints, delay)).run(listener).await;
+    Ok(())
+}
+
+async fn endpoints(options: &Options) -> Result<Vec<Record>, String> {
+    let found = match options.search.domain.is_empty() {
+        true => Vec::new(),
+        false => discover(&options.search).await?,
+    };
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    let given: Result<Vec<_>, _> = options
+        .endpoints
+        .iter()
+        .map(|endpoint| record(endpoint))
+        .collect();
+    match given? {
+        given if given.is_empty() => Err("no endpoints found".to_owned()),
+        given => Ok(given),
+    }
+}
+
+/// Returns the members that a domain lists, without those that have no valid certificate.
+pub(crate) async fn discover(search: &Search) -> Result<Vec<Record>, String> {
+    let resolver = Resolver::from_system_config().map_err(|error| error.to_string())?;
+    let found = resolver
+        .client_endpoints(&search.domain, &search.suffix)
+        .await
+        .map_err(|error| error.to_string())?;
+    let urls: Vec<String> = found.iter().map(Record::url).collect();
+    info!(domain = search.domain, endpoints = ?urls, "discovered cluster from SRV");
+    if search.insecure {
+        return Ok(found);
+    }
+    let mut trusted = Vec::new();
+    for record in found {
+        match validate(&record, search).await {
+            Ok(()) => trusted.push(record),
+            Err(error) => warn!(
+                endpoint = record.url(),
+                error, "failed to validate discovered endpoint"
+            ),
+        }
+    }
+    Ok(trusted)
+}
+
+/// Checks that an endpoint has a valid TLS certificate for the domain.
+async fn validate(record: &Record, search: &Search) -> Result<(), String> {
+    if record.scheme != "https" {
+        return Err(format!("endpoint {:?} is insecure", record.url()));
+    }
+    let tls = Tls {
+        trusted_ca: search.trusted_ca.clone(),
+        ..Tls::default()
+    };
+    let config = tls_config(&tls, &["h2"]).map_err(|error| error.to_string())?;
+    let name =
+        rustls::pki_types::ServerName::try_from(search.domain.clone()).map_err(|error| error.to_string())?;
+    let stream = TcpStream::connect((record.host.as_str(), record.port))
+        .await
+        .map_err(|error| error.to_string())?;
+    let connected = tokio_rustls::TlsConnector::from(config)
+        .connect(name, stream)
+        .await;
+    connected.map(drop).map_err(|error| error.to_string())
+}
+
+/// Parses `host:port`, with or without a scheme.
+fn record(endpoint: &str) -> Result<Record, String> {
+    let address = endpoint
+        .split_once("://")
+        .map_or(endpoint, |(_, address)| address);
+    let parsed = address
+        .rsplit_once(':')
+        .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
+    let (host, port) = parsed.ok_or_else(|| format!("error parsing endpoint {endpoint:?}"))?;
+    Ok(Record {
+        scheme: "http",
+        host: host.to_owned(),
+        port,
+        priority: 0,
+        weight: 0,
+    })
+}
+
+/// Rejects endpoints that are the gateway's own address: it would connect to itself until no resources are left.
+async fn reject_own_address(listen: &str, endpoints: &[Record]) -> Result<(), String> {
+    let (host, port) = listen
+        .rsplit_once(':')
+        .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse::<u16>().ok()?)))
+        .ok_or_else(|| format!("failed to validate listen address: {listen}"))?;
+    let own = match host.is_empty() {
+        true => HashSet::new(),
+        false => addresses(host)
+            .await
+            .map_err(|_| format!("failed to resolve listen host: {host}"))?,
+    };
+    for endpoint in endpoints {
+        let theirs = addresses(&endpoint.host)
+            .await
+            .map_err(|_| format!("failed to resolve endpoint host: {}", endpoint.host))?;
+        if endpoint.port == port && !own.is_disjoint(&theirs) {
+            return Err(format!(
+                "SRV or endpoint ({}) should not resolve to the gateway listen addr ({listen})",
+                endpoint.address()
+            ));
+        }
+    }
+    Ok(())
+}
+
+async fn addresses(host: &str) -> std::io::Result<HashSet<IpAddr>> {
+    let found = tokio::net::lookup_host((host, 0)).await?;
+    Ok(found.map(|address| address.ip()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options(line: &str) -> Result<Option<Options>, String> {
+        parse(line.split_whitespace().map(str::to_owned))
+    }
+
+    #[test]
+    fn flags_are_accepted_before_and_after_the_command() {
+        let parsed = options("--endpoints=http://a:1,b:2 start --retry-delay 5s")
+            .unwrap()
+            .unwrap();
+        assert_eq!(parsed.endpoints, ["http://a:1", "b:2"]);
+        assert_eq!(parsed.retry_delay, Duration::from_secs(5));
+        assert_eq!(parsed.listen, "127.0.0.1:23790");
+        assert_eq!(options("").unwrap(), None);
+        assert_eq!(options("start --help").unwrap(), None);
+        assert!(options("stop").unwrap_err().contains("unknown command"));
+        assert!(options("start --nonsense").unwrap_err().contains("unknown flag"));
+    }
+
+    #[test]
+    fn endpoints_may_have_a_scheme() {
+        let address = |endpoint| record(endpoint).unwrap().address();
+        assert_eq!(address("http://10.0.0.1:2379"), "10.0.0.1:2379");
+        assert_eq!(address("localhost:2379"), "localhost:2379");
+        assert_eq!(address("[::1]:2379"), "[::1]:2379");
+        assert!(record("localhost").is_err());
+    }
+
+    #[tokio::test]
+    async fn the_gateways_own_address_is_rejected_as_endpoint() {
+        let endpoints = [record("127.0.0.1:23790").unwrap()];
+        assert!(reject_own_address("localhost:23790", &endpoints).await.is_err());
+        assert!(reject_own_address("127.0.0.1:23791", &endpoints).await.is_ok());
+    }
+}

@@ -1,0 +1,5 @@
+//! The commands `quorate gateway` and `quorate grpc-proxy`.
+
+pub mod gateway_command;
+pub mod grpc_proxy_command;
+mod tcp_proxy;
