@@ -12,6 +12,12 @@ use std::process::ExitCode;
 use tracing::{error, warn};
 
 fn main() -> ExitCode {
+    let status = run_command();
+    logging::flush();
+    status
+}
+
+fn run_command() -> ExitCode {
     #[cfg(feature = "failpoints")]
     failpoint::start();
     let args = match command_line::arguments(std::env::args_os().skip(1)) {

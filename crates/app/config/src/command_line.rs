@@ -74,6 +74,7 @@ pub fn print(text: &str) -> ExitCode {
 
 /// Repeats a fatal error as plain text after the log lines if standard error is a terminal.
 pub fn print_to_terminal(error: &str) {
+    logging::flush();
     if std::io::stderr().is_terminal() {
         eprintln!("\nquorate: {error}");
     }

@@ -14,6 +14,7 @@ mod identity;
 pub mod listen;
 mod listeners;
 pub mod metrics;
+mod log_metrics;
 mod mixed_cluster;
 pub mod notify;
 pub mod occupancy;

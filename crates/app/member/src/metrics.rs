@@ -4,6 +4,7 @@ use crate::certificate_metrics::CertificateMetrics;
 use crate::go_metrics::GoMetrics;
 use config::Config;
 use config::feature::{GATES, Stage};
+use crate::log_metrics::LogMetrics;
 use prometheus::core::{Collector, Desc};
 use prometheus::process_collector::ProcessCollector;
 use prometheus::proto::MetricFamily;
@@ -17,6 +18,7 @@ pub fn process_registry() -> prometheus::Result<Registry> {
     registry.register(Box::new(Descriptors::new()?))?;
     registry.register(Box::new(GoMetrics::new()?))?;
     registry.register(Box::new(CertificateMetrics::new()?))?;
+    registry.register(Box::new(LogMetrics::new()?))?;
     Ok(registry)
 }
 

@@ -1,19 +1,29 @@
 //! Log output in etcd's format: one JSON object per line with level, ts, caller and msg, followed by the fields.
 
+mod queue;
 pub mod rotation;
 
+pub use queue::dropped_lines;
+
+use crate::queue::Queue;
 use crate::rotation::{RotatingFile, Rotation};
 use jiff::Timestamp;
 use std::fmt::Write as _;
 use std::fs::OpenOptions;
 use std::io::Write;
-use std::sync::Mutex;
-use std::time::SystemTime;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, SystemTime};
 use support::SettingsError;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+
+/// Longest wait of [`flush`] for outputs that are stuck.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The queues of the installed subscriber.
+static QUEUES: OnceLock<Vec<Arc<Queue>>> = OnceLock::new();
 
 /// Log settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -88,20 +98,47 @@ impl Options {
     }
 }
 
-/// Installs the global log subscriber. Must be called once.
+/// Installs the global log subscriber. Must be called once. Lines are written by other threads, so call [`flush`]
+/// before the process ends.
 pub fn init(options: &Options) -> Result<(), SettingsError> {
-    let sinks = options
-        .outputs
-        .iter()
-        .map(|output| open(output, options.rotation.as_ref()));
-    let sinks = sinks.collect::<Result<Vec<_>, _>>()?;
+    let failed = |error: &dyn std::error::Error| SettingsError(format!("cannot set up logging: {error}"));
+    let json = options.json;
+    let mut queues = Vec::new();
+    for output in &options.outputs {
+        let output = open(output, options.rotation.as_ref())?;
+        queues.push(Queue::start(output, move |lines| gap_line(json, lines)).map_err(|error| failed(&error))?);
+    }
     let layer = LogLayer {
-        json: options.json,
-        sinks: Mutex::new(sinks),
+        json,
+        queues: queues.clone(),
     };
     let subscriber = tracing_subscriber::registry().with(layer.with_filter(options.level));
-    tracing::subscriber::set_global_default(subscriber)
-        .map_err(|error| SettingsError(format!("cannot set up logging: {error}")))
+    tracing::subscriber::set_global_default(subscriber).map_err(|error| failed(&error))?;
+    QUEUES.get_or_init(|| queues);
+    Ok(())
+}
+
+/// Waits until the lines that were logged so far are written, or for two seconds.
+pub fn flush() {
+    let deadline = Instant::now() + FLUSH_TIMEOUT;
+    for queue in QUEUES.get().into_iter().flatten() {
+        queue.flush(deadline);
+    }
+}
+
+fn gap_line(json: bool, lines: u64) -> String {
+    let fields = Fields {
+        message: "log lines were dropped, because this output did not take them".to_owned(),
+        values: vec![("lines", lines.to_string())],
+    };
+    format_line(json, &Level::WARN, &caller(file!(), line!()), &fields)
+}
+
+fn format_line(json: bool, severity: &Level, caller: &str, fields: &Fields) -> String {
+    match json {
+        true => json_line(level(severity), caller, fields),
+        false => console_line(level(severity), caller, fields),
+    }
 }
 
 fn open(output: &Output, rotation: Option<&Rotation>) -> Result<Box<dyn Write + Send>, SettingsError> {
@@ -125,7 +162,7 @@ fn open(output: &Output, rotation: Option<&Rotation>) -> Result<Box<dyn Write + 
 
 struct LogLayer {
     json: bool,
-    sinks: Mutex<Vec<Box<dyn Write + Send>>>,
+    queues: Vec<Arc<Queue>>,
 }
 
 impl<S: Subscriber> Layer<S> for LogLayer {
@@ -137,16 +174,9 @@ impl<S: Subscriber> Layer<S> for LogLayer {
             metadata.file().unwrap_or_default(),
             metadata.line().unwrap_or_default(),
         );
-        let line = match self.json {
-            true => json_line(level(metadata.level()), &caller, &fields),
-            false => console_line(level(metadata.level()), &caller, &fields),
-        };
-        // An unwritable log must not stop the server.
-        if let Ok(mut sinks) = self.sinks.lock() {
-            for sink in sinks.iter_mut() {
-                let _ = sink.write_all(line.as_bytes());
-                let _ = sink.flush();
-            }
+        let line = format_line(self.json, metadata.level(), &caller, &fields);
+        for queue in &self.queues {
+            queue.push(line.clone());
         }
     }
 }
