@@ -1,4 +1,14 @@
-//! Assembles a member from the other crates, and starts and stops it.
+//! Assembles a member from the other crates, and starts and stops it. This is the only crate that chooses
+//! implementations.
+//!
+//! The server program calls [`run::run`]. Other programs and tests use [`Member`], with etcd's flags and any storage
+//! engine that implements [`storage::Backend`]:
+//!
+//! ```no_run
+#![doc = include_str!("../examples/embedded.rs")]
+//! ```
+//!
+//! The features `rocksdb` and `fjall` add the engines that `--storage-backend` selects for [`Member::start`].
 
 mod auto_join;
 mod bootstrap;
@@ -6,6 +16,7 @@ mod certificate_metrics;
 mod continuous_backup;
 mod data_dir;
 pub mod discover;
+mod embedded;
 mod etcd_database;
 mod fd_budget;
 mod foundings;
@@ -13,11 +24,12 @@ mod go_metrics;
 mod identity;
 pub mod listen;
 mod listeners;
-pub mod metrics;
 mod log_metrics;
+pub mod metrics;
 mod mixed_cluster;
 pub mod notify;
 pub mod occupancy;
+mod options;
 mod peer_bridge;
 mod port;
 mod replacement;
@@ -28,3 +40,7 @@ mod store;
 mod system_memory;
 mod tls_sockets;
 mod traces;
+
+pub use config::Config;
+pub use embedded::{Member, configure};
+pub use node::StoreOpener;

@@ -2,9 +2,9 @@
 
 use crate::certificate_metrics::CertificateMetrics;
 use crate::go_metrics::GoMetrics;
+use crate::log_metrics::LogMetrics;
 use config::Config;
 use config::feature::{GATES, Stage};
-use crate::log_metrics::LogMetrics;
 use prometheus::core::{Collector, Desc};
 use prometheus::process_collector::ProcessCollector;
 use prometheus::proto::MetricFamily;

@@ -2,33 +2,30 @@
 
 use crate::bootstrap;
 use crate::continuous_backup::ContinuousBackup;
-use crate::etcd_database::{Converter, backup_source};
+use crate::etcd_database::Converter;
 use crate::fd_budget::FdBudget;
 use crate::foundings::{self, Foundings};
 use crate::listeners::Listeners;
 use crate::metrics;
 use crate::notify::ServiceManager;
 use crate::occupancy::Occupancy;
-use crate::peer_bridge::{PeerClient, PeerRequestHandler, StatusBridge};
+use crate::options::{gateway_options, node_options, read_descriptors};
+use crate::peer_bridge::{PeerRequestHandler, StatusBridge};
 use crate::replacement::JoinHandler;
 use crate::signal;
 use crate::traces::TraceExport;
 use crate::{data_dir, mixed_cluster, restore_on_start, store, system_memory};
 use anyhow::Context;
+use config::Config;
 use config::address::texts;
 use config::command_line::{ETCD_VERSION, VERSION};
-use config::{AutoCompaction, Config};
 use futures::StreamExt;
-use node::SnapshotSource;
 use peer::Identity;
 use rafthttp::{MixedOptions, Peers};
-use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tracing::{info, warn};
 
-/// Maximum time between flushes of the store. Bounds the part of the log that is replayed after a crash.
-const FLUSH_AGE: Duration = Duration::from_secs(60);
 /// Time for remaining connections and tasks to end when the process stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -39,6 +36,30 @@ pub fn run(config: Config) -> anyhow::Result<Option<i32>> {
 
 /// Like [`run`], in a process that may contain further members.
 pub fn run_in(config: Config, process: Occupancy) -> anyhow::Result<Option<i32>> {
+    let host = Host {
+        stops_abruptly: process.is_shared(),
+        process,
+        open_store: None,
+        ready: None,
+    };
+    let result = run_hosted(config, host);
+    // The caller may end the process.
+    logging::flush();
+    result
+}
+
+/// The program around a member.
+pub(crate) struct Host {
+    pub process: Occupancy,
+    /// Replaces the storage engine of the settings.
+    pub open_store: Option<node::StoreOpener>,
+    /// Gets a message when the member serves clients.
+    pub ready: Option<std::sync::mpsc::Sender<()>>,
+    /// The stop neither drains connections nor transfers the leadership.
+    pub stops_abruptly: bool,
+}
+
+pub(crate) fn run_hosted(config: Config, host: Host) -> anyhow::Result<Option<i32>> {
     // For listeners, peer connections and the node's background tasks. The gateway serves clients on its own runtimes.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -46,12 +67,13 @@ pub fn run_in(config: Config, process: Occupancy) -> anyhow::Result<Option<i32>>
         .enable_all()
         .build()
         .context("cannot start threads")?;
-    let result = runtime.block_on(serve(&config, process));
+    let result = runtime.block_on(serve(&config, host));
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     result.map_err(|error| data_dir::explain(error, &config))
 }
 
-async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option<i32>> {
+async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
+    let mut process = host.process;
     let service = match process.is_shared() {
         true => ServiceManager::default(),
         false => ServiceManager::from_environment(),
@@ -61,7 +83,10 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
     data_dir::prepare(config)?;
     let fd_budget = FdBudget::allocate(process.members())?;
     let listeners = Listeners::open(config)?;
-    let open_store = store::opener(config.storage, fd_budget.store)?;
+    let open_store = match host.open_store {
+        Some(opener) => opener,
+        None => store::opener(config.storage, fd_budget.store)?,
+    };
     let tokens = Arc::new(auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?);
     let registry = metrics::registry(config)?;
     let backup = config.backup.as_ref();
@@ -210,8 +235,7 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
     };
     gateway_options.tracer = tracer;
     gateway_options.limit_connections(fd_budget.clients);
-    let is_shared = process.is_shared();
-    if is_shared {
+    if host.stops_abruptly {
         gateway_options.drain_timeout = Duration::ZERO;
     }
     let mut stop = process.watch().context("cannot catch signals")?;
@@ -231,6 +255,9 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
         "serving clients on {}",
         texts(&config.listen_client).join(", ")
     ));
+    if let Some(ready) = &host.ready {
+        let _ = ready.send(());
+    }
     let _watchdog = service.watch(node.clone());
 
     let ended = tokio::select! {
@@ -266,7 +293,7 @@ async fn serve(config: &Config, mut process: Occupancy) -> anyhow::Result<Option
             "client gateway panicked during shutdown"
         ),
     }
-    if is_shared {
+    if host.stops_abruptly {
         node.halt().await;
     } else {
         node.stop().await;
@@ -297,139 +324,6 @@ fn warn_removed() {
         "server error"
     );
     warn!("data-dir used by this member must be removed");
-}
-
-fn node_options(
-    config: &Config,
-    bootstrapped: &bootstrap::BootstrapResult,
-    peers: &Peers,
-    open_store: node::StoreOpener,
-    tokens: Arc<auth::Tokens>,
-    registry: prometheus::Registry,
-) -> node::Options {
-    node::Options {
-        data_dir: config.data_dir.clone(),
-        wal_dir: config.wal_dir.clone(),
-        wal_files: None,
-        environment: Arc::new(node::SystemEnvironment),
-        name: config.name.clone(),
-        client_urls: texts(&config.advertise_client),
-        bootstrap: bootstrapped.bootstrap.clone(),
-        force_new_cluster: config.force_new_cluster,
-        heartbeat: config.heartbeat,
-        election_timeout: config.election_timeout,
-        initial_election_tick_advance: config.election_tick_advance,
-        pre_vote: config.pre_vote,
-        snapshot_count: config.snapshot_count,
-        flush_age: FLUSH_AGE,
-        snapshot_catchup_entries: config.catchup_entries,
-        slow_apply: config.warn_apply,
-        request_bytes_max: config.request_bytes_max,
-        txn_keys_max: config.txn_keys_max,
-        quota_bytes: config.quota_bytes,
-        space: config.space.clone(),
-        learners_max: config.learners_max,
-        keep_cluster_version: config.keep_cluster_version,
-        strict_reconfig_check: config.strict_reconfig_check,
-        auto_compaction: match config.auto_compaction {
-            AutoCompaction::Off => node::AutoCompaction::Off,
-            AutoCompaction::Periodic(period) => node::AutoCompaction::Periodic(period),
-            AutoCompaction::Revisions(revisions) => node::AutoCompaction::Revisions(revisions),
-        },
-        compaction_batch: config.compaction_batch,
-        compaction_pause: config.compaction_pause,
-        defrag_threshold: config.defrag_threshold,
-        compaction_hash: config.features.is_enabled("CompactHashCheck"),
-        large_value_bytes: None,
-        row_cache_bytes: store::row_cache_bytes(config.storage),
-        watch: watch::Options {
-            progress_interval: config.progress_interval,
-            ..watch::Options::default()
-        },
-        lease_checkpoints: config.features.is_enabled("LeaseCheckpoint"),
-        version: ETCD_VERSION.to_owned(),
-        tokens,
-        bcrypt_cost: config.bcrypt_cost,
-        wal: wal::Options {
-            fsync: !config.unsafe_no_fsync,
-            ..wal::Options::default()
-        },
-        open_store,
-        peers: Arc::new(PeerClient {
-            peers: peers.clone(),
-            local_member: bootstrapped.member,
-        }),
-        transport: Arc::new(peers.clone()),
-        archive: None,
-        tracer: None,
-        registry,
-    }
-}
-
-fn gateway_options(config: &Config) -> gateway::Options {
-    let default = gateway::Options::default();
-    gateway::Options {
-        rpc_threads: if config.rpc_threads == 0 {
-            default.rpc_threads
-        } else {
-            config.rpc_threads
-        },
-        client_memory_max: match config.client_memory_bytes {
-            0 => system_memory::share_of_clients(1),
-            bytes => bytes,
-        },
-        request_bytes_max: config.request_bytes_max,
-        txn_ops_max: config.txn_ops_max,
-        concurrent_streams_max: config.concurrent_streams_max,
-        // Keepalive pings are disabled if either setting is zero.
-        keepalive_interval: Some(config.keepalive_interval)
-            .filter(|interval| !interval.is_zero() && !config.keepalive_timeout.is_zero()),
-        keepalive_timeout: config.keepalive_timeout,
-        ping_interval_min: config.ping_interval_min,
-        leader_loss_timeout: config.leader_loss_timeout,
-        drain_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
-        slow_call: config.warn_request,
-        call_histograms: config.extensive_metrics,
-        print_headers: prints_headers(),
-        json: config.json_gateway,
-        cors: config.cors.clone(),
-        hosts: config.hosts.clone(),
-        discovery_service: config.discovery_service,
-        certificate_users: config.security.client.has_users(),
-        not_serving_on_defragment: config.features.is_enabled("StopGRPCServiceOnDefrag"),
-        snapshot_writer: Some(Arc::new(snapshot)),
-        audit: config.audit.options(&config.name),
-        client_limits: config.limits.clone(),
-        version: ETCD_VERSION.to_owned(),
-        ..default
-    }
-}
-
-/// Reads the types of Kubernetes objects, if there is a file with them.
-fn read_descriptors(config: &Config) -> anyhow::Result<Option<gateway::Descriptors>> {
-    let Some(file) = &config.console_descriptors else {
-        return Ok(None);
-    };
-    let context = || format!("cannot use the file {} for --console-descriptors", file.display());
-    let set = std::fs::read(file).with_context(context)?;
-    gateway::Descriptors::decode(&set).with_context(context).map(Some)
-}
-
-/// Returns whether GODEBUG requests logging of request headers, as in programs written in Go.
-fn prints_headers() -> bool {
-    std::env::var("GODEBUG")
-        .is_ok_and(|settings| settings.split(',').any(|setting| setting == "http2debug=2"))
-}
-
-/// Creates the response of `Maintenance/Snapshot`.
-fn snapshot(source: SnapshotSource) -> io::Result<gateway::Backup> {
-    let plan = backup::compute_layout(&backup_source(&source)).map_err(io::Error::other)?;
-    Ok(gateway::Backup {
-        bytes: plan.bytes(),
-        write: Box::new(move |mut out| {
-            backup::write(&backup_source(&source), plan, &mut out).map_err(io::Error::other)
-        }),
-    })
 }
 
 fn log_start(config: &Config) {

@@ -106,7 +106,8 @@ pub fn init(options: &Options) -> Result<(), SettingsError> {
     let mut queues = Vec::new();
     for output in &options.outputs {
         let output = open(output, options.rotation.as_ref())?;
-        queues.push(Queue::start(output, move |lines| gap_line(json, lines)).map_err(|error| failed(&error))?);
+        queues
+            .push(Queue::start(output, move |lines| gap_line(json, lines)).map_err(|error| failed(&error))?);
     }
     let layer = LogLayer {
         json,

@@ -240,6 +240,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "tls",
             "wal",
             "watch",
+            "logging",
         ],
     ),
     (

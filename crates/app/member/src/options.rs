@@ -1,0 +1,150 @@
+//! Translates the configuration into the options of the node and the gateway.
+
+use crate::etcd_database::backup_source;
+use crate::peer_bridge::PeerClient;
+use crate::{bootstrap, store, system_memory};
+use anyhow::Context;
+use config::address::texts;
+use config::command_line::ETCD_VERSION;
+use config::{AutoCompaction, Config};
+use node::SnapshotSource;
+use rafthttp::Peers;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Maximum time between flushes of the store. Bounds the part of the log that is replayed after a crash.
+const FLUSH_AGE: Duration = Duration::from_secs(60);
+
+pub fn node_options(
+    config: &Config,
+    bootstrapped: &bootstrap::BootstrapResult,
+    peers: &Peers,
+    open_store: node::StoreOpener,
+    tokens: Arc<auth::Tokens>,
+    registry: prometheus::Registry,
+) -> node::Options {
+    node::Options {
+        data_dir: config.data_dir.clone(),
+        wal_dir: config.wal_dir.clone(),
+        wal_files: None,
+        environment: Arc::new(node::SystemEnvironment),
+        name: config.name.clone(),
+        client_urls: texts(&config.advertise_client),
+        bootstrap: bootstrapped.bootstrap.clone(),
+        force_new_cluster: config.force_new_cluster,
+        heartbeat: config.heartbeat,
+        election_timeout: config.election_timeout,
+        initial_election_tick_advance: config.election_tick_advance,
+        pre_vote: config.pre_vote,
+        snapshot_count: config.snapshot_count,
+        flush_age: FLUSH_AGE,
+        snapshot_catchup_entries: config.catchup_entries,
+        slow_apply: config.warn_apply,
+        request_bytes_max: config.request_bytes_max,
+        txn_keys_max: config.txn_keys_max,
+        quota_bytes: config.quota_bytes,
+        space: config.space.clone(),
+        learners_max: config.learners_max,
+        keep_cluster_version: config.keep_cluster_version,
+        strict_reconfig_check: config.strict_reconfig_check,
+        auto_compaction: match config.auto_compaction {
+            AutoCompaction::Off => node::AutoCompaction::Off,
+            AutoCompaction::Periodic(period) => node::AutoCompaction::Periodic(period),
+            AutoCompaction::Revisions(revisions) => node::AutoCompaction::Revisions(revisions),
+        },
+        compaction_batch: config.compaction_batch,
+        compaction_pause: config.compaction_pause,
+        defrag_threshold: config.defrag_threshold,
+        compaction_hash: config.features.is_enabled("CompactHashCheck"),
+        large_value_bytes: None,
+        row_cache_bytes: store::row_cache_bytes(config.storage),
+        watch: watch::Options {
+            progress_interval: config.progress_interval,
+            ..watch::Options::default()
+        },
+        lease_checkpoints: config.features.is_enabled("LeaseCheckpoint"),
+        version: ETCD_VERSION.to_owned(),
+        tokens,
+        bcrypt_cost: config.bcrypt_cost,
+        wal: wal::Options {
+            fsync: !config.unsafe_no_fsync,
+            ..wal::Options::default()
+        },
+        open_store,
+        peers: Arc::new(PeerClient {
+            peers: peers.clone(),
+            local_member: bootstrapped.member,
+        }),
+        transport: Arc::new(peers.clone()),
+        archive: None,
+        tracer: None,
+        registry,
+    }
+}
+
+pub fn gateway_options(config: &Config) -> gateway::Options {
+    let default = gateway::Options::default();
+    gateway::Options {
+        rpc_threads: if config.rpc_threads == 0 {
+            default.rpc_threads
+        } else {
+            config.rpc_threads
+        },
+        client_memory_max: match config.client_memory_bytes {
+            0 => system_memory::share_of_clients(1),
+            bytes => bytes,
+        },
+        request_bytes_max: config.request_bytes_max,
+        txn_ops_max: config.txn_ops_max,
+        concurrent_streams_max: config.concurrent_streams_max,
+        // Keepalive pings are disabled if either setting is zero.
+        keepalive_interval: Some(config.keepalive_interval)
+            .filter(|interval| !interval.is_zero() && !config.keepalive_timeout.is_zero()),
+        keepalive_timeout: config.keepalive_timeout,
+        ping_interval_min: config.ping_interval_min,
+        leader_loss_timeout: config.leader_loss_timeout,
+        drain_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
+        slow_call: config.warn_request,
+        call_histograms: config.extensive_metrics,
+        print_headers: prints_headers(),
+        json: config.json_gateway,
+        cors: config.cors.clone(),
+        hosts: config.hosts.clone(),
+        discovery_service: config.discovery_service,
+        certificate_users: config.security.client.has_users(),
+        not_serving_on_defragment: config.features.is_enabled("StopGRPCServiceOnDefrag"),
+        snapshot_writer: Some(Arc::new(snapshot)),
+        audit: config.audit.options(&config.name),
+        client_limits: config.limits.clone(),
+        version: ETCD_VERSION.to_owned(),
+        ..default
+    }
+}
+
+/// Reads the types of Kubernetes objects, if there is a file with them.
+pub fn read_descriptors(config: &Config) -> anyhow::Result<Option<gateway::Descriptors>> {
+    let Some(file) = &config.console_descriptors else {
+        return Ok(None);
+    };
+    let context = || format!("cannot use the file {} for --console-descriptors", file.display());
+    let set = std::fs::read(file).with_context(context)?;
+    gateway::Descriptors::decode(&set).with_context(context).map(Some)
+}
+
+/// Returns whether GODEBUG requests logging of request headers, as in programs written in Go.
+fn prints_headers() -> bool {
+    std::env::var("GODEBUG")
+        .is_ok_and(|settings| settings.split(',').any(|setting| setting == "http2debug=2"))
+}
+
+/// Creates the response of `Maintenance/Snapshot`.
+fn snapshot(source: SnapshotSource) -> io::Result<gateway::Backup> {
+    let plan = backup::compute_layout(&backup_source(&source)).map_err(io::Error::other)?;
+    Ok(gateway::Backup {
+        bytes: plan.bytes(),
+        write: Box::new(move |mut out| {
+            backup::write(&backup_source(&source), plan, &mut out).map_err(io::Error::other)
+        }),
+    })
+}
