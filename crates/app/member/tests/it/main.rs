@@ -114,6 +114,6 @@ fn a_failed_start_returns_its_cause() {
     let _taken = std::net::TcpListener::bind(url(1440).trim_start_matches("http://")).unwrap();
     let mut member = Member::start_on(config(directory.path(), 1440, &[1440]), memory()).unwrap();
     let error = format!("{:#}", member.wait_until_ready(LIMIT).unwrap_err());
-    assert!(error.contains("already in use"), "{error}");
+    assert!(error.contains("the port is in use"), "{error}");
     assert!(member::configure(["--no-such-flag"]).is_err());
 }
