@@ -5,6 +5,7 @@ mod edges;
 mod files;
 mod language;
 mod links;
+mod linters;
 mod names;
 mod scripts;
 mod skips;
