@@ -4,8 +4,49 @@
 //! The crate knows nothing of sockets, users, threads or clocks. A gateway owns the streams, a thread of the node calls
 //! [`Hub::tick`] with the time, and wake-ups use [`std::task::Waker`].
 //!
-//! [`Hub::publish`] takes the changes of a commit. [`Hub::open`] returns the two ends of a stream: a [`WatchSender`]
-//! for the client's requests, and a [`WatchReceiver`] for the responses.
+//! # Streams and watchers
+//!
+//! A client opens a stream with [`Hub::open`], which returns its two ends: a [`WatchSender`] for the client's requests,
+//! and a [`WatchReceiver`] for the responses. On it the client creates any number of watchers. A watcher is a range of
+//! keys and a position: the next revision that it has to see. The hub's only job is to move each position forward, and
+//! to queue the matching events on the way.
+//!
+//! The apply thread calls [`Hub::publish`] after each commit. All writes of the member wait for that thread, so it must
+//! never wait for a client or read the disk. The states of a watcher follow from this rule:
+//!
+//! ```text
+//!  created at the                 created at an
+//!  newest revision                old revision
+//!        |                              |
+//!        v         has caught up        v
+//!     Synced  <-------------------  Unsynced <--> CatchingUp
+//!        |                              ^
+//!        | its queue is full            | the client has read
+//!        +--------->  Blocked  ---------+
+//! ```
+//!
+//! * A **synced** watcher is in an index of ranges (`index.rs`). `publish` looks up each changed key there, so its cost
+//!   depends on the watchers of that key and not on all watchers. Watchers that get the same events share one encoding.
+//! * The queue of a stream is bounded. If it is full, the watcher leaves the index and is **blocked**. It keeps only its
+//!   position: the events that it misses are in the store's history anyway. A client that stops reading therefore costs
+//!   a fixed amount of memory, and loses nothing.
+//! * An **unsynced** watcher is served by [`Hub::tick`] on another thread. It reads the history once for all watchers
+//!   near the same revision (`catch_up.rs`): from a ring of the newest revisions, or from the store.
+//!
+//! # Exactly once
+//!
+//! Only one of the two paths serves a watcher at a time, and both advance the same position. A watcher enters the index
+//! under the lock that `publish` holds, and only if its position is right after the last published revision. A commit
+//! that arrives during a catch-up leaves the watcher unsynced for another pass. So no revision is skipped or sent twice.
+//!
+//! The history is not kept for ever. If a compaction passes the position of a watcher, the hub cancels it and names the
+//! compacted revision. The client then has to list its keys again.
+//!
+//! # Progress
+//!
+//! A progress response says "you have seen everything up to revision R". Kubernetes serves reads from its cache on that
+//! promise. Such responses share the queue with the events, so they cannot overtake them. A stream with a watcher that
+//! is not synced gets none, because the statement would be false for that watcher.
 
 mod catch_up;
 mod error;

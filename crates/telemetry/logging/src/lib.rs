@@ -12,14 +12,14 @@ use std::fmt::Write as _;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 use support::SettingsError;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
-/// Longest wait of [`flush`] for outputs that are stuck.
+/// Longest wait of [`flush`] for an output that is stuck.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The queues of the installed subscriber.
@@ -119,11 +119,10 @@ pub fn init(options: &Options) -> Result<(), SettingsError> {
     Ok(())
 }
 
-/// Waits until the lines that were logged so far are written, or for two seconds.
+/// Waits until the lines that were logged so far are written, or for two seconds at each output that is stuck.
 pub fn flush() {
-    let deadline = Instant::now() + FLUSH_TIMEOUT;
     for queue in QUEUES.get().into_iter().flatten() {
-        queue.flush(deadline);
+        queue.flush(FLUSH_TIMEOUT);
     }
 }
 

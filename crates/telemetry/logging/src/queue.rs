@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::Duration;
 
 /// About 20,000 lines.
 const BYTES_MAX: usize = 4 << 20;
@@ -71,9 +71,8 @@ impl Queue {
         self.filled.notify_one();
     }
 
-    /// Waits until all lines are written, or until the deadline.
-    pub fn flush(&self, deadline: Instant) {
-        let limit = deadline.saturating_duration_since(Instant::now());
+    /// Waits until all lines are written, or for this time.
+    pub fn flush(&self, limit: Duration) {
         let is_busy = |state: &mut State| state.is_writing || !state.entries.is_empty();
         drop(self.emptied.wait_timeout_while(self.lock(), limit, is_busy));
     }
@@ -124,7 +123,6 @@ impl Queue {
 mod tests {
     use super::*;
     use std::io::{BufRead, BufReader};
-    use std::time::Duration;
 
     #[test]
     fn a_pipe_that_is_not_read_loses_lines_and_is_told_how_many() {
@@ -135,7 +133,7 @@ mod tests {
             queue.push(format!("line {number} {}\n", "x".repeat(1000)));
         }
         // Returns although the output is stuck.
-        queue.flush(Instant::now() + Duration::from_millis(10));
+        queue.flush(Duration::from_millis(10));
 
         let (mut next, mut dropped) = (0, 0);
         let mut lines = BufReader::new(reader).lines();
@@ -173,7 +171,7 @@ mod tests {
         let queue = Queue::start(Box::new(disk.clone()), |lines| format!("gap {lines}\n")).unwrap();
         let log = |line: &str| {
             queue.push(line.to_owned());
-            queue.flush(Instant::now() + Duration::from_secs(60));
+            queue.flush(Duration::from_secs(60));
         };
         log("a\n");
         log("b\n");
