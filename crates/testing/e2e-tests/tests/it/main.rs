@@ -28,6 +28,7 @@ mod keep_alives;
 mod lagging;
 mod languages;
 mod locks;
+mod manual;
 mod mixed_authentication;
 mod mixed_background;
 mod mixed_cluster;
