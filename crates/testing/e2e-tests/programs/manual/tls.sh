@@ -19,6 +19,7 @@ systemctl() {
 scp() { cp "$1" "$2" "$WORK/etc/quorate"; }
 
 journalctl() {
+    ETCDCTL_CERT='' ETCDCTL_KEY='' fails quoratectl get greeting
     eventually grep -q 'rejected connection' "$WORK/members.log"
     cat "$WORK/members.log"
 }

@@ -144,7 +144,7 @@ fn follow(name: &str, programs: &[PathBuf], replacements: &[(&str, &str)], rules
 #[test]
 fn the_quick_start_works() {
     let watched =
-        "cmp <(grep -A 100 -m 1 '^PUT' $REPOSITORY/docs/quick-start.md | sed '/^```/,$d') $HOME/watched";
+        "cmp <(grep -A 100 -m 1 '^PUT' $REPOSITORY/docs/quick-start.md | sed '/^```/,$d') <(grep . $HOME/watched)";
     follow(
         "quick-start",
         &[],
@@ -204,9 +204,10 @@ fn the_page_on_migration_works() {
             ("REVISION", "2"),
         ],
         &[
+            // The page shows etcd 3.7. Older versions get warnings.
             (
                 "quoratectl --endpoints http://10.0.0.1:2379 migrate check",
-                "eventually {}",
+                "eventually {} | grep -v '^warning'",
             ),
             ("quorate --name m1", "stop 1; start 1 {}; healthy 1"),
             ("imported etcd's", logged),
