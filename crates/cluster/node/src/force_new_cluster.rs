@@ -13,6 +13,21 @@ use raft_engine::consensus::HardState;
 use std::collections::BTreeSet;
 use wal::{Record, Recovered, Wal};
 
+#[cfg(test)]
+mod tests;
+
+seeded_bugs::declare! {
+    /// Bugs that the model of this module must find.
+    pub enum ForceBug {
+        /// Entries beyond the stored commit index are dropped.
+        DropsEntries,
+        /// A member that only the log adds stays in the cluster.
+        KeepsAddedMember,
+        /// A member that only the log adds as a learner is not promoted.
+        StaysLearner,
+    }
+}
+
 /// Type of a raft entry with one configuration change.
 const CONF_CHANGE: u8 = 1;
 /// etcd's types of configuration changes.
@@ -46,14 +61,14 @@ pub(crate) fn force_single_member(
         .entries
         .iter()
         .filter(|entry| entry.index > committed)
-        .take_while(|entry| !removes(entry, own));
+        .take_while(|entry| !removes(entry, own) && !ForceBug::DropsEntries.is_on());
     let (mut index, term) = kept.last().map_or((committed, state.term), |entry| {
         (entry.index, entry.term.max(state.term))
     });
     let others: BTreeSet<u64> = known_members(recovered, index, cluster)
         .filter(|id| *id != own.0)
         .collect();
-    let mut changes = vec![promotion(own, cluster)];
+    let mut changes = promotions(own, cluster);
     changes.extend(others.iter().map(|id| ConfChange {
         kind: REMOVE,
         member: *id,
@@ -107,25 +122,28 @@ fn removes(entry: &wal::Entry, member: MemberId) -> bool {
         })
 }
 
-/// Returns the change that makes this member a voter. Adding an existing voter again has no effect; a learner could not
-/// elect itself.
-fn promotion(own: MemberId, cluster: &Cluster) -> ConfChange {
-    let change = match cluster.member(own) {
-        Some(member) if member.is_learner => Change::Promote(own),
-        Some(member) => Change::Add(member.clone()),
-        None => Change::Add(Member {
-            id: own,
-            peer_urls: Vec::new(),
-            is_learner: false,
-            name: String::new(),
-            client_urls: Vec::new(),
-        }),
+/// Returns the changes that make this member a voter. A learner could not elect itself. The log may change the member
+/// before them, and a change that is no longer needed has no effect.
+fn promotions(own: MemberId, cluster: &Cluster) -> Vec<ConfChange> {
+    let unknown = Change::Add(Member {
+        id: own,
+        peer_urls: Vec::new(),
+        is_learner: false,
+        name: String::new(),
+        client_urls: Vec::new(),
+    });
+    let changes = match cluster.member(own) {
+        Some(member) if member.is_learner => vec![Change::Promote(own)],
+        Some(member) => vec![Change::Add(member.clone())],
+        None if ForceBug::StaysLearner.is_on() => vec![unknown],
+        None => vec![unknown, Change::Promote(own)],
     };
-    ConfChange {
+    let encode = |change: Change| ConfChange {
         kind: ADD_VOTER,
         member: own.0,
         context: change.encode(),
-    }
+    };
+    changes.into_iter().map(encode).collect()
 }
 
 /// Returns the members in the store and those that entries up to `commit` add.
@@ -134,7 +152,7 @@ fn known_members(recovered: &Recovered, commit: u64, cluster: &Cluster) -> impl 
     let added = recovered
         .entries
         .iter()
-        .filter(move |entry| entry.kind != 0 && entry.index <= commit)
+        .filter(move |entry| entry.kind != 0 && entry.index <= commit && !ForceBug::KeepsAddedMember.is_on())
         .filter_map(|entry| raft_engine::ConfChange::decode(entry.kind, entry.data.clone()).ok())
         .flat_map(|change| change.steps)
         .filter(|step| step.kind != ChangeKind::Remove)
