@@ -109,6 +109,23 @@ fn a_member_without_a_quorum_can_be_stopped() {
 }
 
 #[test]
+fn a_file_at_the_path_of_a_socket_is_kept() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("notes");
+    std::fs::write(&file, "mine").unwrap();
+    let config = member::configure([
+        format!("--data-dir={}/data", directory.path().display()),
+        format!("--listen-peer-urls={}", url(1451)),
+        format!("--listen-client-urls=unix://{}", file.display()),
+        format!("--advertise-client-urls={}", url(1450)),
+    ]);
+    let mut member = Member::start_on(config.unwrap(), memory()).unwrap();
+    let error = format!("{:#}", member.wait_until_ready(LIMIT).unwrap_err());
+    assert!(error.contains("is not a socket"), "{error}");
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), "mine");
+}
+
+#[test]
 fn a_failed_start_returns_its_cause() {
     let directory = tempfile::tempdir().unwrap();
     let _taken = std::net::TcpListener::bind(url(1440).trim_start_matches("http://")).unwrap();
