@@ -143,8 +143,7 @@ fn follow(name: &str, programs: &[PathBuf], replacements: &[(&str, &str)], rules
 #[prerequisites::needs(namespaces)]
 #[test]
 fn the_quick_start_works() {
-    let watched =
-        "cmp <(grep -A 100 -m 1 '^PUT' $REPOSITORY/docs/quick-start.md | sed '/^```/,$d') <(grep . $HOME/watched)";
+    let watched = "cmp <(grep -A 100 -m 1 '^PUT' $REPOSITORY/docs/quick-start.md | sed '/^```/,$d') <(grep . $HOME/watched)";
     follow(
         "quick-start",
         &[],
