@@ -59,6 +59,14 @@ impl FaultTest {
         if let Some((at, file)) = &triggered
             && fault.call.ends_with("sync")
         {
+            // The sync may have failed at the very end of the round. The writers still try meanwhile.
+            let deadline = Instant::now() + Duration::from_secs(30);
+            while effect != Effect::Ended && Instant::now() < deadline {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+                if self.cluster.members[0].ended().is_some() {
+                    effect = Effect::Ended;
+                }
+            }
             let log = self.cluster.members[0].log_tail();
             assert_eq!(
                 effect,
