@@ -1,6 +1,7 @@
 //! Generates tonic services from proto/. Their messages are those of the model crate.
 
 use prost::Message;
+use std::fmt::Write;
 use std::path::PathBuf;
 
 const FILES: &[&str] = &[
@@ -19,6 +20,26 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Store the unmodified descriptors for reflection and the JSON gateway.
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.bin"), set.encode_to_vec())?;
+
+    // A method that clients can call must have a row in the table of methods. Otherwise this crate does not compile.
+    let mut declared = String::new();
+    for file in set.file.iter().filter(|file| file.name() != "peer.proto") {
+        for service in &file.service {
+            let service_name = format!("{}.{}", file.package(), service.name());
+            for method in &service.method {
+                let (name, streams) = (
+                    method.name(),
+                    (method.client_streaming(), method.server_streaming()),
+                );
+                writeln!(
+                    declared,
+                    "const _: () = assert!(is_declared({service_name:?}, {name:?}, {streams:?}), \
+                     \"{service_name}/{name} needs a row in the table of methods, with its streaming type\");"
+                )?;
+            }
+        }
+    }
+    std::fs::write(out.join("declared.rs"), declared)?;
 
     let mut generator = tonic_prost_build::configure()
         .bytes(".")

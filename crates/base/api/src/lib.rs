@@ -1,6 +1,9 @@
-//! gRPC services and clients generated from proto/. Contains no logic, and no messages except those between peers.
+//! gRPC services and clients generated from proto/. Contains no messages except those between peers.
+//! [`methods`] has the table of all methods that clients can call.
 
 #![allow(clippy::all, missing_docs)]
+
+pub mod methods;
 
 include!(concat!(env!("OUT_DIR"), "/services.rs"));
 

@@ -23,7 +23,6 @@ mod http2;
 mod json;
 mod long_lived_body;
 mod memory;
-mod methods;
 mod metrics;
 mod options;
 mod preface_timeout;

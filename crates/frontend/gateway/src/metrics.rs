@@ -4,8 +4,8 @@
 mod durations;
 mod sum;
 
-use crate::methods::Method;
 use crate::status::CODES;
+use api::methods::Method;
 use console::pb::MethodCalls;
 use durations::{Durations, WatchSend};
 use parking_lot::Mutex;

@@ -20,10 +20,10 @@
 //!
 //! [`Options::leader_loss_timeout`]: crate::Options::leader_loss_timeout
 
-use crate::methods::{Method, Service};
 use crate::route::Connection;
 use crate::shared::Shared;
 use crate::{rejected, status};
+use api::methods::{Method, Service};
 use http2::StreamId;
 use model::Rejection;
 use parking_lot::Mutex;

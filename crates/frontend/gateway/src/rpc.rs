@@ -4,7 +4,6 @@ use crate::body::{ClientBody, GrpcBody, RequestBody, RequestSource, ResponseBody
 use crate::caller::Credentials;
 use crate::client_identity::ClientIdentity;
 use crate::memory::ConnectionMemory;
-use crate::methods::{Kind, Method, Service};
 use crate::metrics::VersionCounters;
 use crate::quorum_loss;
 use crate::rejected;
@@ -12,6 +11,7 @@ use crate::rpc_thread::{RpcMetricsGuard, RpcThread};
 use crate::services::ResponseFuture;
 use crate::termination::stream_termination;
 use crate::unary;
+use api::methods::{Kind, Method, Service};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body_util::Full;

@@ -3,11 +3,11 @@
 use crate::accounting::CallAccount;
 use crate::call_trace;
 use crate::memory::ConnectionMemory;
-use crate::methods::{Kind, Method};
 use crate::metrics::Counters;
 use crate::services::Services;
 use crate::shared::Shared;
 use crate::slow_requests;
+use api::methods::{Kind, Method};
 use console::pb::SlowRequest;
 use distributed_tracing::{CallSpan, RemoteParent, SpanContext};
 use node::RequestStats;

@@ -1,8 +1,8 @@
 //! Decides when the server ends a stream.
 
-use crate::methods::Method;
 use crate::quorum_loss;
 use crate::shared::{Phase, Shared};
+use api::methods::Method;
 use model::Rejection;
 use std::future::Future;
 use std::pin::Pin;

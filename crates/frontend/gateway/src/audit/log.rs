@@ -4,7 +4,7 @@ use super::Options;
 use super::policy::{Keys, Level, Policy, RequestType};
 use super::writer::{Message, Record, Writer};
 use crate::Error;
-use crate::methods::Method;
+use api::methods::Method;
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};

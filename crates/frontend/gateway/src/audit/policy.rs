@@ -1,7 +1,7 @@
 //! Rules that decide which requests are recorded. The first rule that matches decides, as in Kubernetes' audit policy.
 
 use super::key_span::KeySpan;
-use crate::methods::{Method, Service};
+use api::methods::{Method, Service};
 
 /// How much of a request is recorded.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -118,7 +118,7 @@ fn encode_field(out: &mut Vec<u8>, name: &str, kind: &Kind, value: &Value, with_
 mod tests {
     use super::*;
     use crate::json;
-    use crate::methods::Method;
+    use api::methods::Method;
     use model::pb::{authpb, etcdserverpb as pb, v3lockpb};
     use prost::Message;
 

@@ -2,11 +2,11 @@
 
 use super::direct_calls::Responses;
 use super::kv_calls::{KvCalls, OpenCall, OpenRead};
-use crate::methods::Method;
 use crate::quorum_loss;
 use crate::rpc_thread::RpcMetricsGuard;
 use crate::services::unexpected_response;
 use crate::{status, unary};
+use api::methods::Method;
 use bytes::BufMut;
 use http2::StreamId;
 use model::Response;

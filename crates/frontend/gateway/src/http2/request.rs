@@ -1,6 +1,6 @@
 //! Converts the head of a request to the types of the crate `http`.
 
-use crate::methods::{Kind, Method};
+use api::methods::{Kind, Method};
 use bytes::Bytes;
 use http::uri::{Authority, Parts, PathAndQuery, Scheme, Uri};
 use http::{HeaderValue, Request, Version, header};

@@ -187,7 +187,7 @@ fn corrupt(reason: &str) -> Status {
 mod tests {
     use super::*;
     use crate::json::schema;
-    use crate::methods::Method;
+    use api::methods::Method;
     use bytes::Bytes;
     use prost::Message;
     use prost_reflect::{

@@ -1,6 +1,6 @@
 //! Converts the headers of an HTTP request to the metadata of a gRPC call.
 
-use crate::methods::Method;
+use api::methods::Method;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, header};
 
 /// Headers that are passed on unchanged.

@@ -19,10 +19,10 @@ mod split;
 mod stream;
 
 use crate::body::{ClientBody, MESSAGE_TIMEOUT, RequestSource, ResponseBody};
-use crate::methods::{Kind, Method};
 use crate::route::Connection;
 use crate::rpc::{self, ClientVersion};
 use crate::rpc_thread::RpcThread;
+use api::methods::{Kind, Method};
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, TryStreamExt, stream as streams};
 use http::{HeaderValue, Request, Response, StatusCode, header};

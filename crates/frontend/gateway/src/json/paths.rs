@@ -1,6 +1,6 @@
 //! Maps the paths under `/v3/` to gRPC methods.
 
-use crate::methods::Method;
+use api::methods::Method;
 
 /// Returns the method for a path.
 pub(super) fn find(path: &str) -> Option<Method> {

@@ -4,7 +4,7 @@ use super::encoder::JsonEncoder;
 use super::layout::Layout;
 use super::malformed;
 use super::message_bytes::MessageBytes;
-use crate::methods::Method;
+use api::methods::Method;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor};
 use std::sync::LazyLock;

@@ -1,6 +1,6 @@
 //! Latency histograms.
 
-use crate::methods::Method;
+use api::methods::Method;
 use console::pb::MethodCalls;
 use prometheus::core::Collector;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, Registry, exponential_buckets, proto};

@@ -1,8 +1,8 @@
 //! Sums the counters of all RPC threads.
 
 use super::{Counters, labels};
-use crate::methods::Method;
 use crate::status::{CODES, code_name};
+use api::methods::Method;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntCounterVec, Opts};

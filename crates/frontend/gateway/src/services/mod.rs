@@ -21,7 +21,6 @@ pub(crate) use kv::{reads_one_key, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 
 use crate::body::{GrpcBody, RequestBody};
-use crate::methods::Method;
 use crate::shared::Shared;
 use crate::unary;
 use api::etcdserverpb::auth_server::Auth as _;
@@ -29,6 +28,7 @@ use api::etcdserverpb::cluster_server::Cluster as _;
 use api::etcdserverpb::kv_server::{Kv as _, KvServer};
 use api::etcdserverpb::lease_server::{Lease as _, LeaseServer};
 use api::etcdserverpb::maintenance_server::{Maintenance as _, MaintenanceServer};
+use api::methods::Method;
 use api::quorate::console::v1::console_server::{Console as _, ConsoleServer};
 use api::v3electionpb::election_server::{Election as _, ElectionServer};
 use api::v3lockpb::lock_server::Lock as _;

@@ -2,7 +2,7 @@
 
 /// Streaming type of a method.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// One request, one response.
     Unary,
     /// One request, any number of responses, then the end of the stream.
@@ -33,11 +33,11 @@ macro_rules! methods {
     ($($service:ident $service_name:literal { $($method:ident $method_name:literal $kind:ident,)* })*) => {
         /// A gRPC service.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        pub(crate) enum Service { $($service,)* }
+        pub enum Service { $($service,)* }
 
         /// An RPC method.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        pub(crate) enum Method { $($($method,)*)* }
+        pub enum Method { $($($method,)*)* }
 
         impl Service {
             /// Finds a service by its full name.
@@ -49,7 +49,7 @@ macro_rules! methods {
             }
 
             /// Returns the full name, including the package.
-            pub fn name(self) -> &'static str {
+            pub const fn name(self) -> &'static str {
                 match self { $(Service::$service => $service_name,)* }
             }
 
@@ -63,17 +63,17 @@ macro_rules! methods {
             pub const ALL: &[Method] = &[$($(Method::$method,)*)*];
 
             /// Returns the service of the method.
-            pub fn service(self) -> Service {
+            pub const fn service(self) -> Service {
                 match self { $($(Method::$method => Service::$service,)*)* }
             }
 
             /// Returns the name without the service.
-            pub fn name(self) -> &'static str {
+            pub const fn name(self) -> &'static str {
                 match self { $($(Method::$method => $method_name,)*)* }
             }
 
             /// Returns the streaming type.
-            pub fn kind(self) -> Kind {
+            pub const fn kind(self) -> Kind {
                 match self { $($(Method::$method => Kind::$kind,)*)* }
             }
         }
@@ -169,9 +169,42 @@ methods! {
     }
 }
 
+// One assertion for each method in proto/.
+include!(concat!(env!("OUT_DIR"), "/declared.rs"));
+
+/// Returns whether the table has a row with these names, and with these streams of requests and responses.
+const fn is_declared(service: &str, name: &str, streams: (bool, bool)) -> bool {
+    let mut row = 0;
+    while row < Method::ALL.len() {
+        let method = Method::ALL[row];
+        if is_equal(method.service().name(), service) && is_equal(method.name(), name) {
+            return matches!(
+                (method.kind(), streams),
+                (Kind::Unary, (false, false))
+                    | (Kind::ServerStream | Kind::Subscription, (false, true))
+                    | (Kind::BidiStream, (true, true))
+            );
+        }
+        row += 1;
+    }
+    false
+}
+
+/// Compares texts at compile time, where `==` is not available.
+const fn is_equal(a: &str, b: &str) -> bool {
+    let (mut a, mut b) = (a.as_bytes(), b.as_bytes());
+    while let ([first_a, rest_a @ ..], [first_b, rest_b @ ..]) = (a, b) {
+        if *first_a != *first_b {
+            return false;
+        }
+        (a, b) = (rest_a, rest_b);
+    }
+    a.is_empty() && b.is_empty()
+}
+
 /// A path without a method. Contains grpc-go's error message.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct UnknownMethod(pub String);
+pub struct UnknownMethod(pub String);
 
 impl Method {
     /// Finds a method by its request path.
@@ -231,22 +264,12 @@ mod tests {
         assert_eq!(text("nonsense"), "malformed method name: \"nonsense\"");
     }
 
+    /// Fault: the check at compile time accepts every method.
     #[test]
-    fn the_table_contains_all_methods_of_the_descriptors() {
-        let pool = prost_reflect::DescriptorPool::decode(api::DESCRIPTORS).unwrap();
-        for service in pool
-            .services()
-            .filter(|service| Service::find(service.full_name()).is_some())
-        {
-            for method in service.methods() {
-                let path = format!("/{}/{}", service.full_name(), method.name());
-                let found = Method::find(&path).unwrap();
-                assert_eq!(
-                    found.kind() == Kind::Unary,
-                    !method.is_server_streaming(),
-                    "{path}"
-                );
-            }
-        }
+    fn only_rows_of_the_table_are_declared() {
+        assert!(is_declared("etcdserverpb.KV", "Put", (false, false)));
+        assert!(!is_declared("etcdserverpb.KV", "Put", (false, true)));
+        assert!(!is_declared("etcdserverpb.KV", "Puts", (false, false)));
+        assert!(!is_declared("etcdserverpb.Lease", "Put", (false, false)));
     }
 }
