@@ -1,4 +1,13 @@
 //! Table of all RPC methods, used for routing, metrics, and the checks before a handler.
+//!
+//! Each method in proto/ has one row in `table.rs`, with its [`Rules`]. Without the row, this crate does not compile.
+//! It does not compile either if a row contradicts itself, such as a stream of keys whose permission is checked once.
+
+mod rules;
+mod table;
+
+pub use rules::{Effect, Keys, Memory, Namespace, Permission, Quota, Recheck, RequestType, Rules};
+pub use table::{Method, Service};
 
 /// Streaming type of a method.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,148 +38,49 @@ impl Kind {
     }
 }
 
-macro_rules! methods {
-    ($($service:ident $service_name:literal { $($method:ident $method_name:literal $kind:ident,)* })*) => {
-        /// A gRPC service.
-        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        pub enum Service { $($service,)* }
-
-        /// An RPC method.
-        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        pub enum Method { $($($method,)*)* }
-
-        impl Service {
-            /// Finds a service by its full name.
-            pub fn find(name: &str) -> Option<Service> {
-                match name {
-                    $($service_name => Some(Service::$service),)*
-                    _ => None,
-                }
-            }
-
-            /// Returns the full name, including the package.
-            pub const fn name(self) -> &'static str {
-                match self { $(Service::$service => $service_name,)* }
-            }
-
-            fn methods(self) -> &'static [Method] {
-                match self { $(Service::$service => &[$(Method::$method,)*],)* }
-            }
-        }
-
-        impl Method {
-            /// All methods, indexed by discriminant.
-            pub const ALL: &[Method] = &[$($(Method::$method,)*)*];
-
-            /// Returns the service of the method.
-            pub const fn service(self) -> Service {
-                match self { $($(Method::$method => Service::$service,)*)* }
-            }
-
-            /// Returns the name without the service.
-            pub const fn name(self) -> &'static str {
-                match self { $($(Method::$method => $method_name,)*)* }
-            }
-
-            /// Returns the streaming type.
-            pub const fn kind(self) -> Kind {
-                match self { $($(Method::$method => Kind::$kind,)*)* }
-            }
-        }
-    };
-}
-
-methods! {
-    Kv "etcdserverpb.KV" {
-        Range "Range" Unary,
-        Put "Put" Unary,
-        Txn "Txn" Unary,
-        DeleteRange "DeleteRange" Unary,
-        Compact "Compact" Unary,
-        RangeStream "RangeStream" ServerStream,
-    }
-    Watch "etcdserverpb.Watch" {
-        Watch "Watch" BidiStream,
-    }
-    Lease "etcdserverpb.Lease" {
-        LeaseKeepAlive "LeaseKeepAlive" BidiStream,
-        LeaseGrant "LeaseGrant" Unary,
-        LeaseRevoke "LeaseRevoke" Unary,
-        LeaseTimeToLive "LeaseTimeToLive" Unary,
-        LeaseLeases "LeaseLeases" Unary,
-    }
-    Cluster "etcdserverpb.Cluster" {
-        MemberAdd "MemberAdd" Unary,
-        MemberRemove "MemberRemove" Unary,
-        MemberUpdate "MemberUpdate" Unary,
-        MemberList "MemberList" Unary,
-        MemberPromote "MemberPromote" Unary,
-    }
-    Maintenance "etcdserverpb.Maintenance" {
-        Alarm "Alarm" Unary,
-        Status "Status" Unary,
-        Defragment "Defragment" Unary,
-        Hash "Hash" Unary,
-        HashKv "HashKV" Unary,
-        Snapshot "Snapshot" ServerStream,
-        MoveLeader "MoveLeader" Unary,
-        Downgrade "Downgrade" Unary,
-    }
-    Auth "etcdserverpb.Auth" {
-        AuthEnable "AuthEnable" Unary,
-        AuthDisable "AuthDisable" Unary,
-        AuthStatus "AuthStatus" Unary,
-        Authenticate "Authenticate" Unary,
-        UserAdd "UserAdd" Unary,
-        UserGet "UserGet" Unary,
-        UserList "UserList" Unary,
-        UserDelete "UserDelete" Unary,
-        UserChangePassword "UserChangePassword" Unary,
-        UserGrantRole "UserGrantRole" Unary,
-        UserRevokeRole "UserRevokeRole" Unary,
-        RoleAdd "RoleAdd" Unary,
-        RoleGet "RoleGet" Unary,
-        RoleList "RoleList" Unary,
-        RoleDelete "RoleDelete" Unary,
-        RoleGrantPermission "RoleGrantPermission" Unary,
-        RoleRevokePermission "RoleRevokePermission" Unary,
-    }
-    Lock "v3lockpb.Lock" {
-        Lock "Lock" Unary,
-        Unlock "Unlock" Unary,
-    }
-    Election "v3electionpb.Election" {
-        Campaign "Campaign" Unary,
-        Proclaim "Proclaim" Unary,
-        Leader "Leader" Unary,
-        Observe "Observe" Subscription,
-        Resign "Resign" Unary,
-    }
-    Console "quorate.console.v1.Console" {
-        ConsoleOverview "Overview" Unary,
-        ConsoleTree "Tree" Unary,
-        ConsoleValue "Value" Unary,
-        ConsoleSearch "Search" ServerStream,
-        ConsoleHistory "History" ServerStream,
-        ConsoleDiff "Diff" ServerStream,
-        ConsoleLocks "Locks" Unary,
-        ConsoleSlowRequests "SlowRequests" Unary,
-    }
-    Health "grpc.health.v1.Health" {
-        HealthCheck "Check" Unary,
-        HealthList "List" Unary,
-        HealthWatch "Watch" Subscription,
-    }
-    Reflection "grpc.reflection.v1.ServerReflection" {
-        Reflect "ServerReflectionInfo" BidiStream,
-    }
-    ReflectionAlpha "grpc.reflection.v1alpha.ServerReflection" {
-        ReflectAlpha "ServerReflectionInfo" BidiStream,
-    }
-}
-
 // One assertion for each method in proto/.
 include!(concat!(env!("OUT_DIR"), "/declared.rs"));
+
+const _: () = {
+    let mut row = 0;
+    while row < Method::ALL.len() {
+        check_row(Method::ALL[row]);
+        row += 1;
+    }
+};
+
+/// Panics if the columns of a row contradict each other.
+const fn check_row(method: Method) {
+    let rules = method.rules();
+    let is_stream = !matches!(method.kind(), Kind::Unary);
+    let is_public = matches!(rules.permission, Permission::Anyone);
+    let names_keys = matches!(rules.keys, Keys::Request | Keys::Queue);
+    assert!(
+        !is_stream || is_public || !matches!(rules.recheck, Recheck::Never),
+        "a stream can outlive the permission of its user, so it needs a recheck"
+    );
+    assert!(
+        !matches!(rules.recheck, Recheck::Responses)
+            || matches!(method.kind(), Kind::ServerStream | Kind::Subscription),
+        "only the responses to a single request can be checked against its keys"
+    );
+    assert!(
+        is_stream == matches!(rules.memory, Memory::Streamed | Memory::Own),
+        "the memory of streams is charged in other ways than that of single responses"
+    );
+    assert!(
+        names_keys || !matches!(rules.permission, Permission::Keys | Permission::Visible),
+        "a permission for keys needs a request with keys"
+    );
+    assert!(
+        !names_keys || !is_public && !matches!(rules.namespace, Namespace::NoKeys),
+        "a request with keys needs a permission, and a rule for namespaces"
+    );
+    assert!(
+        matches!(rules.effect, Effect::None) || !matches!(rules.audit, RequestType::Read),
+        "a request that changes something must not be recorded as a read"
+    );
+}
 
 /// Returns whether the table has a row with these names, and with these streams of requests and responses.
 const fn is_declared(service: &str, name: &str, streams: (bool, bool)) -> bool {
