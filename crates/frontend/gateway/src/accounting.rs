@@ -3,13 +3,13 @@
 //! Without these options, a call has no [`CallAccount`], which is all that the hot path checks.
 
 use crate::Error;
-use crate::audit::{AuditLog, AuditedCall};
 use crate::caller::Credentials;
-use crate::client_identity::ClientIdentity;
-use crate::client_limits::{ClientLimiter, LimitedClient, OpenWatches};
 use crate::options::Options;
 use crate::shared::Shared;
+use admission::client_identity::ClientIdentity;
+use admission::client_limits::{ClientLimiter, LimitedClient, OpenWatches};
 use api::methods::{Kind, Method, Service};
+use audit::{AuditLog, AuditedCall};
 use model::pb::etcdserverpb as pb;
 use prometheus::Registry;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Spans of traced calls. The node records those of log entries.
 
 use crate::shared::Shared;
-use crate::status::{canonical_name, code_name};
 use api::methods::Method;
+use api::status::{canonical_name, code_name};
 use distributed_tracing::{CallSpan, Kind, Span, Tracer, Value};
 use node::RequestStats;
 use std::time::{Duration, SystemTime};

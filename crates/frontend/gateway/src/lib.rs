@@ -6,23 +6,19 @@
 //! its streams and its requests stay on one thread.
 //!
 //! Start with [`serve()`]. The directory `services` has one file per gRPC service, and `json` converts the same calls
-//! from JSON. All memory that clients cause is counted in `memory`.
+//! from JSON. All memory that clients cause is counted in [`admission::memory`].
 
 mod accounting;
-pub mod audit;
 mod backpressure;
 mod body;
 mod call_trace;
 mod caller;
 mod chunked_bytes;
-mod client_identity;
-pub mod client_limits;
 mod grpc_frames;
 mod http;
 mod http2;
 mod json;
 mod long_lived_body;
-mod memory;
 mod metrics;
 mod options;
 mod preface_timeout;
@@ -41,6 +37,8 @@ mod termination;
 mod trace;
 mod unary;
 
+pub use admission::client_limits;
+pub use audit;
 pub use console::{Descriptors, pb::MemberStatus};
 pub use json::requests as json_requests;
 pub use options::{

@@ -4,8 +4,8 @@
 mod durations;
 mod sum;
 
-use crate::status::CODES;
 use api::methods::Method;
+use api::status::CODES;
 use console::pb::MethodCalls;
 use durations::{Durations, WatchSend};
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! Configuration of a gateway.
 
-use crate::memory::FREE_BYTES;
-use crate::{audit, client_limits};
+use admission::client_limits;
+use admission::memory::FREE_BYTES;
 use console::pb::MemberStatus;
 use distributed_tracing::Tracer;
 use model::MemberId;

@@ -3,13 +3,13 @@
 use crate::backpressure::Backpressure;
 use crate::body::{ClientBody, RequestSource, ResponseBody};
 use crate::caller::CertificateName;
-use crate::client_identity::ClientIdentity;
-use crate::memory::ConnectionMemory;
 use crate::rpc::{self, ClientVersion};
 use crate::rpc_thread::RpcThread;
 use crate::serve::ConnectionGuard;
 use crate::socket::{AllowedProtocols, ClientCertificate};
 use crate::trace;
+use admission::client_identity::ClientIdentity;
+use admission::memory::ConnectionMemory;
 use http::{HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body_util::Full;
 use std::sync::Arc;

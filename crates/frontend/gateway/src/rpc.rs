@@ -2,8 +2,6 @@
 
 use crate::body::{ClientBody, GrpcBody, RequestBody, RequestSource, ResponseBody, RpcBody};
 use crate::caller::Credentials;
-use crate::client_identity::ClientIdentity;
-use crate::memory::ConnectionMemory;
 use crate::metrics::VersionCounters;
 use crate::quorum_loss;
 use crate::rejected;
@@ -11,6 +9,8 @@ use crate::rpc_thread::{RpcMetricsGuard, RpcThread};
 use crate::services::ResponseFuture;
 use crate::termination::stream_termination;
 use crate::unary;
+use admission::client_identity::ClientIdentity;
+use admission::memory::ConnectionMemory;
 use api::methods::{Kind, Method, Service};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response};

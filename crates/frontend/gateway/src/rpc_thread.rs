@@ -2,11 +2,11 @@
 
 use crate::accounting::CallAccount;
 use crate::call_trace;
-use crate::memory::ConnectionMemory;
 use crate::metrics::Counters;
 use crate::services::Services;
 use crate::shared::Shared;
 use crate::slow_requests;
+use admission::memory::ConnectionMemory;
 use api::methods::{Kind, Method};
 use console::pb::SlowRequest;
 use distributed_tracing::{CallSpan, RemoteParent, SpanContext};

@@ -7,9 +7,7 @@
 use crate::accounting::Accounting;
 use crate::backpressure::Backpressure;
 use crate::body::ClientBody;
-use crate::client_identity::ClientIdentity;
 use crate::http::discovery::Waiters;
-use crate::memory::MemoryAccount;
 use crate::metrics::{Counters, Metrics};
 use crate::options::Options;
 use crate::protocol::{self, Protocol, Rewound};
@@ -21,6 +19,8 @@ use crate::services::{QueryThread, SNAPSHOTS_MAX, member_status};
 use crate::shared::{Phase, Shared};
 use crate::slow_requests::SlowRequests;
 use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, Listener, Socket};
+use admission::client_identity::ClientIdentity;
+use admission::memory::MemoryAccount;
 use http::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -58,6 +58,15 @@ pub enum Error {
     /// Metrics with these names are already registered.
     #[error("cannot register gateway metrics")]
     Metrics(#[from] prometheus::Error),
+}
+
+impl From<audit::Error> for Error {
+    fn from(error: audit::Error) -> Error {
+        match error {
+            audit::Error::Thread(error) => Error::Thread(error),
+            audit::Error::Metrics(error) => Error::Metrics(error),
+        }
+    }
 }
 
 /// Serves clients until `shutdown` resolves, then drains. While draining, no connections are accepted, and long-lived
@@ -329,7 +338,10 @@ async fn connection(rpc_thread: Arc<RpcThread>, accepted: AcceptedConnection) {
     };
     let mut phase = rpc_thread.shared.phase.clone();
     let memory = rpc_thread.shared.memory.connect(ip);
-    let identity = ClientIdentity::new(from, ip, certificate.as_ref());
+    let name = certificate
+        .as_ref()
+        .and_then(|certificate| certificate.name.as_ref());
+    let identity = ClientIdentity::new(from, ip, name.map(|name| Arc::clone(&name.0)));
     let connection = Arc::new(Connection {
         rpc_thread,
         protocols: accepted.protocols,

@@ -2,12 +2,12 @@
 
 use crate::accounting::Accounting;
 use crate::http::discovery::Waiters;
-use crate::memory::MemoryAccount;
 use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::quorum_loss::QuorumLoss;
 use crate::services::QueryThread;
 use crate::slow_requests::SlowRequests;
+use admission::memory::MemoryAccount;
 use model::pb::etcdserverpb as pb;
 use std::sync::Arc;
 use std::time::Instant;

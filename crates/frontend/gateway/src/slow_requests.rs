@@ -1,9 +1,9 @@
 //! The latest slow requests, for the log and the console.
 
-use crate::memory::ConnectionMemory;
 use crate::shared::Shared;
-use crate::status::code_name;
+use admission::memory::ConnectionMemory;
 use api::methods::Method;
+use api::status::code_name;
 use bytes::Bytes;
 use console::pb::{SlowRequest, Stage};
 use node::RequestStats;

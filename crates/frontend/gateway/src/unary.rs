@@ -4,7 +4,7 @@
 //! decoded in place from the connection's bytes. The response is encoded once, into a buffer of exactly its size.
 
 use crate::body::{GrpcBody, RequestBody};
-use crate::memory::Charge;
+use admission::memory::Charge;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::{HeaderValue, Request, Response, header};
 use http_body_util::BodyExt;

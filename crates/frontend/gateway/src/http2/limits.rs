@@ -5,9 +5,9 @@ use crate::route::Connection;
 use crate::socket::AllowedProtocols;
 
 /// Bytes that a client may send on a stream before the handler has read them. The memory account counts them for streams
-/// without a reader (see [`crate::memory::UNREAD_BYTES`]). 64 KiB allow 64 MB/s per stream on a network with a latency of a
+/// without a reader (see [`admission::memory::UNREAD_BYTES`]). 64 KiB allow 64 MB/s per stream on a network with a latency of a
 /// millisecond.
-const STREAM_WINDOW: u32 = crate::memory::UNREAD_BYTES as u32;
+const STREAM_WINDOW: u32 = admission::memory::UNREAD_BYTES as u32;
 /// The same for all streams of a connection.
 const CONNECTION_WINDOW: u32 = 8 << 20;
 /// Maximum size of a request's headers; tokens can be long.

@@ -2,7 +2,7 @@
 
 use super::message_bytes::MessageBytes;
 use crate::body::ResponseBody;
-use crate::memory::{ConnectionMemory, SMALL_BYTES};
+use admission::memory::{ConnectionMemory, SMALL_BYTES};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::Response;
 use http_body_util::BodyExt;

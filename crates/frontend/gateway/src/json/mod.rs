@@ -59,11 +59,6 @@ pub(crate) async fn handle(connection: &Connection, request: Request<ClientBody>
     }
 }
 
-/// Returns the type of a method's requests, if the descriptors contain it.
-pub(crate) fn request_descriptor(method: Method) -> Option<prost_reflect::MessageDescriptor> {
-    schema::find(method).map(Schema::request)
-}
-
 /// Converts the JSON objects of a body to protobuf requests of the method at `path`. No object may be larger than
 /// `bytes_max`. For tests only: real calls use `handle`.
 pub fn requests(path: &str, body: &[u8], bytes_max: usize) -> Result<Vec<Vec<u8>>, Status> {

@@ -1,7 +1,7 @@
 //! Charges a WebSocket message while it arrives. The WebSocket library buffers it and returns it only as a whole.
 
 use super::request::{self, Deadline};
-use crate::memory::{Charge, ConnectionMemory, SMALL_BYTES};
+use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use parking_lot::Mutex;
 use std::io;
 use std::pin::Pin;
@@ -112,7 +112,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for ChargedStream<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory::MemoryAccount;
+    use admission::memory::MemoryAccount;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
     fn status(error: io::Error) -> Status {
@@ -140,7 +140,7 @@ mod tests {
     #[tokio::test]
     async fn a_message_without_memory_is_rejected() {
         let (mut client, mut stream, _memory) = open(0);
-        let mut buffer = vec![0; 2 * crate::memory::FREE_BYTES];
+        let mut buffer = vec![0; 2 * admission::memory::FREE_BYTES];
         client.write_all(&buffer).await.unwrap();
         let error = stream.read_exact(&mut buffer).await.unwrap_err();
         assert_eq!(status(error).message(), "etcdserver: too many requests");

@@ -4,7 +4,7 @@
 use super::encoder::JsonEncoder;
 use super::message_bytes::MessageBytes;
 use super::schema::Schema;
-use crate::memory::{Charge, ConnectionMemory};
+use admission::memory::{Charge, ConnectionMemory};
 use bytes::{Buf, Bytes};
 use std::sync::Arc;
 use tonic::Status;

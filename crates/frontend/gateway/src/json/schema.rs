@@ -38,11 +38,6 @@ fn load(pool: &DescriptorPool, method: Method) -> Option<Schema> {
 }
 
 impl Schema {
-    /// Returns the type of requests.
-    pub fn request(&self) -> MessageDescriptor {
-        self.request.clone()
-    }
-
     /// Converts a JSON request to protobuf. Empty input is an empty message. Fields can have their .proto name or be in
     /// camel case; unknown fields are ignored.
     pub fn decode_request(&self, json: &[u8]) -> Result<Vec<u8>, Status> {

@@ -7,7 +7,7 @@ use super::schema::Schema;
 use super::split::JsonObjectSplitter;
 use super::{chunked, error, malformed};
 use crate::body::{ClientBody, ResponseBody};
-use crate::memory::ConnectionMemory;
+use admission::memory::ConnectionMemory;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http::Response;

@@ -1,8 +1,8 @@
 //! Sums the counters of all RPC threads.
 
 use super::{Counters, labels};
-use crate::status::{CODES, code_name};
 use api::methods::Method;
+use api::status::{CODES, code_name};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntCounterVec, Opts};

@@ -4,9 +4,9 @@
 //! small messages wait, and all watches and leases of the client would be lost with it.
 
 use crate::caller::Credentials;
-use crate::memory::{Charge, ConnectionMemory};
 use crate::shared::Shared;
 use crate::status;
+use admission::memory::{Charge, ConnectionMemory};
 use futures::Stream;
 use model::LeaseId;
 use model::pb::etcdserverpb as pb;

@@ -2,10 +2,10 @@
 
 use super::{Responses, range_stream};
 use crate::body::GrpcBody;
-use crate::memory::ConnectionMemory;
 use crate::quorum_loss::single_proposal_status;
 use crate::shared::Shared;
 use crate::{rejected, unary};
+use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_server::{self, Kv as _};
 use apply::{txn, validate};
 use model::Rejection;

@@ -1,11 +1,11 @@
 //! Streams the results of queries that read many keys.
 
 use crate::caller::Credentials;
-use crate::memory::{Charge, ConnectionMemory};
 use crate::services::Responses;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
 use crate::status;
+use admission::memory::{Charge, ConnectionMemory};
 use futures::stream;
 use model::KeyRange;
 use model::pb::etcdserverpb::ResponseHeader;

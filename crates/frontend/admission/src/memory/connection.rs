@@ -3,7 +3,7 @@
 use super::account::MemoryAccount;
 use super::activity::Activity;
 use super::charge::Charge;
-use crate::rejected;
+use api::status::rejected;
 use bytes::Bytes;
 use model::Rejection;
 use parking_lot::Mutex;
@@ -17,16 +17,16 @@ use tonic::Status;
 /// A connection takes memory from the account in steps of this size.
 const STEP: usize = 64 << 10;
 /// Charged for a stream of requests while its handler does not read: the client can send as much meanwhile.
-pub(crate) const UNREAD_BYTES: usize = 64 << 10;
+pub const UNREAD_BYTES: usize = 64 << 10;
 /// Memory that a connection may use without the account, so that clients with a few calls at a time never touch it.
-pub(crate) const FREE_BYTES: usize = UNREAD_BYTES + (64 << 10);
+pub const FREE_BYTES: usize = UNREAD_BYTES + (64 << 10);
 /// Charged for each open call: its state and its small messages.
 const CALL_BYTES: usize = 8 << 10;
 /// Smaller messages are not charged on their own.
-pub(crate) const SMALL_BYTES: usize = 4 << 10;
+pub const SMALL_BYTES: usize = 4 << 10;
 
 /// Charge for one open call.
-pub(crate) struct CallCharge(Arc<ConnectionMemory>);
+pub struct CallCharge(Arc<ConnectionMemory>);
 
 impl Drop for CallCharge {
     fn drop(&mut self) {
@@ -36,7 +36,7 @@ impl Drop for CallCharge {
 }
 
 /// Memory that a connection uses. Its calls run on one thread, so that the counters are rarely contended.
-pub(crate) struct ConnectionMemory {
+pub struct ConnectionMemory {
     account: Arc<MemoryAccount>,
     id: u64,
     used: AtomicUsize,

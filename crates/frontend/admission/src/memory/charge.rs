@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tonic::Status;
 
 /// A number of bytes that a connection is charged until this is dropped.
-pub(crate) struct Charge {
+pub struct Charge {
     connection: Arc<ConnectionMemory>,
     number: u64,
     /// Changed by one thread at a time.

@@ -12,6 +12,6 @@ mod charge;
 mod connection;
 mod policy;
 
-pub(crate) use account::MemoryAccount;
-pub(crate) use charge::Charge;
-pub(crate) use connection::{CallCharge, ConnectionMemory, FREE_BYTES, SMALL_BYTES, UNREAD_BYTES};
+pub use account::MemoryAccount;
+pub use charge::Charge;
+pub use connection::{CallCharge, ConnectionMemory, FREE_BYTES, SMALL_BYTES, UNREAD_BYTES};

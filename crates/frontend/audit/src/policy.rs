@@ -1,7 +1,7 @@
 //! Rules that decide which requests are recorded. The first rule that matches decides, as in Kubernetes' audit policy.
 
 use super::key_span::KeySpan;
-use api::methods::{Method, Service};
+use api::methods::RequestType;
 
 /// How much of a request is recorded.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -12,21 +12,6 @@ pub enum Level {
     Metadata,
     /// Also the values that the request writes or compares.
     Values,
-}
-
-/// Type of a request, for rules.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum RequestType {
-    /// Reads keys, leases, members or settings, or watches keys.
-    Read,
-    /// Changes keys or leases.
-    Write,
-    /// Exchanges a password for a token.
-    Login,
-    /// Changes users, roles or their permissions, or lists them.
-    Permissions,
-    /// Changes the cluster or its history, or copies the whole store.
-    Maintenance,
 }
 
 /// One rule. It matches a request that fulfills all of its conditions.
@@ -91,37 +76,6 @@ impl Rule {
             (Keys::Known(spans), _) => spans
                 .iter()
                 .any(|span| self.prefixes.iter().any(|prefix| span.touches(prefix))),
-        }
-    }
-}
-
-impl RequestType {
-    /// Returns the type of a method's requests. Transactions that only read are reads.
-    pub(crate) fn of(method: Method) -> RequestType {
-        use Method as M;
-        match method {
-            M::Authenticate => RequestType::Login,
-            M::Put | M::DeleteRange | M::Txn => RequestType::Write,
-            M::LeaseGrant | M::LeaseRevoke | M::LeaseKeepAlive => RequestType::Write,
-            M::Lock | M::Unlock | M::Campaign | M::Proclaim | M::Resign => RequestType::Write,
-            M::Compact | M::MemberAdd | M::MemberRemove | M::MemberUpdate | M::MemberPromote => {
-                RequestType::Maintenance
-            }
-            M::Alarm | M::Defragment | M::Snapshot | M::MoveLeader | M::Downgrade => RequestType::Maintenance,
-            M::AuthStatus => RequestType::Read,
-            _ if method.service() == Service::Auth => RequestType::Permissions,
-            _ => RequestType::Read,
-        }
-    }
-
-    /// Returns the name in rules and records.
-    pub fn name(self) -> &'static str {
-        match self {
-            RequestType::Read => "read",
-            RequestType::Write => "write",
-            RequestType::Login => "login",
-            RequestType::Permissions => "permissions",
-            RequestType::Maintenance => "maintenance",
         }
     }
 }

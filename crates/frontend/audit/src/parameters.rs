@@ -12,7 +12,7 @@ const OPERATIONS_MAX: usize = 100;
 
 /// A request for keys.
 #[derive(Clone, Copy)]
-pub(crate) enum KvRequest<'a> {
+pub enum KvRequest<'a> {
     Range(&'a pb::RangeRequest),
     Put(&'a pb::PutRequest),
     DeleteRange(&'a pb::DeleteRangeRequest),

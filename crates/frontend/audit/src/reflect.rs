@@ -2,7 +2,9 @@
 
 use super::encode;
 use super::key_span::KeySpan;
-use prost_reflect::{DynamicMessage, Kind, ReflectMessage, Value};
+use api::methods::Method;
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, ReflectMessage, Value};
+use std::sync::LazyLock;
 
 /// Fields that are recorded. All others could contain secrets, such as passwords.
 const FIELDS: &[&str] = &[
@@ -35,6 +37,21 @@ const FIELDS: &[&str] = &[
 
 /// Fields that are recorded with the values. The console searches for parts of values.
 const VALUES: &[&str] = &["value", "query"];
+
+/// Returns the type of a method's requests, if the descriptors contain it.
+pub(super) fn request_descriptor(method: Method) -> Option<MessageDescriptor> {
+    static REQUESTS: LazyLock<Vec<Option<MessageDescriptor>>> = LazyLock::new(|| {
+        // The descriptors are compiled into the program.
+        let pool = DescriptorPool::decode(api::DESCRIPTORS).unwrap_or_default();
+        let request = |method: &Method| {
+            let service = pool.get_service_by_name(method.service().name())?;
+            let found = service.methods().find(|found| found.name() == method.name())?;
+            Some(found.input())
+        };
+        Method::ALL.iter().map(request).collect()
+    });
+    REQUESTS.get(method as usize)?.clone()
+}
 
 /// Adds the keys that a request visits.
 pub(super) fn add_spans<'a>(message: &'a DynamicMessage, spans: &mut Vec<KeySpan<'a>>) {
@@ -117,13 +134,11 @@ fn encode_field(out: &mut Vec<u8>, name: &str, kind: &Kind, value: &Value, with_
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::json;
-    use api::methods::Method;
     use model::pb::{authpb, etcdserverpb as pb, v3lockpb};
     use prost::Message;
 
     fn decoded(method: Method, message: &impl Message) -> DynamicMessage {
-        let descriptor = json::request_descriptor(method).unwrap();
+        let descriptor = request_descriptor(method).unwrap();
         DynamicMessage::decode(descriptor, &message.encode_to_vec()[..]).unwrap()
     }
 

@@ -2,12 +2,11 @@
 
 use super::key_span::KeySpan;
 use super::parameters::KvRequest;
-use super::policy::{Keys, Level, RequestType};
+use super::policy::{Keys, Level};
 use super::{AuditLog, encode, reflect};
-use crate::client_identity::ClientIdentity;
-use crate::json;
-use crate::status::code_name;
-use api::methods::{Kind, Method};
+use admission::client_identity::ClientIdentity;
+use api::methods::{Kind, Method, RequestType};
+use api::status::code_name;
 use model::pb::etcdserverpb as pb;
 use parking_lot::Mutex;
 use prost::Message;
@@ -22,7 +21,7 @@ const HEADER: usize = 5;
 const STREAM_REQUEST_MAX: usize = 64 << 10;
 
 /// A call that may have to be recorded when it ends.
-pub(crate) struct AuditedCall {
+pub struct AuditedCall {
     log: Arc<AuditLog>,
     client: Arc<ClientIdentity>,
     method: Method,
@@ -74,7 +73,7 @@ impl AuditedCall {
     pub fn describe_kv(&self, request: KvRequest<'_>) {
         let request_type = match request.is_read_only_txn() {
             true => RequestType::Read,
-            false => RequestType::of(self.method),
+            false => self.method.rules().audit,
         };
         let spans = match self.log.has_prefixes() {
             true => request.spans(),
@@ -125,8 +124,8 @@ impl AuditedCall {
     }
 
     fn describe_by_descriptor(&self, message: &[u8]) {
-        let request_type = RequestType::of(self.method);
-        let Some(descriptor) = json::request_descriptor(self.method) else {
+        let request_type = self.method.rules().audit;
+        let Some(descriptor) = reflect::request_descriptor(self.method) else {
             // Health checks and reflection.
             return self.decide(request_type, Keys::Known(&[]), |out, _| {
                 out.extend_from_slice(b"{}");
@@ -230,7 +229,7 @@ impl AuditedCall {
                 Kind::BidiStream => Keys::Known(&[]),
                 _ => Keys::Unknown,
             };
-            self.decide(RequestType::of(self.method), keys, |out, _| {
+            self.decide(self.method.rules().audit, keys, |out, _| {
                 out.extend_from_slice(b"{}")
             });
         }

@@ -1,13 +1,12 @@
 //! The client at the other end of a connection.
 
 use crate::client_limits::LimitedClient;
-use crate::socket::ClientCertificate;
 use parking_lot::Mutex;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 /// Properties of a client that do not change while it is connected. Its user can change with each request.
-pub(crate) struct ClientIdentity {
+pub struct ClientIdentity {
     /// Address and port; `unix` for a Unix socket.
     pub address: String,
     /// Address that limits apply to; `None` for a Unix socket.
@@ -20,16 +19,11 @@ pub(crate) struct ClientIdentity {
 
 impl ClientIdentity {
     /// Creates the identity of a client that has just connected from `address`.
-    pub fn new(
-        address: String,
-        ip: Option<IpAddr>,
-        certificate: Option<&ClientCertificate>,
-    ) -> ClientIdentity {
-        let name = certificate.and_then(|certificate| certificate.name.as_ref());
+    pub fn new(address: String, ip: Option<IpAddr>, certificate: Option<Arc<str>>) -> ClientIdentity {
         ClientIdentity {
             address,
             ip: ip.map(limited_address),
-            certificate: name.map(|name| Arc::clone(&name.0)),
+            certificate,
             limited: Mutex::default(),
         }
     }

@@ -13,16 +13,28 @@ mod policy;
 mod reflect;
 mod writer;
 
-pub(crate) use call::AuditedCall;
-pub(crate) use log::AuditLog;
-pub(crate) use parameters::KvRequest;
-pub use policy::{Level, Policy, RequestType, Rule};
+pub use api::methods::RequestType;
+pub use call::AuditedCall;
+pub use log::AuditLog;
+pub use parameters::KvRequest;
+pub use policy::{Level, Policy, Rule};
 
 use std::io;
 use std::sync::Arc;
 
 /// Opens the output for records. Called on the thread that writes them, and again after a write has failed.
 pub type OpenOutput = Arc<dyn Fn() -> io::Result<Box<dyn io::Write + Send>> + Send + Sync>;
+
+/// Error that prevents the audit log from starting.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The thread that writes records could not be started.
+    #[error("cannot start the thread of the audit log")]
+    Thread(#[source] io::Error),
+    /// Metrics with these names are already registered.
+    #[error("cannot register the metrics of the audit log")]
+    Metrics(#[from] prometheus::Error),
+}
 
 /// Options of the audit log.
 #[derive(Clone)]

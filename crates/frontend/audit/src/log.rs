@@ -1,10 +1,10 @@
 //! The part of the audit log that requests see. None of its methods waits.
 
 use super::Options;
-use super::policy::{Keys, Level, Policy, RequestType};
+use super::policy::{Keys, Level, Policy};
 use super::writer::{Message, Record, Writer};
 use crate::Error;
-use api::methods::Method;
+use api::methods::{Method, RequestType};
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -17,7 +17,7 @@ const RECORDS_MAX: usize = 10_000;
 const BYTES_MAX: usize = 16 << 20;
 
 /// Passes records to the thread that writes them.
-pub(crate) struct AuditLog {
+pub struct AuditLog {
     policy: Policy,
     has_prefixes: bool,
     /// Whether a rule can match, by method.
@@ -90,7 +90,7 @@ impl AuditLog {
         let can_record = |method: &Method| match method {
             // Transactions can be reads.
             Method::Txn => policy.can_record(RequestType::Read) || policy.can_record(RequestType::Write),
-            method => policy.can_record(RequestType::of(*method)),
+            method => policy.can_record(method.rules().audit),
         };
         Ok(Arc::new(AuditLog {
             can_record: Method::ALL.iter().map(can_record).collect(),
@@ -154,7 +154,7 @@ impl AuditLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::audit::{Level, Rule};
+    use crate::{Level, Rule};
     use parking_lot::Mutex;
     use std::io::{self, Write};
 

@@ -20,7 +20,7 @@ use std::time::Instant;
 use tonic::Status;
 
 /// Enforces the limits of all clients.
-pub(crate) struct ClientLimiter {
+pub struct ClientLimiter {
     options: Options,
     clients: Mutex<Clients>,
     rejections: IntCounterVec,
@@ -28,7 +28,7 @@ pub(crate) struct ClientLimiter {
 
 /// A client, with the limiter that knows it.
 #[derive(Clone)]
-pub(crate) struct LimitedClient {
+pub struct LimitedClient {
     limiter: Arc<ClientLimiter>,
     client: Arc<Client>,
 }
@@ -125,7 +125,7 @@ impl ClientName {
 }
 
 /// The open watches of one stream.
-pub(crate) struct OpenWatches {
+pub struct OpenWatches {
     client: LimitedClient,
     count: u64,
 }

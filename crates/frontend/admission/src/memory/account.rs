@@ -3,7 +3,7 @@
 use super::activity::Activity;
 use super::connection::ConnectionMemory;
 use super::policy::{self, Holding};
-use crate::rejected;
+use api::status::rejected;
 use model::Rejection;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -13,7 +13,7 @@ use std::time::Instant;
 use tonic::Status;
 
 /// Memory that all clients together may use. Cheap to ask rarely: connections take memory from it in steps.
-pub(crate) struct MemoryAccount {
+pub struct MemoryAccount {
     limit: usize,
     ledger: Mutex<Ledger>,
 }
