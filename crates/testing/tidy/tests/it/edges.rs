@@ -140,13 +140,18 @@ const INTERNAL: &[(&str, &[&str])] = &[
     // Only files.
     ("console-ui", &[]),
     ("http2", &[]),
+    // mvcc: reads are charged while they collect keys.
+    ("admission", &["api", "model", "mvcc"]),
+    ("audit", &["admission", "api", "model"]),
     // apply: validation of requests. auth, mvcc, watch: types that node returns.
     (
         "gateway",
         &[
             "distributed-tracing",
             "failpoint",
+            "admission",
             "api",
+            "audit",
             "console",
             "model",
             "node",
@@ -354,6 +359,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
             "otlp",
             "peer",
             "rafthttp",
+            "admission",
             "gateway",
             "client",
             "discovery",
@@ -378,6 +384,8 @@ const EXTERNAL: &[(&str, &[&str])] = &[
             "api",
             "otlp",
             "peer",
+            "admission",
+            "audit",
             "gateway",
             "client",
             "grpc-proxy",
