@@ -5,6 +5,10 @@ use parking_lot::Mutex;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
+/// Common name of the client's verified certificate. Stored as an extension of its requests.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct CertificateName(pub Arc<str>);
+
 /// Properties of a client that do not change while it is connected. Its user can change with each request.
 pub struct ClientIdentity {
     /// Address and port; `unix` for a Unix socket.

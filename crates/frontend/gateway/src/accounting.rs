@@ -2,10 +2,8 @@
 //!
 //! Without these options, a call has no [`CallAccount`], which is all that the hot path checks.
 
-use crate::Error;
-use crate::caller::Credentials;
+use crate::error::Error;
 use crate::options::Options;
-use crate::shared::Shared;
 use admission::client_identity::ClientIdentity;
 use admission::client_limits::{ClientLimiter, LimitedClient, OpenWatches};
 use api::methods::{Kind, Method, Service};
@@ -63,21 +61,6 @@ impl Accounting {
                 audited,
             })
         })
-    }
-
-    /// Like [`open`](Self::open), for a request whose user is not known yet.
-    pub async fn open_with_credentials(
-        &self,
-        shared: &Shared,
-        identity: &Arc<ClientIdentity>,
-        method: Method,
-        credentials: Credentials,
-        now: Instant,
-    ) -> Option<Arc<CallAccount>> {
-        // Invalid credentials are reported by the handler.
-        let caller = shared.identify(&credentials).await;
-        let user = caller.map(|caller| caller.username).unwrap_or_default();
-        self.open(identity, method, &user, now)
     }
 
     /// Waits until the records of all earlier calls have been written, but not longer than `timeout`.

@@ -1,15 +1,12 @@
 //! Identifies the caller of a request by a token in the metadata or by the client's certificate.
 
 use crate::shared::Shared;
-use crate::{rejected, status};
+use crate::status::{rejected, status};
+use admission::client_identity::CertificateName;
 use model::Rejection;
 use node::Caller;
 use std::sync::Arc;
 use tonic::Status;
-
-/// Common name of the client's verified certificate. Stored as an extension of its requests.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct CertificateName(pub Arc<str>);
 
 /// Credentials sent with a call. Streams keep them and check them again for every request.
 #[derive(Clone, PartialEq, Eq, Debug)]

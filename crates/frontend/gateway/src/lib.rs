@@ -10,22 +10,17 @@
 
 mod accounting;
 mod backpressure;
-mod body;
-mod call_trace;
+mod call;
 mod caller;
-mod chunked_bytes;
-mod grpc_frames;
+mod error;
 mod http;
-mod http2;
+mod http_message;
 mod json;
-mod long_lived_body;
+mod messages;
 mod metrics;
 mod options;
-mod preface_timeout;
-mod protocol;
 mod quorum_loss;
 mod route;
-mod rpc;
 mod rpc_thread;
 mod serve;
 mod services;
@@ -33,18 +28,17 @@ mod shared;
 mod slow_requests;
 mod socket;
 mod status;
-mod termination;
-mod trace;
-mod unary;
+mod transport;
 
 pub use admission::client_limits;
 pub use audit;
 pub use console::{Descriptors, pb::MemberStatus};
+pub use error::Error;
 pub use json::requests as json_requests;
 pub use options::{
     Backup, ConsoleOptions, Options, SnapshotWriter, StatusExchange, StatusSource, WriteBackup,
 };
-pub use preface_timeout::PrefaceTimeout;
-pub use serve::{Error, serve};
+pub use serve::serve;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};
+pub use transport::preface_timeout::PrefaceTimeout;

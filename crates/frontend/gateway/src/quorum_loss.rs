@@ -20,33 +20,17 @@
 //!
 //! [`Options::leader_loss_timeout`]: crate::Options::leader_loss_timeout
 
-use crate::route::Connection;
 use crate::shared::Shared;
-use crate::{rejected, status};
+use crate::status::status;
+use crate::transport::refusal::refusal;
 use api::methods::{Method, Service};
-use http2::StreamId;
 use model::Rejection;
-use parking_lot::Mutex;
-use std::collections::VecDeque;
-use std::error::Error;
-use std::fmt;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
-
-/// Time within which a client that was sent away connects again. Includes a TLS handshake.
-const RECONNECT_TIME: Duration = Duration::from_secs(1);
-
-/// Time within which clients send a request that do not wait for the server's settings.
-const EARLY_REQUEST_TIME: Duration = Duration::from_millis(100);
-
-/// Maximum length of the frames before the first request. Clients send some settings.
-const EARLY_BYTES_MAX: usize = 16 << 10;
 
 /// Interval at which requests are withdrawn that wait for a leader.
 const WITHDRAWAL_INTERVAL: Duration = Duration::from_millis(250);
@@ -56,7 +40,6 @@ pub(crate) struct QuorumLoss {
     /// The same as the last value of `changes`. Read by every request.
     is_lost: AtomicBool,
     changes: watch::Sender<bool>,
-    departures: Mutex<Departures>,
 }
 
 impl QuorumLoss {
@@ -64,7 +47,6 @@ impl QuorumLoss {
         QuorumLoss {
             is_lost: AtomicBool::new(false),
             changes: watch::Sender::new(false),
-            departures: Mutex::default(),
         }
     }
 
@@ -93,78 +75,6 @@ impl QuorumLoss {
     }
 }
 
-/// Clients that were sent away and have not connected again, by their address (`None` for Unix sockets), with the time.
-#[derive(Default)]
-struct Departures(VecDeque<(Option<IpAddr>, Instant)>);
-
-impl Departures {
-    fn add(&mut self, client: Option<IpAddr>, now: Instant) {
-        self.expire(now);
-        self.0.push_back((client, now));
-    }
-
-    /// Returns whether a new connection comes from a client that was sent away. True once for each time.
-    fn take(&mut self, client: Option<IpAddr>, now: Instant) -> bool {
-        self.expire(now);
-        let found = self.0.iter().position(|(departed, _)| *departed == client);
-        found.and_then(|index| self.0.remove(index)).is_some()
-    }
-
-    fn expire(&mut self, now: Instant) {
-        self.0
-            .retain(|(_, since)| now.duration_since(*since) <= RECONNECT_TIME);
-    }
-}
-
-/// Refuses a request that was not processed, and sends its client to another member.
-pub(crate) fn refuse(stream: StreamId, http2: &mut http2::Connection, connection: &Connection) {
-    if http2.refuse(stream) {
-        let departures = &connection.rpc_thread.shared.quorum_loss.departures;
-        departures.lock().add(connection.memory.client(), Instant::now());
-    }
-}
-
-/// Returns whether a new HTTP/2 connection must be closed, because its client was sent away a moment ago, and waits for the
-/// server's settings before it sends requests. Appends what it reads to `received`.
-pub(crate) async fn rejects_connection(
-    connection: &Connection,
-    socket: &mut (impl AsyncRead + Unpin),
-    received: &mut Vec<u8>,
-) -> bool {
-    let loss = &connection.rpc_thread.shared.quorum_loss;
-    let was_sent_away = loss.is_lost()
-        && loss
-            .departures
-            .lock()
-            .take(connection.memory.client(), Instant::now());
-    if !was_sent_away {
-        return false;
-    }
-    let request = async {
-        while !has_request(received) {
-            if !matches!(socket.read_buf(received).await, Ok(1..)) {
-                return;
-            }
-        }
-    };
-    tokio::time::timeout(EARLY_REQUEST_TIME, request).await.is_err()
-}
-
-/// Returns whether the first bytes of a connection contain a request, or more than a client sends before one.
-fn has_request(received: &[u8]) -> bool {
-    const FRAME_HEADER: usize = 9;
-    const HEADERS: u8 = 1;
-    let mut frames = received.get(http2::PREFACE.len()..).unwrap_or_default();
-    while let [a, b, c, kind, ..] = *frames {
-        if kind == HEADERS {
-            return true;
-        }
-        let len = u32::from_be_bytes([0, a, b, c]) as usize;
-        frames = frames.get(FRAME_HEADER + len..).unwrap_or_default();
-    }
-    received.len() > EARLY_BYTES_MAX
-}
-
 /// Returns whether no request of a method can be served without a quorum. For ranges, transactions and lists of members,
 /// this depends on the request, so their handlers call [`QuorumLoss::check`].
 ///
@@ -180,25 +90,6 @@ pub(crate) fn needs_quorum(method: Method) -> bool {
     }
 }
 
-/// Marks the status of a request that was not processed. Only such a request may be refused at the level of HTTP/2.
-#[derive(Debug)]
-struct NotProcessed;
-
-impl fmt::Display for NotProcessed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the request was not processed")
-    }
-}
-
-impl Error for NotProcessed {}
-
-/// Returns the status of a refused request. JSON clients see it, and gRPC clients a reset stream.
-pub(crate) fn refusal() -> Status {
-    let mut status = rejected(Rejection::NoLeader);
-    status.set_source(Arc::new(NotProcessed));
-    status
-}
-
 /// Returns the status of a failed request that makes at most one proposal. The node fails it with `no leader` only if that
 /// was never in a log. Must not be used for requests of several steps, such as locks.
 pub(crate) fn single_proposal_status(error: node::Error) -> Status {
@@ -206,11 +97,6 @@ pub(crate) fn single_proposal_status(error: node::Error) -> Status {
         node::Error::Rejected(Rejection::NoLeader) => refusal(),
         error => status(error),
     }
-}
-
-/// Returns whether a status comes from [`refusal`].
-pub(crate) fn is_refusal(status: &Status) -> bool {
-    status.source().is_some_and(|source| source.is::<NotProcessed>())
 }
 
 /// Returns the status with which long-lived streams end. etcd's clients give up a watch that ends with `no leader`, and
@@ -298,6 +184,8 @@ impl Detector {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::status::rejected;
+    use crate::transport::refusal::is_refusal;
 
     const fn secs(seconds: u64) -> Duration {
         Duration::from_secs(seconds)
@@ -315,37 +203,6 @@ mod tests {
         assert_eq!(detector.update(false, secs(8)), Decision::Refuse);
         assert_eq!(detector.update(false, secs(900)), Decision::Refuse);
         assert_eq!(detector.update(true, secs(901)), Decision::Serve);
-    }
-
-    /// Catches: clients that prefer the member that is cut off never leave it, or others cannot reach it.
-    #[test]
-    fn only_the_next_connection_of_a_departed_client_is_rejected() {
-        let now = Instant::now();
-        let (one, two) = (
-            Some(IpAddr::from([10, 0, 0, 1])),
-            Some(IpAddr::from([10, 0, 0, 2])),
-        );
-        let mut departures = Departures::default();
-        departures.add(one, now);
-        departures.add(one, now);
-        assert!(!departures.take(two, now));
-        assert!(departures.take(one, now));
-        assert!(departures.take(one, now));
-        assert!(!departures.take(one, now));
-        departures.add(one, now);
-        assert!(!departures.take(one, now + 2 * RECONNECT_TIME));
-    }
-
-    /// Catches: a client that does not wait for settings loses its write together with the connection.
-    #[test]
-    fn requests_are_found_behind_settings() {
-        let settings = [0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 0, 1, 0, 0];
-        let mut received = [http2::PREFACE, &settings].concat();
-        assert!(!has_request(&received));
-        received.extend([0, 0, 9, 1, 4]);
-        assert!(has_request(&received));
-        assert!(!has_request(&received[..30]));
-        assert!(has_request(&vec![0; EARLY_BYTES_MAX + 100]));
     }
 
     /// Catches: a write that was proposed fails with `no leader`, is refused, and is executed twice.

@@ -1,75 +1,72 @@
-//! Routes the requests of one connection to gRPC or plain HTTP.
+//! Routes the requests of a member's connections to gRPC or plain HTTP.
 
-use crate::backpressure::Backpressure;
-use crate::body::{ClientBody, RequestSource, ResponseBody};
-use crate::caller::CertificateName;
-use crate::rpc::{self, ClientVersion};
+use crate::call::client_version::ClientVersion;
+use crate::call::connection::Connection;
+use crate::call::kv_calls::KvCalls;
+use crate::call::response_body::ResponseBody;
+use crate::call::rpc;
+use crate::messages::request_body::RequestSource;
+use crate::metrics::Counters;
 use crate::rpc_thread::RpcThread;
-use crate::serve::ConnectionGuard;
-use crate::socket::{AllowedProtocols, ClientCertificate};
-use crate::trace;
-use admission::client_identity::ClientIdentity;
-use admission::memory::ConnectionMemory;
-use http::{HeaderValue, Request, Response, StatusCode, Version, header};
+use crate::services::Services;
+use crate::shared::Shared;
+use crate::socket::AllowedProtocols;
+use crate::transport::application::{Application, Handler};
+use crate::transport::client::Client;
+use crate::transport::client_body::ClientBody;
+use crate::transport::content_type::is_call;
+use crate::transport::http2::direct_calls::DirectCalls;
+use crate::transport::trace;
+use http::{Request, Response, StatusCode};
 use http_body_util::Full;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 
-/// State shared by all requests of one connection.
-pub(crate) struct Connection {
-    pub rpc_thread: Arc<RpcThread>,
-    pub protocols: AllowedProtocols,
-    /// Result of the TLS handshake; `None` for plain text.
-    pub certificate: Option<ClientCertificate>,
-    pub client: ClientVersion,
-    pub identity: Arc<ClientIdentity>,
-    /// Memory that the client makes this member hold.
-    pub memory: Arc<ConnectionMemory>,
-    /// Delays calls while the client does not read from its socket.
-    pub backpressure: Arc<Backpressure>,
-    /// Count the connection as open. A WebSocket keeps them after the HTTP connection has ended.
-    pub guards: Arc<(ConnectionGuard, OwnedSemaphorePermit)>,
+/// The services of one RPC thread.
+pub(crate) struct Router {
+    rpc_thread: Arc<RpcThread>,
+    services: Arc<Services>,
 }
 
-impl Connection {
-    /// Returns whether the connection's listener accepts gRPC calls.
-    pub fn accepts_grpc(&self) -> bool {
-        matches!(self.protocols, AllowedProtocols::All | AllowedProtocols::Grpc)
+impl Router {
+    pub fn new(shared: Arc<Shared>, counters: Arc<Counters>) -> Router {
+        Router {
+            services: Arc::new(Services::new(&shared)),
+            rpc_thread: Arc::new(RpcThread { shared, counters }),
+        }
+    }
+}
+
+impl Application for Router {
+    type Handler = Connection;
+
+    fn start(&self) {
+        let node = self.rpc_thread.shared.node.clone();
+        tokio::spawn(async move { node.run_completion_queue().await });
     }
 
-    /// Returns the user that the client's certificate names, if certificates identify users.
-    pub fn certificate_user(&self) -> Option<&CertificateName> {
-        let names_users = self.rpc_thread.shared.options.certificate_users;
-        let certificate = self.certificate.as_ref().filter(|_| names_users);
-        certificate.and_then(|certificate| certificate.name.as_ref())
+    fn connect(&self, client: Arc<Client>) -> Connection {
+        Connection {
+            client,
+            rpc_thread: Arc::clone(&self.rpc_thread),
+            services: Arc::clone(&self.services),
+            version: ClientVersion::default(),
+        }
     }
+}
 
-    /// Handles one request.
-    pub async fn handle(&self, mut request: Request<ClientBody>) -> Response<ResponseBody> {
+impl Handler for Connection {
+    type Body = ResponseBody;
+
+    async fn handle(&self, mut request: Request<ClientBody>) -> Response<ResponseBody> {
         if self.rpc_thread.shared.options.print_headers {
             trace::print(&request);
         }
-        if let Some(name) = self.certificate_user() {
+        if let Some(name) = self.client.certificate_user() {
             request.extensions_mut().insert(name.clone());
         }
-        // gRPC over HTTP/1 would let web pages bypass the access checks of `http`.
-        let content_type = request.headers().get(header::CONTENT_TYPE);
-        let is_grpc =
-            request.version() == Version::HTTP_2 && is_grpc(content_type.map(HeaderValue::as_bytes));
-        match (is_grpc, self.protocols) {
+        match (is_call(&request), self.client.protocols) {
             (true, AllowedProtocols::All | AllowedProtocols::Grpc) => {
-                if self.backpressure.is_blocked() {
-                    // Charged while it waits: a client can send thousands of calls without reading.
-                    let Ok(_charge) = self.memory.start_call() else {
-                        // Not even the rejections would be read.
-                        self.memory.evict();
-                        return rpc::error_response(crate::rejected(model::Rejection::TooManyRequests));
-                    };
-                    self.backpressure.released().await;
-                }
-                let request = request.map(RequestSource::Wire);
-                let rpc_thread = Arc::clone(&self.rpc_thread);
-                rpc::call(rpc_thread, &self.client, &self.identity, &self.memory, request).await
+                rpc::call(self, request.map(RequestSource::Wire)).await
             }
             (false, AllowedProtocols::All | AllowedProtocols::Http | AllowedProtocols::Metrics) => {
                 crate::http::handle(self, request).await
@@ -81,25 +78,12 @@ impl Connection {
             }
         }
     }
-}
 
-/// Returns whether the content type is gRPC: `application/grpc`, optionally with `+proto` or a parameter.
-/// `application/grpc-web` is a different protocol.
-pub(crate) fn is_grpc(content_type: Option<&[u8]>) -> bool {
-    let rest = content_type.and_then(|kind| kind.strip_prefix(b"application/grpc"));
-    matches!(rest.map(<[u8]>::first), Some(None | Some(b'+' | b';')))
-}
+    fn direct_calls(self: Arc<Self>) -> Box<dyn DirectCalls> {
+        Box::new(KvCalls::new(self))
+    }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn grpc_is_recognized_by_its_content_type() {
-        let check = |kind: &str| is_grpc(Some(kind.as_bytes()));
-        assert!(
-            check("application/grpc") && check("application/grpc+proto") && check("application/grpc;x=y")
-        );
-        assert!(!check("application/grpc-web") && !check("application/json") && !is_grpc(None));
+    fn is_refusing(&self) -> bool {
+        self.rpc_thread.shared.quorum_loss.is_lost()
     }
 }

@@ -1,28 +1,18 @@
 //! State shared by all threads of a gateway.
 
 use crate::accounting::Accounting;
-use crate::http::discovery::Waiters;
+use crate::http::discovery::waiters::Waiters;
 use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::quorum_loss::QuorumLoss;
 use crate::services::QueryThread;
 use crate::slow_requests::SlowRequests;
+use crate::transport::client::Phase;
 use admission::memory::MemoryAccount;
 use model::pb::etcdserverpb as pb;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{Semaphore, watch};
-
-/// Phase of the shutdown.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Phase {
-    /// Shutdown has not begun.
-    Serving,
-    /// No connections are accepted, long-lived streams are terminated, other calls can finish.
-    Draining,
-    /// All remaining connections are closed.
-    Closed,
-}
 
 /// State that handlers need besides the request.
 pub(crate) struct Shared {

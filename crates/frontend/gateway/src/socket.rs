@@ -1,6 +1,6 @@
 //! Listeners and the connections they accept.
 
-use crate::caller::CertificateName;
+use admission::client_identity::CertificateName;
 use rustix::net::RecvFlags;
 use std::future::Future;
 use std::io;

@@ -1,9 +1,10 @@
 //! Access checks of HTTP requests: host names against DNS rebinding, and the origin of web pages.
 
 use super::origin::foreign_origin;
-use crate::body::ResponseBody;
+use crate::call::connection::Connection;
+use crate::call::response_body::ResponseBody;
+use crate::http_message;
 use crate::options::Options;
-use crate::route::Connection;
 use crate::shared::Shared;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri, header};
 use std::net::IpAddr;
@@ -35,22 +36,26 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
     let options = &shared.options;
     let authority = authority(request);
     let host = host(authority);
-    if connection.certificate.is_none() && !is_listed(&options.hosts, host) {
+    if connection.client.certificate.is_none() && !is_listed(&options.hosts, host) {
         tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");
-        return Some(super::text(StatusCode::MISDIRECTED_REQUEST, unknown_host(host)));
+        return Some(http_message::text(
+            StatusCode::MISDIRECTED_REQUEST,
+            unknown_host(host),
+        ));
     }
     if !accesses_data(request.uri().path()) {
         return None;
     }
     // Another site cannot have a certificate for the name that the client verified.
-    let is_own = || connection.certificate.is_some() || is_own_host(shared, host);
+    let is_own = || connection.client.certificate.is_some() || is_own_host(shared, host);
     let headers = request.headers();
     let own_authority = (headers.contains_key(header::ORIGIN) && is_own()).then_some(authority);
     if let Some(origin) = foreign_origin(headers, &options.cors, own_authority) {
         tracing::warn!(origin, "rejecting request from a web page of another site");
-        return Some(super::text(StatusCode::FORBIDDEN, foreign_page(origin)));
+        return Some(http_message::text(StatusCode::FORBIDDEN, foreign_page(origin)));
     }
     let has_certificate_name = connection
+        .client
         .certificate
         .as_ref()
         .is_some_and(|certificate| certificate.name.is_some());
@@ -61,7 +66,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
         && shared.node.auth().is_enabled()
     {
         let text = "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
-        return Some(super::text(StatusCode::BAD_REQUEST, text));
+        return Some(http_message::text(StatusCode::BAD_REQUEST, text));
     }
     None
 }

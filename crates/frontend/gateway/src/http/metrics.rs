@@ -1,6 +1,7 @@
 //! Metrics endpoints for Prometheus and expvar.
 
-use crate::body::ResponseBody;
+use crate::call::response_body::ResponseBody;
+use crate::http_message;
 use crate::shared::Shared;
 use http::{Response, StatusCode};
 use prometheus::TextEncoder;
@@ -15,11 +16,11 @@ pub(super) fn scrape(shared: &Shared) -> Response<ResponseBody> {
     match encoded {
         Ok(text) => {
             scrape.done("200");
-            super::body(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
+            http_message::body(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
         }
         Err(error) => {
             scrape.done("500");
-            super::text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+            http_message::text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
         }
     }
 }
@@ -28,7 +29,7 @@ pub(super) fn scrape(shared: &Shared) -> Response<ResponseBody> {
 pub(super) fn debug_vars() -> Response<ResponseBody> {
     let arguments = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     let vars = serde_json::json!({ "cmdline": without_secrets(arguments), "memstats": {} });
-    super::body(
+    http_message::body(
         StatusCode::OK,
         "application/json; charset=utf-8",
         vars.to_string(),

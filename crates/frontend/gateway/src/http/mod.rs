@@ -7,13 +7,15 @@ mod health;
 mod metrics;
 mod origin;
 
-use crate::body::{ClientBody, ResponseBody};
+use crate::call::connection::Connection;
+use crate::call::response_body::ResponseBody;
+use crate::http_message::{body, method_not_allowed, not_found, text};
 use crate::json;
-use crate::route::Connection;
 use crate::socket::AllowedProtocols;
+use crate::transport::client_body::ClientBody;
 use bytes::Bytes;
-use http::{Method, Request, Response, StatusCode, header};
-use http_body_util::{BodyExt, Full};
+use http::{Method, Request, Response, StatusCode};
+use http_body_util::BodyExt;
 use std::time::Duration;
 
 /// Handles a request that is not gRPC.
@@ -58,7 +60,7 @@ async fn drain_body(mut body: ClientBody) {
 async fn route(connection: &Connection, request: Request<ClientBody>) -> Response<ResponseBody> {
     let shared = &connection.rpc_thread.shared;
     let path = request.uri().path();
-    let is_metrics_only = connection.protocols == AllowedProtocols::Metrics;
+    let is_metrics_only = connection.client.protocols == AllowedProtocols::Metrics;
     match path {
         "/metrics" => metrics::scrape(shared),
         "/health" => health::health(shared, request.method(), request.uri()).await,
@@ -93,45 +95,4 @@ fn version(connection: &Connection, method: &Method) -> Response<ResponseBody> {
         shared.node.storage_version().as_deref().unwrap_or("unknown"),
     );
     body(StatusCode::OK, "application/json", versions)
-}
-
-fn not_found() -> Response<ResponseBody> {
-    text(StatusCode::NOT_FOUND, "404 page not found\n")
-}
-
-fn method_not_allowed() -> Response<ResponseBody> {
-    let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
-    response
-        .headers_mut()
-        .insert(header::ALLOW, http::HeaderValue::from_static("GET"));
-    response
-}
-
-/// Returns a plain text response.
-pub(crate) fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<ResponseBody> {
-    body(status, "text/plain; charset=utf-8", text)
-}
-
-/// Returns a response with a complete body.
-pub(crate) fn body(
-    status: StatusCode,
-    kind: &'static str,
-    bytes: impl Into<Bytes>,
-) -> Response<ResponseBody> {
-    let mut response = Response::new(ResponseBody::Whole(Full::new(bytes.into())));
-    *response.status_mut() = status;
-    let kind = http::HeaderValue::from_static(kind);
-    response.headers_mut().insert(header::CONTENT_TYPE, kind);
-    response
-}
-
-/// Returns the values of a query parameter. They are not percent-decoded: no accepted value needs it.
-fn query<'a>(uri: &'a http::Uri, key: &'a str) -> impl Iterator<Item = &'a str> {
-    uri.query()
-        .unwrap_or_default()
-        .split('&')
-        .filter_map(move |pair| match pair.split_once('=') {
-            Some((name, value)) => (name == key).then_some(value),
-            None => (pair == key).then_some(""),
-        })
 }

@@ -1,11 +1,18 @@
 //! Converts gRPC errors to JSON.
 
-use super::JSON;
-use crate::body::ResponseBody;
+use crate::call::response_body::ResponseBody;
+use crate::http_message;
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
 use serde_json::json;
 use tonic::{Code, Status};
+
+pub(super) const JSON: &str = "application/json";
+
+/// Returns the error for a message that is not JSON or does not match the schema.
+pub(super) fn malformed(error: impl std::fmt::Display) -> Status {
+    Status::new(Code::InvalidArgument, error.to_string())
+}
 
 /// Returns the error response of a unary call.
 pub(super) fn unary(status: &Status) -> Response<ResponseBody> {
@@ -37,7 +44,7 @@ fn object(status: &Status) -> serde_json::Value {
 }
 
 fn respond(status: &Status, body: serde_json::Value) -> Response<ResponseBody> {
-    let mut response = crate::http::body(http_status(status.code()), JSON, body.to_string());
+    let mut response = http_message::body(http_status(status.code()), JSON, body.to_string());
     if status.code() == Code::Unauthenticated
         && let Ok(message) = HeaderValue::from_str(status.message())
     {

@@ -1,7 +1,7 @@
 //! Reads and writes the messages in a gRPC body.
 
 use super::message_bytes::MessageBytes;
-use crate::body::ResponseBody;
+use crate::call::response_body::ResponseBody;
 use admission::memory::{ConnectionMemory, SMALL_BYTES};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::Response;

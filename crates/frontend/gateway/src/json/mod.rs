@@ -18,25 +18,25 @@ pub(crate) mod socket;
 mod split;
 mod stream;
 
-use crate::body::{ClientBody, MESSAGE_TIMEOUT, RequestSource, ResponseBody};
-use crate::route::Connection;
-use crate::rpc::{self, ClientVersion};
-use crate::rpc_thread::RpcThread;
+use crate::call::connection::Connection;
+use crate::call::response_body::ResponseBody;
+use crate::call::rpc;
+use crate::http_message;
+use crate::messages::request_body::RequestSource;
+use crate::transport::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use api::methods::{Kind, Method};
 use bytes::{Bytes, BytesMut};
-use futures::{Stream, StreamExt, TryStreamExt, stream as streams};
-use http::{HeaderValue, Request, Response, StatusCode, header};
-use http_body::Frame;
-use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
+use error::{JSON, malformed};
+use futures::{StreamExt, stream as streams};
+use http::{Request, Response, StatusCode};
+use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
 use messages::MessageReader;
-use request::RequestLimiter;
+use request::{RequestLimiter, call_permit, json_bytes_max};
 use response::{Envelope, JsonChunks};
 use schema::Schema;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
-use tonic::{Code, Status};
-
-const JSON: &str = "application/json";
+use stream::chunked;
+use tonic::Status;
 
 /// Handles a request under `/v3/`.
 pub(crate) async fn handle(connection: &Connection, request: Request<ClientBody>) -> Response<ResponseBody> {
@@ -81,7 +81,7 @@ async fn unary(
 ) -> Result<Response<ResponseBody>, Status> {
     let request = whole_request(connection, method, schema, request).await?;
     let permit = call_permit(&connection.rpc_thread).await?;
-    let mut messages = MessageReader::new(call(connection, request).await, None)?;
+    let mut messages = MessageReader::new(rpc::call(connection, request).await, None)?;
     let message = messages
         .next()
         .await?
@@ -89,10 +89,10 @@ async fn unary(
     // The call's status follows the message.
     while messages.next().await?.is_some() {}
     drop((messages, permit));
-    let chunks = JsonChunks::new(schema, message, Envelope::NONE, &connection.memory)?;
+    let chunks = JsonChunks::new(schema, message, Envelope::NONE, &connection.client.memory)?;
     let (first, rest) = chunks.next().await?;
     let Some(rest) = rest else {
-        return Ok(crate::http::body(StatusCode::OK, JSON, first));
+        return Ok(http_message::body(StatusCode::OK, JSON, first));
     };
     let rest = streams::try_unfold(Some(rest), |rest| async move {
         match rest {
@@ -120,40 +120,9 @@ async fn streaming(
         _ => whole_request(connection, method, schema, request).await?,
     };
     let permit = call_permit(&connection.rpc_thread).await?;
-    let memory = Arc::clone(&connection.memory);
-    let messages = MessageReader::new(call(connection, request).await, Some(Arc::clone(&memory)))?;
+    let memory = Arc::clone(&connection.client.memory);
+    let messages = MessageReader::new(rpc::call(connection, request).await, Some(Arc::clone(&memory)))?;
     stream::responses(messages, schema, memory, permit).await
-}
-
-/// Waits until another call may start. etcd's gateway uses a single gRPC connection, so its limit of streams per
-/// connection applies to all JSON calls together.
-async fn call_permit(rpc_thread: &RpcThread) -> Result<OwnedSemaphorePermit, Status> {
-    let permit = Arc::clone(&rpc_thread.shared.json_calls).acquire_owned().await;
-    permit.map_err(|_| crate::rejected(model::Rejection::Stopped))
-}
-
-/// Returns a successful response whose body is produced while it is sent.
-fn chunked(chunks: impl Stream<Item = Result<Bytes, Status>> + Send + 'static) -> Response<ResponseBody> {
-    let body = UnsyncBoxBody::new(StreamBody::new(chunks.map_ok(Frame::data)));
-    let mut response = Response::new(ResponseBody::Stream(body));
-    response
-        .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static(JSON));
-    response
-}
-
-/// Makes the gRPC call, without a client version.
-async fn call(connection: &Connection, request: Request<RequestSource>) -> Response<ResponseBody> {
-    let rpc_thread = Arc::clone(&connection.rpc_thread);
-    let version = ClientVersion::default();
-    rpc::call(
-        rpc_thread,
-        &version,
-        &connection.identity,
-        &connection.memory,
-        request,
-    )
-    .await
 }
 
 /// Builds the gRPC request for a body with a single message.
@@ -168,7 +137,7 @@ async fn whole_request(
     let mut limiter = RequestLimiter::new(connection, method, &request);
     let body = tokio::time::timeout(MESSAGE_TIMEOUT, collect(body, &mut limiter)).await;
     let body = body.map_err(|_| request::timed_out())??;
-    let framed = request::convert(schema, body, &connection.memory).await?;
+    let framed = request::convert(schema, body, &connection.client.memory).await?;
     let body = UnsyncBoxBody::new(Full::new(framed).map_err(|never| match never {}));
     Ok(request.map(|()| RequestSource::Json(body)))
 }
@@ -184,14 +153,4 @@ async fn collect(mut body: ClientBody, limiter: &mut RequestLimiter) -> Result<B
         }
     }
     Ok(collected.freeze())
-}
-
-/// Returns the size limit of a JSON request. Base64 is a third larger than the bytes, and field names need space too.
-fn json_bytes_max(rpc_thread: &RpcThread) -> usize {
-    rpc_thread.shared.options.message_bytes_max().saturating_mul(2)
-}
-
-/// Returns the error for a message that is not JSON or does not match the schema.
-fn malformed(error: impl std::fmt::Display) -> Status {
-    Status::new(Code::InvalidArgument, error.to_string())
 }

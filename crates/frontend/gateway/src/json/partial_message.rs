@@ -154,7 +154,10 @@ mod tests {
         client.write_all(&ping).await.unwrap();
         stream.read_exact(&mut buffer).await.unwrap();
         stream.message.skip_control_frame(4);
-        let idle = tokio::time::timeout(10 * crate::body::MESSAGE_TIMEOUT, stream.read_u8());
+        let idle = tokio::time::timeout(
+            10 * crate::transport::client_body::MESSAGE_TIMEOUT,
+            stream.read_u8(),
+        );
         assert!(idle.await.is_err(), "an idle stream stays open");
         client.write_all(&[0]).await.unwrap();
         stream.read_u8().await.unwrap();

@@ -1,12 +1,12 @@
 //! Requests as JSON, from their first byte until they are protobuf.
 
+use super::messages;
 use super::response::LARGE_MESSAGE_BYTES;
 use super::schema::Schema;
-use super::{json_bytes_max, messages};
-use crate::body::MESSAGE_TIMEOUT;
+use crate::call::connection::Connection;
 use crate::caller::Credentials;
-use crate::route::Connection;
 use crate::rpc_thread::RpcThread;
+use crate::transport::client_body::MESSAGE_TIMEOUT;
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use api::methods::Method;
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use http::Request;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Context;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Sleep;
 use tonic::Status;
 
@@ -36,7 +37,7 @@ impl RequestLimiter {
     pub fn new<B>(connection: &Connection, method: Method, request: &Request<B>) -> RequestLimiter {
         RequestLimiter {
             rpc_thread: Arc::clone(&connection.rpc_thread),
-            memory: Arc::clone(&connection.memory),
+            memory: Arc::clone(&connection.client.memory),
             credentials: Credentials::from_headers(request.headers(), request.extensions()),
             is_login: method == Method::Authenticate,
             is_admitted: false,
@@ -107,6 +108,18 @@ pub(super) async fn convert(
     tokio::task::spawn_blocking(convert)
         .await
         .map_err(|error| Status::internal(error.to_string()))?
+}
+
+/// Waits until another call may start. etcd's gateway uses a single gRPC connection, so its limit of streams per
+/// connection applies to all JSON calls together.
+pub(super) async fn call_permit(rpc_thread: &RpcThread) -> Result<OwnedSemaphorePermit, Status> {
+    let permit = Arc::clone(&rpc_thread.shared.json_calls).acquire_owned().await;
+    permit.map_err(|_| crate::status::rejected(model::Rejection::Stopped))
+}
+
+/// Returns the size limit of a JSON request. Base64 is a third larger than the bytes, and field names need space too.
+pub(super) fn json_bytes_max(rpc_thread: &RpcThread) -> usize {
+    rpc_thread.shared.options.message_bytes_max().saturating_mul(2)
 }
 
 /// Returns the error for a request whose rest does not arrive.

@@ -1,8 +1,8 @@
 //! Message types of the methods, and the conversion of requests from JSON to protobuf.
 
 use super::encoder::JsonEncoder;
+use super::error::malformed;
 use super::layout::Layout;
-use super::malformed;
 use super::message_bytes::MessageBytes;
 use api::methods::Method;
 use prost::Message;

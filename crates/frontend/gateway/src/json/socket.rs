@@ -6,17 +6,17 @@
 
 use super::messages::MessageReader;
 use super::partial_message::{ChargedStream, PartialMessage};
-use super::request::{self, ANONYMOUS_BYTES_MAX};
+use super::request::{self, ANONYMOUS_BYTES_MAX, call_permit, json_bytes_max};
 use super::response::{Envelope, JsonChunks};
 use super::schema::{self, Schema};
-use super::{call_permit, error, json_bytes_max, metadata, paths};
-use crate::body::{ClientBody, MESSAGE_TIMEOUT, RequestSource, ResponseBody};
+use super::{error, metadata, paths};
+use crate::call::connection::Connection;
+use crate::call::response_body::ResponseBody;
+use crate::call::rpc;
 use crate::caller::Credentials;
-use crate::route::Connection;
-use crate::rpc::{self, ClientVersion};
-use crate::rpc_thread::RpcThread;
-use crate::serve::ConnectionGuard;
-use admission::client_identity::ClientIdentity;
+use crate::http_message;
+use crate::messages::request_body::RequestSource;
+use crate::transport::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use admission::memory::ConnectionMemory;
 use api::methods::{Kind, Method};
 use bytes::Bytes;
@@ -72,13 +72,13 @@ pub(crate) async fn handle(
     let key = headers.get(header::SEC_WEBSOCKET_KEY).cloned();
     let version = headers.get(header::SEC_WEBSOCKET_VERSION);
     let Some(key) = key.filter(|_| version.is_some_and(|version| version == VERSION)) else {
-        return crate::http::text(
+        return http_message::text(
             StatusCode::BAD_REQUEST,
             format!("a WebSocket of version {VERSION} needs the headers Sec-WebSocket-Version and -Key\n"),
         );
     };
     let Some(upgrade) = request.extensions_mut().remove::<OnUpgrade>() else {
-        return crate::http::text(StatusCode::BAD_REQUEST, "WebSockets need HTTP/1.1\n");
+        return http_message::text(StatusCode::BAD_REQUEST, "WebSockets need HTTP/1.1\n");
     };
     let rpc_thread = &connection.rpc_thread;
     let permit = match call_permit(rpc_thread).await {
@@ -87,14 +87,11 @@ pub(crate) async fn handle(
     };
     let (call_headers, protocol) = with_token(request.headers());
     let call = Call {
-        rpc_thread: Arc::clone(rpc_thread),
-        identity: Arc::clone(&connection.identity),
-        memory: Arc::clone(&connection.memory),
+        connection: connection.clone(),
         method,
         schema,
         headers: call_headers,
         _permit: permit,
-        _guards: Arc::clone(&connection.guards),
     };
     tokio::spawn(async move {
         // The upgrade fails only if the connection has closed.
@@ -137,15 +134,12 @@ fn with_token(headers: &HeaderMap) -> (HeaderMap, Option<HeaderValue>) {
 
 /// One call over one WebSocket.
 struct Call {
-    rpc_thread: Arc<RpcThread>,
-    identity: Arc<ClientIdentity>,
-    memory: Arc<ConnectionMemory>,
+    connection: Connection,
     method: Method,
     schema: &'static Schema,
     headers: HeaderMap,
     /// Held until the call has ended.
     _permit: OwnedSemaphorePermit,
-    _guards: Arc<(ConnectionGuard, OwnedSemaphorePermit)>,
 }
 
 impl Call {
@@ -161,36 +155,34 @@ impl Call {
             .write_buffer_size(0)
             .max_message_size(Some(bytes_max))
             .max_frame_size(Some(bytes_max));
-        let partial = PartialMessage::new(Arc::clone(&self.memory));
+        let partial = PartialMessage::new(Arc::clone(&self.connection.client.memory));
         let stream = ChargedStream::new(TokioIo::new(upgraded), Arc::clone(&partial));
         let socket = Socket::from_raw_socket(stream, Role::Server, Some(config)).await;
         let (sink, messages) = socket.split();
         let requests = Requests {
             messages,
             partial,
-            memory: Arc::clone(&self.memory),
+            memory: Arc::clone(&self.connection.client.memory),
             schema: self.schema,
             is_single: self.method.kind() != Kind::BidiStream,
             too_large,
         };
         let responding = async {
-            let rpc_thread = Arc::clone(&self.rpc_thread);
-            let version = ClientVersion::default();
-            let response = rpc::call(rpc_thread, &version, &self.identity, &self.memory, request).await;
+            let response = rpc::call(&self.connection, request).await;
             self.respond(sink, response).await
         };
         // Once the client closes, dropping the response future cancels the call.
         tokio::select! {
             () = requests.forward(sender) => {}
             _ = responding => {}
-            () = self.memory.evicted() => {}
+            () = self.connection.client.memory.evicted() => {}
         }
     }
 
     /// Returns the size limit of a message, and the error for a larger one.
     async fn message_limit(&self, credentials: Credentials) -> (usize, Status) {
-        let bytes_max = json_bytes_max(&self.rpc_thread);
-        let shared = &self.rpc_thread.shared;
+        let bytes_max = json_bytes_max(&self.connection.rpc_thread);
+        let shared = &self.connection.rpc_thread.shared;
         match shared.check_large_request(credentials, false, bytes_max).await {
             Ok(()) => (bytes_max, Status::resource_exhausted("request too large")),
             Err(status) => (ANONYMOUS_BYTES_MAX, status),
@@ -209,7 +201,7 @@ impl Call {
         } else {
             Envelope::NONE
         };
-        let memory = &self.memory;
+        let memory = &self.connection.client.memory;
         let mut messages = match MessageReader::new(response, is_stream.then(|| Arc::clone(memory))) {
             Ok(messages) => messages,
             Err(status) => return end(sink, Some(&status), is_stream).await,

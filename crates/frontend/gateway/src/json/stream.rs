@@ -1,16 +1,17 @@
 //! Streaming calls: a sequence of JSON objects as the request, one line per message as the response.
 
+use super::error::{self, JSON, malformed};
 use super::messages::MessageReader;
 use super::request::{self, Deadline, RequestLimiter};
 use super::response::{Envelope, JsonChunks};
 use super::schema::Schema;
 use super::split::JsonObjectSplitter;
-use super::{chunked, error, malformed};
-use crate::body::{ClientBody, ResponseBody};
+use crate::call::response_body::ResponseBody;
+use crate::transport::client_body::ClientBody;
 use admission::memory::ConnectionMemory;
 use bytes::Bytes;
-use futures::{StreamExt, stream};
-use http::Response;
+use futures::{Stream, StreamExt, TryStreamExt, stream};
+use http::{HeaderValue, Response, header};
 use http_body::Frame;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, StreamBody};
@@ -112,6 +113,18 @@ pub(super) async fn responses(
         }
     });
     Ok(chunked(stream::once(async { Ok(first) }).chain(rest)))
+}
+
+/// Returns a successful response whose body is produced while it is sent.
+pub(super) fn chunked(
+    chunks: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
+) -> Response<ResponseBody> {
+    let body = UnsyncBoxBody::new(StreamBody::new(chunks.map_ok(Frame::data)));
+    let mut response = Response::new(ResponseBody::Stream(body));
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static(JSON));
+    response
 }
 
 /// The messages of a call as lines of JSON.

@@ -4,7 +4,7 @@
 use super::kv::unexpected_response;
 use crate::caller::Credentials;
 use crate::shared::Shared;
-use crate::status;
+use crate::status::status;
 use api::etcdserverpb::auth_server;
 use model::pb::etcdserverpb as pb;
 use model::{Rejection, Request as Command};

@@ -2,7 +2,7 @@
 
 use crate::caller::Credentials;
 use crate::shared::Shared;
-use crate::status;
+use crate::status::status;
 use api::etcdserverpb::cluster_server;
 use model::MemberId;
 use model::pb::etcdserverpb as pb;

@@ -1,7 +1,7 @@
 //! Elections. The candidates form a queue, and the first one is the leader.
 
-use super::Responses;
 use super::queue::{self, Events, LeaveOnDrop, QueueEntry, WaitQueue, as_client};
+use crate::messages::responses::Responses;
 use crate::shared::Shared;
 use api::v3electionpb::election_server;
 use bytes::Bytes;

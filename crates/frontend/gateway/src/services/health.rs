@@ -1,6 +1,6 @@
 //! The `grpc.health.v1` service. It reports the status of the whole server under the empty service name.
 
-use super::Responses;
+use crate::messages::responses::Responses;
 use crate::shared::Shared;
 use futures::stream;
 use std::collections::HashMap;

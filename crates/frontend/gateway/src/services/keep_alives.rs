@@ -5,7 +5,7 @@
 
 use crate::caller::Credentials;
 use crate::shared::Shared;
-use crate::status;
+use crate::status::status;
 use admission::memory::{Charge, ConnectionMemory};
 use futures::Stream;
 use model::LeaseId;

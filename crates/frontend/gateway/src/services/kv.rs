@@ -1,10 +1,12 @@
 //! Key-value service.
 
-use super::{Responses, range_stream};
-use crate::body::GrpcBody;
+use super::range_stream;
+use crate::messages::grpc_body::GrpcBody;
+use crate::messages::responses::Responses;
+use crate::messages::unary;
 use crate::quorum_loss::single_proposal_status;
 use crate::shared::Shared;
-use crate::{rejected, unary};
+use crate::status::rejected;
 use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_server::{self, Kv as _};
 use apply::{txn, validate};

@@ -1,10 +1,10 @@
 //! Lease service.
 
-use super::Responses;
 use super::keep_alives::KeepAlives;
+use crate::messages::responses::Responses;
 use crate::quorum_loss::single_proposal_status;
 use crate::shared::Shared;
-use crate::status;
+use crate::status::status;
 use api::etcdserverpb::lease_server;
 use model::LeaseId;
 use model::pb::etcdserverpb as pb;

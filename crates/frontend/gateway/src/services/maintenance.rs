@@ -1,8 +1,9 @@
 //! Maintenance service: alarms, status, hashes, defragmentation, snapshots, leadership transfer, downgrades.
 
-use super::{Responses, snapshot};
+use super::snapshot;
+use crate::messages::responses::Responses;
 use crate::shared::Shared;
-use crate::status;
+use crate::status::status;
 use api::etcdserverpb::maintenance_server;
 use model::pb::etcdserverpb as pb;
 use model::{MemberId, Revision};

@@ -20,9 +20,10 @@ pub(crate) use self::console::{QueryThread, member_status};
 pub(crate) use kv::{reads_one_key, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 
-use crate::body::{GrpcBody, RequestBody};
+use crate::messages::grpc_body::GrpcBody;
+use crate::messages::request_body::RequestBody;
+use crate::messages::unary;
 use crate::shared::Shared;
-use crate::unary;
 use api::etcdserverpb::auth_server::Auth as _;
 use api::etcdserverpb::cluster_server::Cluster as _;
 use api::etcdserverpb::kv_server::{Kv as _, KvServer};
@@ -43,9 +44,6 @@ use tower::util::BoxCloneSyncService;
 
 /// Future of a handler's response.
 pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Response<GrpcBody>> + Send>>;
-
-/// A stream of responses.
-pub(crate) type Responses<T> = Pin<Box<dyn futures::Stream<Item = Result<T, tonic::Status>> + Send>>;
 
 /// All services. Each RPC thread has its own instance, so that threads do not share reference counts.
 pub(crate) struct Services {

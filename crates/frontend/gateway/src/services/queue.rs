@@ -4,7 +4,7 @@
 //! Keys and rules are those of Go's `concurrency` package, so clients of both share one queue.
 
 use crate::shared::Shared;
-use crate::{rejected, status};
+use crate::status::{rejected, status};
 use bytes::Bytes;
 use futures::future::poll_fn;
 use model::pb::etcdserverpb as pb;

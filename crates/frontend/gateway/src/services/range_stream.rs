@@ -1,7 +1,7 @@
 //! Streams a range in chunks of one revision, so that neither side holds the whole response. A chunk ends after the key
 //! that reaches the size limit of a request.
 
-use super::Responses;
+use crate::messages::responses::Responses;
 use crate::shared::Shared;
 use bytes::Bytes;
 use futures::stream;
@@ -159,7 +159,7 @@ impl Stream {
 /// Returns the status for a failed read.
 pub(super) fn read_error(error: mvcc::Error) -> Status {
     match error {
-        mvcc::Error::Rejected(rejection) => crate::rejected(rejection),
+        mvcc::Error::Rejected(rejection) => crate::status::rejected(rejection),
         error => Status::unknown(error.to_string()),
     }
 }

@@ -1,6 +1,6 @@
 //! Streams a snapshot: the backup file in blobs, then the SHA-256 of the whole file.
 
-use super::Responses;
+use crate::messages::responses::Responses;
 use crate::options::SnapshotWriter;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};

@@ -6,12 +6,14 @@
 
 use super::watch_permissions::WatchPermissions;
 use crate::accounting::CallAccount;
-use crate::body::{GrpcBody, RequestBody};
 use crate::caller::Credentials;
-use crate::long_lived_body::LongLivedBody;
+use crate::messages::grpc_body::GrpcBody;
+use crate::messages::long_lived_body::LongLivedBody;
+use crate::messages::request_body::RequestBody;
+use crate::messages::unary;
 use crate::shared::Shared;
 use crate::status::go_text;
-use crate::{rejected, status, unary};
+use crate::status::{rejected, status};
 use admission::client_limits::OpenWatches;
 use bytes::Bytes;
 use futures::Stream;

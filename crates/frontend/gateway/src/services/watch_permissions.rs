@@ -5,9 +5,9 @@
 //! new password does not end it.
 
 use crate::caller::Credentials;
-use crate::rejected;
 use crate::shared::Shared;
 use crate::status::go_text;
+use crate::status::rejected;
 use auth::{AuthSnapshot, Principal};
 use futures::FutureExt;
 use model::Rejection;

@@ -14,12 +14,15 @@
 
 mod browser;
 mod responses;
-mod waiters;
+pub(crate) mod waiters;
 
-use crate::body::{ClientBody, MESSAGE_TIMEOUT, ResponseBody};
+use crate::call::connection::Connection;
+use crate::call::response_body::ResponseBody;
 use crate::caller::Credentials;
-use crate::route::Connection;
-use crate::shared::{Phase, Shared};
+use crate::http_message;
+use crate::shared::Shared;
+use crate::transport::client::Phase;
+use crate::transport::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
@@ -36,11 +39,8 @@ use responses::{
 use std::pin::pin;
 use std::time::Duration;
 use tonic::Status;
-use waiters::WAITERS_MAX;
+use waiters::{REGISTRY, WAITERS_MAX, prefix_end};
 
-pub(crate) use waiters::Waiters;
-
-const REGISTRY: &str = "/_etcd/registry/";
 /// Maximum number of members in a cluster; etcd recommends up to seven.
 const SIZE_MAX: u32 = 100;
 const SIZE_DEFAULT: u32 = 3;
@@ -61,7 +61,7 @@ pub(super) async fn handle(connection: &Connection, request: Request<ClientBody>
     let shared = &connection.rpc_thread.shared;
     if !shared.options.discovery_service {
         let text = "The discovery service is disabled. To enable it, start the member with --enable-discovery-service\n";
-        return super::text(StatusCode::FORBIDDEN, text);
+        return http_message::text(StatusCode::FORBIDDEN, text);
     }
     let caller = match shared.identify(&credentials(&request)).await {
         Ok(caller) => caller,
@@ -85,8 +85,8 @@ pub(super) async fn handle(connection: &Connection, request: Request<ClientBody>
             Some(from) => service.wait(token, Some(id), from).await,
         },
         (&Method::PUT, ["discovery", token, id]) => service.register(token, id, request.into_body()).await,
-        (&Method::GET, _) => Ok(super::not_found()),
-        _ => Ok(super::method_not_allowed()),
+        (&Method::GET, _) => Ok(http_message::not_found()),
+        _ => Ok(http_message::method_not_allowed()),
     };
     result.unwrap_or_else(|status| status_response(&status))
 }
@@ -103,17 +103,20 @@ impl Service<'_> {
         connection: &Connection,
         request: &Request<ClientBody>,
     ) -> Result<Response<ResponseBody>, Status> {
-        let size = match super::query(request.uri(), "size").next() {
+        let size = match http_message::query(request.uri(), "size").next() {
             None => Some(SIZE_DEFAULT),
             Some(text) => text.parse().ok().filter(|size| (1..=SIZE_MAX).contains(size)),
         };
         let Some(size) = size else {
             let text = format!("size must be a number from 1 to {SIZE_MAX}\n");
-            return Ok(super::text(StatusCode::BAD_REQUEST, text));
+            return Ok(http_message::text(StatusCode::BAD_REQUEST, text));
         };
         let authority = super::access::authority(request);
         if authority.is_empty() {
-            return Ok(super::text(StatusCode::BAD_REQUEST, "missing Host header\n"));
+            return Ok(http_message::text(
+                StatusCode::BAD_REQUEST,
+                "missing Host header\n",
+            ));
         }
         let lease = pb::LeaseGrantRequest {
             ttl: TOKEN_TTL_SECS,
@@ -124,7 +127,7 @@ impl Service<'_> {
             .node
             .lease_grant(lease, &self.caller)
             .await
-            .map_err(crate::status)?;
+            .map_err(crate::status::status)?;
         let token = format!("{:032x}", rand::random::<u128>());
         let put = pb::PutRequest {
             key: size_key(&token),
@@ -144,13 +147,13 @@ impl Service<'_> {
                 .node
                 .lease_revoke(LeaseId(lease.id), &self.caller)
                 .await;
-            return Err(crate::status(error));
+            return Err(crate::status::status(error));
         }
-        let scheme = match connection.certificate {
+        let scheme = match connection.client.certificate {
             Some(_) => "https",
             None => "http",
         };
-        let mut response = super::text(
+        let mut response = http_message::text(
             StatusCode::OK,
             format!("{scheme}://{authority}/discovery/{token}"),
         );
@@ -194,7 +197,7 @@ impl Service<'_> {
             let text = format!(
                 "{WAITERS_MAX} requests are waiting for registrations already. Repeat the request without wait=true\n"
             );
-            return Ok(super::text(StatusCode::SERVICE_UNAVAILABLE, text));
+            return Ok(http_message::text(StatusCode::SERVICE_UNAVAILABLE, text));
         };
         let mut timeout = pin!(tokio::time::sleep(WAIT_TIMEOUT));
         let mut phase = self.shared.phase.clone();
@@ -215,7 +218,7 @@ impl Service<'_> {
                 () = waiter.changed(token) => {}
                 () = &mut timeout => return Ok(no_change(found.index)),
                 _ = phase.wait_for(|phase| *phase != Phase::Serving) => {
-                    return Err(crate::rejected(model::Rejection::Stopped));
+                    return Err(crate::status::rejected(model::Rejection::Stopped));
                 }
             }
         }
@@ -275,7 +278,7 @@ impl Service<'_> {
             .node
             .txn(txn, &self.caller)
             .await
-            .map_err(crate::status)?;
+            .map_err(crate::status::status)?;
         let found = self.registrations(token).await?;
         Ok(match found.member(&key) {
             Some(kv) if result.succeeded => {
@@ -306,7 +309,7 @@ impl Service<'_> {
             .node
             .range(request, &self.caller)
             .await
-            .map_err(crate::status)?;
+            .map_err(crate::status::status)?;
         let decode = |kv| KeyValue::decode(kv).map_err(|error| Status::internal(error.to_string()));
         let found: Vec<KeyValue> = response.kvs.into_iter().map(decode).collect::<Result<_, _>>()?;
         let members_prefix = member_key(token, "");
@@ -347,17 +350,9 @@ fn member_key(token: &str, id: &str) -> Bytes {
     format!("{REGISTRY}{token}/members/{id}").into()
 }
 
-/// Returns the end of the range of keys with this prefix, which must end with a slash.
-fn prefix_end(prefix: &str) -> Bytes {
-    let mut end = prefix.as_bytes().to_vec();
-    end.pop();
-    end.push(b'/' + 1);
-    end.into()
-}
-
 /// Rejects a method that `/new` does not have.
 fn new_methods() -> Response<ResponseBody> {
-    let mut response = super::method_not_allowed();
+    let mut response = http_message::method_not_allowed();
     let methods = HeaderValue::from_static("GET, POST, PUT");
     response.headers_mut().insert(header::ALLOW, methods);
     response
@@ -365,10 +360,10 @@ fn new_methods() -> Response<ResponseBody> {
 
 /// Returns the index from which the client waits; `None` if it does not wait.
 fn wait_index(request: &Request<ClientBody>) -> Option<i64> {
-    if super::query(request.uri(), "wait").next() != Some("true") {
+    if http_message::query(request.uri(), "wait").next() != Some("true") {
         return None;
     }
-    let index = super::query(request.uri(), "waitIndex").next();
+    let index = http_message::query(request.uri(), "waitIndex").next();
     // Without an index, waiting starts from now. For a new token that is the same as from the beginning.
     Some(index.and_then(|index| index.parse().ok()).unwrap_or(0))
 }

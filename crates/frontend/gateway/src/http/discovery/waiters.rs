@@ -1,6 +1,5 @@
 //! Wakes the requests that wait for registrations. One watch serves them all.
 
-use super::REGISTRY;
 use bytes::Bytes;
 use futures::future::poll_fn;
 use model::pb::etcdserverpb::WatchCreateRequest;
@@ -10,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast};
 
+pub(super) const REGISTRY: &str = "/_etcd/registry/";
 /// Maximum number of requests that wait at the same time.
 pub(super) const WAITERS_MAX: usize = 1000;
 /// Changes that a waiting request can miss before it reads the registrations again.
@@ -88,10 +88,18 @@ fn open(hub: &watch::Hub) -> watch::WatchReceiver {
     let (control, events) = hub.open(watch::StreamOptions::default());
     control.create(&WatchCreateRequest {
         key: REGISTRY.into(),
-        range_end: super::prefix_end(REGISTRY),
+        range_end: prefix_end(REGISTRY),
         ..Default::default()
     });
     events
+}
+
+/// Returns the end of the range of keys with this prefix, which must end with a slash.
+pub(super) fn prefix_end(prefix: &str) -> Bytes {
+    let mut end = prefix.as_bytes().to_vec();
+    end.pop();
+    end.push(b'/' + 1);
+    end.into()
 }
 
 /// Returns the token whose registrations an event changed.

@@ -10,12 +10,12 @@ mod status;
 pub(crate) use query_thread::QueryThread;
 pub(crate) use status::member_status;
 
-use super::Responses;
 use super::range_stream::read_error;
 use crate::caller::Credentials;
+use crate::messages::responses::Responses;
 use crate::shared::Shared;
 use crate::slow_requests::has_whole_keys;
-use crate::{rejected, status as to_status};
+use crate::status::{rejected, status as to_status};
 use admission::memory::ConnectionMemory;
 use api::quorate::console::v1::console_server;
 use bytes::Bytes;

@@ -1,10 +1,10 @@
 //! Streams the results of queries that read many keys.
 
 use crate::caller::Credentials;
-use crate::services::Responses;
+use crate::messages::responses::Responses;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
-use crate::status;
+use crate::status::status;
 use admission::memory::{Charge, ConnectionMemory};
 use futures::stream;
 use model::KeyRange;

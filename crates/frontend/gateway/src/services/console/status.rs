@@ -2,7 +2,7 @@
 
 use crate::options::StatusExchange;
 use crate::shared::Shared;
-use crate::status as to_status;
+use crate::status::status as to_status;
 use console::pb::{MemberOverview, MemberStatus, OverviewResponse};
 use futures::future::join_all;
 use model::pb::etcdserverpb::Member;

@@ -5,17 +5,12 @@
 //! a future nor a body of their own: [`direct_calls`] answers them where their request was read.
 
 mod calls;
-mod direct_calls;
+pub(crate) mod direct_calls;
 mod incoming;
 mod keepalive;
-mod kv_calls;
-mod kv_responses;
 mod limits;
-mod request;
-mod request_body;
+pub(crate) mod request;
+pub(crate) mod request_body;
 mod response;
-mod serve;
+pub(super) mod serve;
 mod shared_connection;
-
-pub(crate) use request_body::RequestStream;
-pub(crate) use serve::serve;

@@ -5,8 +5,10 @@ use super::direct_calls::Responses;
 use super::request_body::RequestStream;
 use super::shared_connection::{SharedConnection, State};
 use super::{request, response};
-use crate::body::ClientBody;
-use crate::route::Connection;
+use crate::transport::application::Handler;
+use crate::transport::client::Client;
+use crate::transport::client_body::ClientBody;
+use crate::transport::content_type::is_call;
 use admission::memory::SMALL_BYTES;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
@@ -14,21 +16,22 @@ use http2::{Head, Reason, StreamId};
 use std::sync::Arc;
 
 /// Access to everything that starting a request needs.
-pub(super) struct Incoming<'a> {
-    pub connection: &'a Arc<Connection>,
+pub(super) struct Incoming<'a, H> {
+    pub client: &'a Arc<Client>,
+    pub handler: &'a Arc<H>,
     pub shared: &'a Arc<SharedConnection>,
     pub state: &'a mut State,
     pub calls: &'a mut Calls,
 }
 
-impl Incoming<'_> {
+impl<H: Handler> Incoming<'_, H> {
     /// Returns what a direct call needs to respond.
     pub fn responses(&mut self) -> Responses<'_> {
         Responses {
             http2: &mut self.state.http2,
             calls: self.calls,
             shared: self.shared,
-            connection: self.connection,
+            client: self.client,
         }
     }
 
@@ -36,7 +39,7 @@ impl Incoming<'_> {
     pub fn start(&mut self, stream: StreamId, head: &Head, body: Option<Bytes>) {
         let head_memory = head.memory();
         let charge = match head_memory > SMALL_BYTES {
-            true => self.connection.memory.charge(head_memory).map(Some),
+            true => self.client.memory.charge(head_memory).map(Some),
             false => Ok(None),
         };
         let Ok(charge) = charge else {
@@ -51,11 +54,19 @@ impl Incoming<'_> {
             None => ClientBody::Http2(RequestStream::new(stream, self.shared, self.state)),
         });
         let has_body = request.method() != http::Method::HEAD;
-        let connection = Arc::clone(self.connection);
+        let (client, handler) = (Arc::clone(self.client), Arc::clone(self.handler));
         let shared = Arc::clone(self.shared);
         self.calls.start(stream, async move {
-            let response = connection.handle(request).await;
-            response::send(&connection, &shared, stream, response, has_body).await;
+            if client.backpressure.is_blocked() && is_call(&request) {
+                // Charged while it waits: a client can send thousands of calls without reading.
+                let Ok(_charge) = client.memory.start_call() else {
+                    // Not even the rejections would be read.
+                    return client.memory.evict();
+                };
+                client.backpressure.released().await;
+            }
+            let response = handler.handle(request).await;
+            response::send(&client, &shared, stream, response, has_body).await;
             drop(charge);
         });
     }

@@ -1,17 +1,18 @@
 //! Key-value calls that the task of their connection answers: gets of single keys, puts, deletes, and transactions of
 //! single keys. The services answer all others.
 
-use super::direct_calls::{DirectCalls, Outcome, Responses};
+use super::connection::Connection;
+use super::guard::RpcMetricsGuard;
 use super::kv_responses::reject;
-use super::request::unary_method;
+use super::rpc::{self, AdmissionHeaders};
 use crate::accounting::CallAccount;
 use crate::caller::Credentials;
 use crate::quorum_loss::single_proposal_status;
-use crate::route::{Connection, is_grpc};
-use crate::rpc::{self, AdmissionHeaders};
-use crate::rpc_thread::RpcMetricsGuard;
 use crate::services::reads_one_key;
-use crate::{rejected, status};
+use crate::status::{rejected, status};
+use crate::transport::content_type::is_grpc;
+use crate::transport::http2::direct_calls::{DirectCalls, Outcome, Responses};
+use crate::transport::http2::request::unary_method;
 use admission::memory::CallCharge;
 use api::methods::Method;
 use apply::validate;
@@ -115,7 +116,7 @@ impl KvCalls {
     fn decode(&self, method: Method, head: &Head, message: &[u8]) -> Option<DirectRequest> {
         let kind = request_kind(method)?;
         let shared = &self.connection.rpc_thread.shared;
-        let is_call = self.connection.accepts_grpc() && is_grpc(head.known(Known::ContentType));
+        let is_call = self.connection.client.accepts_grpc() && is_grpc(head.known(Known::ContentType));
         let is_too_large = message.len() > shared.options.message_bytes_max();
         if !is_call || is_too_large || shared.options.print_headers {
             return None;
@@ -147,7 +148,7 @@ impl KvCalls {
         let token = head
             .known(Known::Token)
             .or_else(|| head.known(Known::Authorization));
-        Credentials::new(token, self.connection.certificate_user())
+        Credentials::new(token, self.connection.client.certificate_user())
     }
 
     /// Runs the checks of the services, in the same order.
@@ -163,12 +164,12 @@ impl KvCalls {
             AdmissionHeaders::new(head.known(Known::ClientApiVersion), head.known(Known::HasLeader));
         rpc::admit(
             &connection.rpc_thread,
-            &connection.client,
+            &connection.version,
             request.method,
             headers,
         )?;
         call.admit()?;
-        let charge = connection.memory.start_call()?;
+        let charge = connection.client.memory.start_call()?;
         let admitted = match request.message {
             RequestMessage::Range(range) => {
                 shared.check_range(&range)?;
@@ -215,7 +216,7 @@ impl DirectCalls for KvCalls {
             .counters
             .received(method, 1, message.len() as u64);
         if let Some(accounting) = &self.connection.rpc_thread.shared.accounting {
-            let identity = &self.connection.identity;
+            let identity = &self.connection.client.identity;
             metrics.account = accounting.open(identity, method, direct.user(), metrics.started);
             if let Some(CallAccount {
                 audited: Some(audited),

@@ -1,28 +1,28 @@
 //! Sends responses.
 
 use super::shared_connection::SharedConnection;
-use crate::body::ResponseBody;
-use crate::quorum_loss;
-use crate::route::Connection;
+use crate::transport::client::Client;
+use crate::transport::refusal;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use http_body::Body;
 use http2::{Reason, StreamId};
 use std::future::poll_fn;
 use std::pin::pin;
+use tonic::Status;
 
 /// Sends a response. Polls its body only while the client accepts data, so that it holds no more than one frame. Without
 /// `has_body`, sends only the headers, as for a HEAD request.
 pub(super) async fn send(
-    client: &Connection,
+    client: &Client,
     connection: &SharedConnection,
     stream: StreamId,
-    response: Response<ResponseBody>,
+    response: Response<impl Body<Data = Bytes, Error = Status>>,
     has_body: bool,
 ) {
     let (mut parts, body) = response.into_parts();
-    if parts.extensions.get().is_some_and(quorum_loss::is_refusal) {
-        quorum_loss::refuse(stream, &mut connection.lock().http2, client);
+    if parts.extensions.get().is_some_and(refusal::is_refusal) {
+        refusal::refuse(stream, &mut connection.lock().http2, client);
         return connection.task.wake();
     }
     let mut body = pin!(body);

@@ -1,9 +1,11 @@
 //! Limits of a connection.
 
 use super::request;
-use crate::route::Connection;
 use crate::socket::AllowedProtocols;
+use crate::transport::client::Client;
 
+/// Output that the client has not read, from which on no further input is processed.
+pub(super) const OUTPUT_MAX: usize = 256 << 10;
 /// Bytes that a client may send on a stream before the handler has read them. The memory account counts them for streams
 /// without a reader (see [`admission::memory::UNREAD_BYTES`]). 64 KiB allow 64 MB/s per stream on a network with a latency of a
 /// millisecond.
@@ -17,11 +19,11 @@ const HEADERS_BYTES_MAX: u32 = 256 * 1024;
 const CONCURRENT_STREAMS_DEFAULT: u32 = 10_000;
 
 /// Returns the limits for a new connection.
-pub(super) fn limits(connection: &Connection) -> http2::Options {
-    let options = &connection.rpc_thread.shared.options;
+pub(super) fn limits(client: &Client) -> http2::Options {
+    let options = &client.transport.options;
     // etcd serves gRPC over TLS through another HTTP server if the port also accepts other requests, and that one does not
     // limit pings. Its users have clients that ping every second.
-    let limits_pings = connection.certificate.is_none() || connection.protocols == AllowedProtocols::Grpc;
+    let limits_pings = client.certificate.is_none() || client.protocols == AllowedProtocols::Grpc;
     http2::Options {
         unary_methods: request::unary_methods(),
         concurrent_streams_max: match options.concurrent_streams_max {

@@ -1,11 +1,12 @@
 //! Responses to the calls of [`KvCalls`].
 
-use super::direct_calls::Responses;
+use super::guard::RpcMetricsGuard;
 use super::kv_calls::{KvCalls, OpenCall, OpenRead};
-use crate::quorum_loss;
-use crate::rpc_thread::RpcMetricsGuard;
+use crate::messages::unary;
 use crate::services::unexpected_response;
-use crate::{status, unary};
+use crate::status::status;
+use crate::transport::http2::direct_calls::Responses;
+use crate::transport::refusal;
 use api::methods::Method;
 use bytes::BufMut;
 use http2::StreamId;
@@ -57,7 +58,7 @@ impl KvCalls {
         call.metrics.charge(response_bytes as u64);
         let stats = call.stats.take();
         call.metrics
-            .end_with(code, Some(&self.connection.memory), || stats);
+            .end_with(code, Some(&self.connection.client.memory), || stats);
         call.metrics.set_response_bytes(|| response_bytes);
     }
 
@@ -118,7 +119,8 @@ impl KvCalls {
             } = read;
             call.metrics.charge(response_bytes as u64);
             let stats = || Some(self.pending.read_stats(&request, &caller));
-            call.metrics.end_with(code, Some(&self.connection.memory), stats);
+            call.metrics
+                .end_with(code, Some(&self.connection.client.memory), stats);
             call.metrics.set_response_bytes(|| response_bytes);
         }
     }
@@ -213,7 +215,7 @@ fn end(stream: StreamId, sent: Result<usize, Status>, responses: &mut Responses<
         Ok(0) => Code::Cancelled,
         Ok(_) => Code::Ok,
         Err(status) => {
-            match quorum_loss::is_refusal(&status) {
+            match refusal::is_refusal(&status) {
                 true => responses.refuse(stream),
                 false => responses.respond_error(stream, status.code() as u32, status.message()),
             }

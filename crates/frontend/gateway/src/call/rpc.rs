@@ -1,29 +1,29 @@
 //! Dispatches a gRPC request to its handler, after the checks that apply to all calls, in etcd's order.
 
-use crate::body::{ClientBody, GrpcBody, RequestBody, RequestSource, ResponseBody, RpcBody};
+use super::client_version::ClientVersion;
+use super::connection::Connection;
+use super::guard::RpcMetricsGuard;
+use super::response_body::{ResponseBody, RpcBody};
+use super::termination::stream_termination;
 use crate::caller::Credentials;
-use crate::metrics::VersionCounters;
+use crate::messages::grpc_body::GrpcBody;
+use crate::messages::request_body::{RequestBody, RequestSource};
+use crate::messages::unary;
 use crate::quorum_loss;
-use crate::rejected;
-use crate::rpc_thread::{RpcMetricsGuard, RpcThread};
+use crate::rpc_thread::RpcThread;
 use crate::services::ResponseFuture;
-use crate::termination::stream_termination;
-use crate::unary;
-use admission::client_identity::ClientIdentity;
-use admission::memory::ConnectionMemory;
+use crate::status::rejected;
+use crate::transport::client_body::ClientBody;
+use crate::transport::refusal::refusal;
 use api::methods::{Kind, Method, Service};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body_util::Full;
 use model::Rejection;
 use node::RequestStats;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
-
-/// Counters for the client version that the connection's first call sent. A client does not change its version.
-#[derive(Default)]
-pub(crate) struct ClientVersion(OnceLock<(Option<Box<[u8]>>, VersionCounters)>);
 
 /// Headers that decide whether a call is admitted.
 #[derive(Clone, Copy)]
@@ -50,13 +50,9 @@ impl<'a> AdmissionHeaders<'a> {
 }
 
 /// Handles a gRPC call.
-pub(crate) async fn call(
-    rpc_thread: Arc<RpcThread>,
-    client: &ClientVersion,
-    identity: &Arc<ClientIdentity>,
-    memory: &Arc<ConnectionMemory>,
-    request: Request<RequestSource>,
-) -> Response<ResponseBody> {
+pub(crate) async fn call(connection: &Connection, request: Request<RequestSource>) -> Response<ResponseBody> {
+    let rpc_thread = &connection.rpc_thread;
+    let (identity, memory) = (&connection.client.identity, &connection.client.memory);
     let method = match Method::find(request.uri().path()) {
         Ok(method) => method,
         Err(unknown) => return error_response(Status::unimplemented(unknown.0)),
@@ -66,17 +62,17 @@ pub(crate) async fn call(
         return error_response(Status::unimplemented(unknown));
     }
     let trace_parent = || request.headers().get("traceparent").map(HeaderValue::as_bytes);
-    let mut call = RpcMetricsGuard::start(Arc::clone(&rpc_thread), method, trace_parent);
+    let mut call = RpcMetricsGuard::start(Arc::clone(rpc_thread), method, trace_parent);
     if let Some(accounting) = &rpc_thread.shared.accounting {
         let credentials = Credentials::from_headers(request.headers(), request.extensions());
-        let account =
-            accounting.open_with_credentials(&rpc_thread.shared, identity, method, credentials, call.started);
-        // Boxed, because the state of all other calls would grow.
-        call.account = Box::pin(account).await;
+        // Boxed, because the state of all other calls would grow. Invalid credentials are reported by the handler.
+        let caller = Box::pin(rpc_thread.shared.identify(&credentials)).await;
+        let user = caller.map(|caller| caller.username).unwrap_or_default();
+        call.account = accounting.open(identity, method, &user, call.started);
     }
     let headers = AdmissionHeaders::of(request.headers());
     let needs_leader = headers.needs_leader;
-    let admitted = admit(&rpc_thread, client, method, headers)
+    let admitted = admit(rpc_thread, &connection.version, method, headers)
         .and_then(|()| call.admit())
         .and_then(|()| memory.start_call());
     let response = match admitted {
@@ -92,10 +88,10 @@ pub(crate) async fn call(
             let timeout = timeout(request.headers());
             let account = call.account.clone();
             let request = request.map(|source| {
-                let rpc_thread = Arc::clone(&rpc_thread);
+                let rpc_thread = Arc::clone(rpc_thread);
                 RequestBody::new(source, rpc_thread, Arc::clone(memory), method, account)
             });
-            let mut response = rpc_thread.services.call(method, request);
+            let mut response = connection.services.call(method, request);
             if let Some(span) = call.span() {
                 response = Box::pin(node::with_span(span, response));
             }
@@ -137,7 +133,7 @@ pub(crate) fn admit(
     }
     client.count(rpc_thread, method, headers.version)?;
     if rpc_thread.shared.quorum_loss.is_lost() && quorum_loss::needs_quorum(method) {
-        return Err(quorum_loss::refusal());
+        return Err(refusal());
     }
     if headers.needs_leader && node.leader().is_none() {
         return Err(rejected(Rejection::NoLeader));
@@ -150,42 +146,6 @@ pub(crate) fn admit(
 fn is_served_by_learners(method: Method) -> bool {
     matches!(method, Method::Status | Method::Range | Method::Snapshot)
         || method.service() == Service::Console
-}
-
-impl ClientVersion {
-    fn count(&self, rpc_thread: &RpcThread, method: Method, version: Option<&[u8]>) -> Result<(), Status> {
-        let (known, counters) = match self.0.get() {
-            Some(known) => known,
-            None => {
-                check_text(version)?;
-                self.0
-                    .get_or_init(|| (version.map(Box::from), rpc_thread.shared.metrics.version(version)))
-            }
-        };
-        if known.as_deref() == version {
-            counters.count(method);
-        } else {
-            check_text(version)?;
-            rpc_thread.shared.metrics.version(version).count(method);
-        }
-        Ok(())
-    }
-}
-
-fn check_text(version: Option<&[u8]>) -> Result<(), Status> {
-    match version.map(std::str::from_utf8) {
-        Some(Err(_)) => Err(rejected(Rejection::InvalidClientApiVersion)),
-        _ => Ok(()),
-    }
-}
-
-impl VersionCounters {
-    fn count(&self, method: Method) {
-        match method.kind() {
-            Kind::Unary => self.unary.inc(),
-            _ => self.stream.inc(),
-        }
-    }
 }
 
 /// Parses the client's `grpc-timeout` header: digits and a unit. An invalid value means no timeout.
@@ -212,7 +172,7 @@ async fn with_timeout(timeout: Option<Duration>, response: ResponseFuture) -> Re
         None => response.await,
         Some(timeout) => match tokio::time::timeout(timeout, response).await {
             Ok(response) => response,
-            Err(_) => unary::error_response(crate::status(node::Error::DeadlineExceeded)),
+            Err(_) => unary::error_response(crate::status::status(node::Error::DeadlineExceeded)),
         },
     }
 }

@@ -1,7 +1,7 @@
 //! Encodes the responses of a watch stream. tonic would copy every event into a buffer per watcher. Here, events
 //! encoded once for many watchers are sent without a copy.
 
-use crate::services::Responses;
+use crate::messages::responses::Responses;
 use bytes::{BufMut, Bytes, BytesMut};
 use http::HeaderMap;
 use http_body::Frame;
@@ -98,7 +98,7 @@ impl LongLivedBody {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grpc_frames::GrpcFrameParser;
+    use crate::transport::grpc_frames::GrpcFrameParser;
     use futures::stream;
     use model::pb::etcdserverpb::WatchResponse;
     use std::task::Waker;

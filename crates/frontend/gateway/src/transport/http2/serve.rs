@@ -4,11 +4,10 @@ use super::calls::{Call, Calls};
 use super::direct_calls::{DirectCalls, Outcome, Responses};
 use super::incoming::Incoming;
 use super::keepalive::{Due, Keepalive};
-use super::kv_calls::KvCalls;
-use super::limits::limits;
+use super::limits::{OUTPUT_MAX, limits};
 use super::shared_connection::SharedConnection;
-use crate::route::Connection;
-use crate::shared::Phase;
+use crate::transport::application::Handler;
+use crate::transport::client::{Client, Phase};
 use bytes::Bytes;
 use http2::{Event, FRAME_LEN_MAX, Reason};
 use std::cell::Cell;
@@ -23,8 +22,6 @@ use tokio::time::Instant;
 
 /// Size of the read buffer. Holds the requests of several hundred small calls.
 const INPUT_LEN: usize = 64 << 10;
-/// Output that the client has not read, from which on no further input is processed.
-pub(super) const OUTPUT_MAX: usize = 256 << 10;
 /// Maximum number of slices in one write. A large frame takes two.
 const SLICES_MAX: usize = 16;
 /// Rounds of reading and writing before other connections get their turn.
@@ -39,13 +36,13 @@ thread_local! {
 }
 
 /// Serves an HTTP/2 connection until one side ends it. `input` has been received already.
-pub(crate) async fn serve<S>(connection: Arc<Connection>, socket: S, input: Vec<u8>)
+pub(crate) async fn serve<S>(client: Arc<Client>, handler: Arc<impl Handler>, socket: S, input: Vec<u8>)
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let mut phase = connection.rpc_thread.shared.phase.clone();
-    let memory = Arc::clone(&connection.memory);
-    let mut task = Task::new(connection, socket, input);
+    let mut phase = client.transport.phase.subscribe();
+    let memory = Arc::clone(&client.memory);
+    let mut task = Task::new(client, handler, socket, input);
     let ended = tokio::select! {
         ended = poll_fn(|cx| task.poll(cx)) => Some(ended),
         _ = phase.wait_for(|phase| *phase != Phase::Serving) => None,
@@ -81,8 +78,9 @@ impl From<io::Error> for Ended {
     }
 }
 
-struct Task<S> {
-    connection: Arc<Connection>,
+struct Task<S, H> {
+    client: Arc<Client>,
+    handler: Arc<H>,
     socket: S,
     shared: Arc<SharedConnection>,
     calls: Calls,
@@ -96,15 +94,15 @@ struct Task<S> {
     keepalive: Keepalive,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
-    fn new(connection: Arc<Connection>, socket: S, input: Vec<u8>) -> Task<S> {
-        let options = &connection.rpc_thread.shared.options;
-        let shared = SharedConnection::new(http2::Connection::new(&limits(&connection)));
+impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
+    fn new(client: Arc<Client>, handler: Arc<H>, socket: S, input: Vec<u8>) -> Task<S, H> {
+        let options = &client.transport.options;
+        let shared = SharedConnection::new(http2::Connection::new(&limits(&client)));
         Task {
             socket,
             calls: Calls::new(Arc::clone(&shared.task)),
             shared,
-            direct: Box::new(KvCalls::new(Arc::clone(&connection))),
+            direct: Arc::clone(&handler).direct_calls(),
             has_input: !input.is_empty(),
             input,
             is_blocked: false,
@@ -113,7 +111,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 options.keepalive_timeout,
                 Instant::now(),
             ),
-            connection,
+            client,
+            handler,
         }
     }
 
@@ -179,7 +178,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             http2: &mut state.http2,
             calls: &mut self.calls,
             shared: &self.shared,
-            connection: &self.connection,
+            client: &self.client,
         };
         self.direct.poll(cx, &mut responses);
     }
@@ -224,7 +223,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 Err(error) => break Err(error),
             };
             let mut incoming = Incoming {
-                connection: &self.connection,
+                client: &self.client,
+                handler: &self.handler,
                 shared: &self.shared,
                 state: &mut state,
                 calls: &mut self.calls,
@@ -296,7 +296,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             is_blocked = true;
         }
         self.is_blocked = is_blocked;
-        self.connection.backpressure.set(is_blocked);
+        self.client.backpressure.set(is_blocked);
         Ok(())
     }
 
@@ -357,7 +357,7 @@ fn larger(a: Vec<u8>, b: Vec<u8>) -> Vec<u8> {
     }
 }
 
-impl<S> Drop for Task<S> {
+impl<S, H> Drop for Task<S, H> {
     fn drop(&mut self) {
         // Bodies can be read by other tasks.
         self.shared.lock().close();

@@ -3,7 +3,8 @@
 //! tonic treats them as streams of one message, with the buffers, decoders and boxes of a stream. Here the request is
 //! decoded in place from the connection's bytes. The response is encoded once, into a buffer of exactly its size.
 
-use crate::body::{GrpcBody, RequestBody};
+use crate::messages::grpc_body::GrpcBody;
+use crate::messages::request_body::RequestBody;
 use admission::memory::Charge;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::{HeaderValue, Request, Response, header};

@@ -1,10 +1,11 @@
 //! Unary calls that are answered by the task of their connection, without a future, a channel or a body of their own.
 
 use super::calls::Calls;
+use super::limits::OUTPUT_MAX;
 use super::response;
-use super::serve::OUTPUT_MAX;
 use super::shared_connection::SharedConnection;
-use crate::quorum_loss;
+use crate::transport::client::Client;
+use crate::transport::refusal;
 use bytes::{BufMut, Bytes};
 use http2::{Connection, StreamId, UnaryRequest};
 use std::sync::Arc;
@@ -37,12 +38,27 @@ pub(crate) trait DirectCalls: Send {
     fn poll(&mut self, cx: &mut Context<'_>, responses: &mut Responses<'_>);
 }
 
+/// Leaves all calls to the services.
+pub(crate) struct NoDirectCalls;
+
+impl DirectCalls for NoDirectCalls {
+    fn call(&mut self, _: &UnaryRequest<'_>, _: &mut Responses<'_>) -> Outcome {
+        Outcome::Declined
+    }
+
+    fn cancel(&mut self, _: StreamId) {}
+
+    fn end_batch(&mut self) {}
+
+    fn poll(&mut self, _: &mut Context<'_>, _: &mut Responses<'_>) {}
+}
+
 /// Takes the responses of direct calls.
 pub(crate) struct Responses<'a> {
     pub(super) http2: &'a mut Connection,
     pub(super) calls: &'a mut Calls,
     pub(super) shared: &'a Arc<SharedConnection>,
-    pub(super) connection: &'a crate::route::Connection,
+    pub(super) client: &'a Client,
 }
 
 impl Responses<'_> {
@@ -70,13 +86,13 @@ impl Responses<'_> {
         len: usize,
         write: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), Status> {
-        let charge = self.connection.memory.start_call()?;
+        let charge = self.client.memory.start_call()?;
         let mut framed = Vec::with_capacity(5 + len);
         framed.put_u8(0);
         // The caller has checked the length.
         framed.put_u32(len as u32);
         write(&mut framed);
-        let message = self.connection.memory.track(Bytes::from(framed))?;
+        let message = self.client.memory.track(Bytes::from(framed))?;
         let shared = Arc::clone(self.shared);
         self.calls.start(stream, async move {
             response::send_message(&shared, stream, message).await;
@@ -87,7 +103,7 @@ impl Responses<'_> {
 
     /// Refuses a request that was not processed, so that its client repeats it at another member.
     pub fn refuse(&mut self, stream: StreamId) {
-        quorum_loss::refuse(stream, self.http2, self.connection);
+        refusal::refuse(stream, self.http2, self.client);
     }
 
     /// Writes the response to a failed call. `code` is a gRPC code.

@@ -1,7 +1,8 @@
 //! Decides when the server ends a stream.
 
 use crate::quorum_loss;
-use crate::shared::{Phase, Shared};
+use crate::shared::Shared;
+use crate::transport::client::Phase;
 use api::methods::Method;
 use model::Rejection;
 use std::future::Future;
@@ -37,11 +38,11 @@ pub(crate) fn stream_termination(
             let _ = phase
                 .wait_for(|phase| *phase == last_phase || *phase == Phase::Closed)
                 .await;
-            crate::rejected(Rejection::Stopped)
+            crate::status::rejected(Rejection::Stopped)
         };
         let lost = async move {
             match needs_leader && leaderless.wait_for(|leaderless| *leaderless).await.is_ok() {
-                true => crate::rejected(Rejection::NoLeader),
+                true => crate::status::rejected(Rejection::NoLeader),
                 false => std::future::pending().await,
             }
         };
@@ -60,7 +61,7 @@ pub(crate) fn stream_termination(
                 Some(timeout) => tokio::time::sleep(timeout).await,
                 None => std::future::pending().await,
             }
-            crate::status(node::Error::DeadlineExceeded)
+            crate::status::status(node::Error::DeadlineExceeded)
         };
         tokio::select! {
             status = drained => status,

@@ -1,0 +1,16 @@
+//! State of the calls of one connection.
+
+use super::client_version::ClientVersion;
+use crate::rpc_thread::RpcThread;
+use crate::services::Services;
+use crate::transport::client::Client;
+use std::sync::Arc;
+
+/// State shared by all requests of one connection. A WebSocket keeps a clone after the HTTP connection has ended.
+#[derive(Clone)]
+pub(crate) struct Connection {
+    pub client: Arc<Client>,
+    pub rpc_thread: Arc<RpcThread>,
+    pub services: Arc<Services>,
+    pub version: ClientVersion,
+}

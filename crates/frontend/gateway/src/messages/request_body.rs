@@ -1,0 +1,131 @@
+//! Requests on their way to handlers.
+
+use crate::accounting::CallAccount;
+use crate::caller::Credentials;
+use crate::rpc_thread::RpcThread;
+use crate::transport::client_body::ClientBody;
+use crate::transport::limited_body::LimitedBody;
+use admission::memory::{Charge, ConnectionMemory};
+use api::methods::Method;
+use bytes::Bytes;
+use http_body::{Body, Frame, SizeHint};
+use http_body_util::combinators::UnsyncBoxBody;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tonic::Status;
+
+/// Source of a call's request bytes.
+pub(crate) enum RequestSource {
+    /// A client's connection.
+    Wire(ClientBody),
+    /// The JSON gateway.
+    Json(UnsyncBoxBody<Bytes, Status>),
+}
+
+impl Body for RequestSource {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        match self.get_mut() {
+            RequestSource::Wire(body) => Pin::new(body).poll_frame(cx),
+            RequestSource::Json(body) => Pin::new(body).poll_frame(cx),
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            RequestSource::Wire(body) => body.is_end_stream(),
+            RequestSource::Json(body) => body.is_end_stream(),
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            RequestSource::Wire(body) => body.size_hint(),
+            RequestSource::Json(body) => body.size_hint(),
+        }
+    }
+}
+
+/// The request messages of a call. Counts them, and rejects messages that are too large.
+pub(crate) struct RequestBody {
+    body: LimitedBody<RequestSource>,
+    rpc_thread: Arc<RpcThread>,
+    method: Method,
+    account: Option<Arc<CallAccount>>,
+}
+
+impl RequestBody {
+    pub fn new(
+        source: RequestSource,
+        rpc_thread: Arc<RpcThread>,
+        memory: Arc<ConnectionMemory>,
+        method: Method,
+        account: Option<Arc<CallAccount>>,
+    ) -> RequestBody {
+        let bytes_max = rpc_thread.shared.options.message_bytes_max();
+        RequestBody {
+            body: LimitedBody::new(source, method.kind(), bytes_max, memory),
+            rpc_thread,
+            method,
+            account,
+        }
+    }
+
+    /// Returns the account of the call, if it has one.
+    pub fn account(&self) -> Option<&Arc<CallAccount>> {
+        self.account.as_ref()
+    }
+
+    /// Returns the charge for the request, to be held until it has been handled.
+    pub fn take_charge(&mut self) -> Option<Charge> {
+        self.body.take_charge()
+    }
+
+    /// Returns the account of the connection that the request came from.
+    pub fn memory(&self) -> &Arc<ConnectionMemory> {
+        self.body.memory()
+    }
+
+    /// Rejects a caller without valid credentials before the rest of a large request is received.
+    pub fn check_caller(
+        &self,
+        parts: &http::request::Parts,
+        message_len: usize,
+    ) -> impl Future<Output = Result<(), Status>> + Send + use<> {
+        let is_login = self.method == Method::Authenticate;
+        let credentials = Credentials::from_headers(&parts.headers, &parts.extensions);
+        let shared = Arc::clone(&self.rpc_thread.shared);
+        async move {
+            shared
+                .check_large_request(credentials, is_login, message_len)
+                .await
+        }
+    }
+}
+
+impl Body for RequestBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let this = self.get_mut();
+        this.body.poll_counted(cx, |data, stats| {
+            let counters = &this.rpc_thread.counters;
+            counters.received(this.method, stats.messages, stats.bytes);
+            if let Some(account) = &this.account {
+                account.receive(data, stats.bytes);
+            }
+        })
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

@@ -1,0 +1,87 @@
+//! State of the transport, and of each of its connections.
+
+use super::departures::Departures;
+use crate::backpressure::Backpressure;
+use crate::options::Options;
+use crate::socket::{AllowedProtocols, ClientCertificate};
+use admission::client_identity::{CertificateName, ClientIdentity};
+use admission::memory::{ConnectionMemory, MemoryAccount};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, watch};
+
+/// Phase of the shutdown.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Phase {
+    /// Shutdown has not begun.
+    Serving,
+    /// No connections are accepted, long-lived streams are terminated, other calls can finish.
+    Draining,
+    /// All remaining connections are closed.
+    Closed,
+}
+
+/// State shared by all connections.
+pub(crate) struct Transport {
+    pub options: Options,
+    pub phase: watch::Sender<Phase>,
+    /// Memory that clients make this server hold.
+    pub memory: Arc<MemoryAccount>,
+    pub(super) departures: Mutex<Departures>,
+}
+
+impl Transport {
+    pub fn new(options: Options) -> Arc<Transport> {
+        Arc::new(Transport {
+            memory: MemoryAccount::new(options.client_memory_max),
+            options,
+            phase: watch::Sender::new(Phase::Serving),
+            departures: Mutex::default(),
+        })
+    }
+}
+
+/// The client of one connection.
+pub(crate) struct Client {
+    pub transport: Arc<Transport>,
+    pub protocols: AllowedProtocols,
+    /// Result of the TLS handshake; `None` for plain text.
+    pub certificate: Option<ClientCertificate>,
+    pub identity: Arc<ClientIdentity>,
+    /// Memory that the client makes this server hold.
+    pub memory: Arc<ConnectionMemory>,
+    /// Delays calls while the client does not read from its socket.
+    pub(super) backpressure: Backpressure,
+    /// Count the connection as open.
+    pub(super) _guards: (ConnectionGuard, OwnedSemaphorePermit),
+}
+
+impl Client {
+    /// Returns whether the connection's listener accepts gRPC calls.
+    pub fn accepts_grpc(&self) -> bool {
+        matches!(self.protocols, AllowedProtocols::All | AllowedProtocols::Grpc)
+    }
+
+    /// Returns the user that the client's certificate names, if certificates identify users.
+    pub fn certificate_user(&self) -> Option<&CertificateName> {
+        let names_users = self.transport.options.certificate_users;
+        let certificate = self.certificate.as_ref().filter(|_| names_users);
+        certificate.and_then(|certificate| certificate.name.as_ref())
+    }
+}
+
+/// Counts one open connection of a thread until dropped.
+pub(super) struct ConnectionGuard(Arc<watch::Sender<usize>>);
+
+impl ConnectionGuard {
+    pub fn new(connections: &Arc<watch::Sender<usize>>) -> ConnectionGuard {
+        connections.send_modify(|count| *count += 1);
+        ConnectionGuard(Arc::clone(connections))
+    }
+}
+
+impl Drop for ConnectionGuard {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
+    }
+}

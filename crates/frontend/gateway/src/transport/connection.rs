@@ -1,0 +1,134 @@
+//! The way of a connection from its socket to its protocol.
+
+use super::application::{Application, Handler};
+use super::client::{Client, ConnectionGuard, Phase, Transport};
+use super::client_body::ClientBody;
+use super::protocol::{self, Protocol, Rewound};
+use super::{http2, refusal};
+use crate::backpressure::Backpressure;
+use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, Socket};
+use admission::client_identity::ClientIdentity;
+use http::Request;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use std::convert::Infallible;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// Time limit for a TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time limit for the first bytes of a connection, which identify its protocol.
+const PREFACE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time limit for the headers of an HTTP/1 request.
+const HTTP1_HEADERS_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// An accepted connection on its way to an RPC thread.
+pub(super) struct AcceptedConnection {
+    pub socket: Accepted,
+    pub protocols: AllowedProtocols,
+    pub handshake: Handshake,
+    pub guard: ConnectionGuard,
+    pub connection_permit: OwnedSemaphorePermit,
+}
+
+/// Serves one connection until it closes.
+pub(super) async fn connection<A: Application>(
+    transport: Arc<Transport>,
+    application: Arc<A>,
+    accepted: AcceptedConnection,
+) {
+    let guards = (accepted.guard, accepted.connection_permit);
+    let from = accepted.socket.from();
+    let ip = accepted.socket.client();
+    let (socket, certificate) = match secure(accepted.socket, accepted.handshake).await {
+        Ok(secured) => secured,
+        // Port scans and TCP health checks connect without a handshake: warnings about them would fill the log.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+            tracing::debug!("remote-addr" = from, %error, "rejected connection on client endpoint");
+            return;
+        }
+        Err(error) => {
+            tracing::warn!(
+                "remote-addr" = from,
+                error = error.to_string(),
+                "rejected connection on client endpoint"
+            );
+            return;
+        }
+    };
+    let mut phase = transport.phase.subscribe();
+    let memory = transport.memory.connect(ip);
+    let name = certificate
+        .as_ref()
+        .and_then(|certificate| certificate.name.as_ref());
+    let identity = ClientIdentity::new(from, ip, name.map(|name| Arc::clone(&name.0)));
+    let client = Arc::new(Client {
+        transport,
+        protocols: accepted.protocols,
+        certificate,
+        identity: Arc::new(identity),
+        memory,
+        backpressure: Backpressure::default(),
+        _guards: guards,
+    });
+    let handler = Arc::new(application.connect(Arc::clone(&client)));
+    let mut socket = socket;
+    let detected = tokio::select! {
+        detected = tokio::time::timeout(PREFACE_TIMEOUT, protocol::detect(&mut socket)) => detected,
+        _ = phase.wait_for(|phase| *phase != Phase::Serving) => return,
+    };
+    match detected {
+        Ok(Ok((Protocol::Http2, mut received))) => {
+            if !(handler.is_refusing()
+                && refusal::rejects_connection(&client, &mut socket, &mut received).await)
+            {
+                http2::serve::serve(client, handler, socket, received).await;
+            }
+        }
+        Ok(Ok((Protocol::Http1, received))) => {
+            serve_http1(&client, handler, Rewound::new(received, socket)).await
+        }
+        // Idle connections, and those that the client has closed.
+        Ok(Err(_)) | Err(_) => {}
+    }
+}
+
+async fn serve_http1(client: &Client, handler: Arc<impl Handler>, socket: Rewound<Socket>) {
+    let mut phase = client.transport.phase.subscribe();
+    let memory = &client.memory;
+    let service = service_fn(move |request: Request<Incoming>| {
+        let handler = Arc::clone(&handler);
+        async move { Ok::<_, Infallible>(handler.handle(request.map(ClientBody::Http1)).await) }
+    });
+    let mut builder = http1::Builder::new();
+    builder
+        .timer(TokioTimer::new())
+        .header_read_timeout(HTTP1_HEADERS_TIMEOUT);
+    let mut served = pin!(
+        builder
+            .serve_connection(TokioIo::new(socket), service)
+            .with_upgrades()
+    );
+    tokio::select! {
+        // Connection errors are the client's concern and are not logged.
+        _ = served.as_mut() => return,
+        _ = phase.wait_for(|phase| *phase != Phase::Serving) => {}
+        () = memory.evicted() => return,
+    };
+    served.as_mut().graceful_shutdown();
+    tokio::select! {
+        _ = served => {}
+        () = memory.evicted() => {}
+        _ = phase.wait_for(|phase| *phase == Phase::Closed) => {}
+    }
+}
+
+async fn secure(socket: Accepted, handshake: Handshake) -> io::Result<(Socket, Option<ClientCertificate>)> {
+    let socket = socket.into_socket()?;
+    tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake.perform(socket)).await?
+}

@@ -1,0 +1,106 @@
+//! Refuses requests that were not processed, so that their clients repeat them at another server. The module
+//! `quorum_loss` decides when.
+
+use super::client::Client;
+use crate::status::rejected;
+use http2::StreamId;
+use model::Rejection;
+use std::error::Error;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::time::Instant;
+use tonic::Status;
+
+/// Time within which clients send a request that do not wait for the server's settings.
+const EARLY_REQUEST_TIME: Duration = Duration::from_millis(100);
+
+/// Maximum length of the frames before the first request. Clients send some settings.
+const EARLY_BYTES_MAX: usize = 16 << 10;
+
+/// Refuses a request that was not processed, and sends its client to another member.
+pub(crate) fn refuse(stream: StreamId, http2: &mut http2::Connection, client: &Client) {
+    if http2.refuse(stream) {
+        let departures = &client.transport.departures;
+        departures.lock().add(client.memory.client(), Instant::now());
+    }
+}
+
+/// Returns whether a new HTTP/2 connection must be closed, because its client was sent away a moment ago, and waits for the
+/// server's settings before it sends requests. Appends what it reads to `received`.
+pub(crate) async fn rejects_connection(
+    client: &Client,
+    socket: &mut (impl AsyncRead + Unpin),
+    received: &mut Vec<u8>,
+) -> bool {
+    let departures = &client.transport.departures;
+    let was_sent_away = departures.lock().take(client.memory.client(), Instant::now());
+    if !was_sent_away {
+        return false;
+    }
+    let request = async {
+        while !has_request(received) {
+            if !matches!(socket.read_buf(received).await, Ok(1..)) {
+                return;
+            }
+        }
+    };
+    tokio::time::timeout(EARLY_REQUEST_TIME, request).await.is_err()
+}
+
+/// Returns whether the first bytes of a connection contain a request, or more than a client sends before one.
+fn has_request(received: &[u8]) -> bool {
+    const FRAME_HEADER: usize = 9;
+    const HEADERS: u8 = 1;
+    let mut frames = received.get(http2::PREFACE.len()..).unwrap_or_default();
+    while let [a, b, c, kind, ..] = *frames {
+        if kind == HEADERS {
+            return true;
+        }
+        let len = u32::from_be_bytes([0, a, b, c]) as usize;
+        frames = frames.get(FRAME_HEADER + len..).unwrap_or_default();
+    }
+    received.len() > EARLY_BYTES_MAX
+}
+
+/// Marks the status of a request that was not processed. Only such a request may be refused at the level of HTTP/2.
+#[derive(Debug)]
+struct NotProcessed;
+
+impl fmt::Display for NotProcessed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the request was not processed")
+    }
+}
+
+impl Error for NotProcessed {}
+
+/// Returns the status of a refused request. JSON clients see it, and gRPC clients a reset stream.
+pub(crate) fn refusal() -> Status {
+    let mut status = rejected(Rejection::NoLeader);
+    status.set_source(Arc::new(NotProcessed));
+    status
+}
+
+/// Returns whether a status comes from [`refusal`].
+pub(crate) fn is_refusal(status: &Status) -> bool {
+    status.source().is_some_and(|source| source.is::<NotProcessed>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Catches: a client that does not wait for settings loses its write together with the connection.
+    #[test]
+    fn requests_are_found_behind_settings() {
+        let settings = [0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 0, 1, 0, 0];
+        let mut received = [http2::PREFACE, &settings].concat();
+        assert!(!has_request(&received));
+        received.extend([0, 0, 9, 1, 4]);
+        assert!(has_request(&received));
+        assert!(!has_request(&received[..30]));
+        assert!(has_request(&vec![0; EARLY_BYTES_MAX + 100]));
+    }
+}

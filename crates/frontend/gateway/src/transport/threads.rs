@@ -1,0 +1,189 @@
+//! Accepts connections, distributes them over the RPC threads, and drains them on shutdown.
+//!
+//! Each accepted socket goes to the thread with the fewest connections. The kernel could distribute them
+//! (SO_REUSEPORT), but it uses a hash of the addresses. etcd's clients are few and long-lived: with ten of them, one
+//! thread of four would sometimes serve none.
+
+use super::application::Application;
+use super::client::{ConnectionGuard, Phase, Transport};
+use super::connection::{AcceptedConnection, connection};
+use crate::error::Error;
+use crate::socket::Listener;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::JoinSet;
+
+/// Number of accepted sockets that can wait for an RPC thread.
+const ACCEPT_QUEUE_LEN: usize = 128;
+/// Pause after a failed accept, for example because file descriptors have run out.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Serves the listeners until `shutdown` resolves, then drains. Each of the `applications` gets a thread.
+pub(crate) async fn serve<A: Application>(
+    transport: Arc<Transport>,
+    applications: Vec<A>,
+    listeners: Vec<Listener>,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    let options = &transport.options;
+    let connection_limit = Arc::new(Semaphore::new(
+        options.connections_max.clamp(1, Semaphore::MAX_PERMITS),
+    ));
+    let threads = Threads::start(&transport, applications)?;
+    let mut tasks = JoinSet::new();
+    let workers = Arc::new(threads.workers);
+    for listener in listeners {
+        tasks.spawn(accept(
+            listener,
+            Arc::clone(&workers),
+            Arc::clone(&connection_limit),
+        ));
+    }
+    // Also closes all connections if the caller drops this future.
+    let closing = CloseOnDrop(&transport);
+    shutdown.await;
+    // Stops the accept tasks, which closes the listeners.
+    tasks.shutdown().await;
+    drop(workers);
+    transport.phase.send_replace(Phase::Draining);
+    if tokio::time::timeout(options.drain_timeout, wait_until_drained(&threads.connections))
+        .await
+        .is_err()
+    {
+        tracing::warn!("drain timeout expired; closing remaining client connections");
+    }
+    drop(closing);
+    // The threads observe the phase at once. Their runtimes drop the remaining tasks.
+    let _ = tokio::task::spawn_blocking(move || {
+        threads.handles.into_iter().for_each(|thread| drop(thread.join()));
+    })
+    .await;
+    Ok(())
+}
+
+/// Closes all connections when it is dropped.
+struct CloseOnDrop<'a>(&'a Transport);
+
+impl Drop for CloseOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.phase.send_replace(Phase::Closed);
+    }
+}
+
+/// The RPC threads, as seen by the accept tasks.
+struct Threads {
+    workers: Vec<WorkerSender>,
+    handles: Vec<JoinHandle<()>>,
+    connections: Vec<Arc<watch::Sender<usize>>>,
+}
+
+/// Sends connections to one RPC thread.
+struct WorkerSender {
+    sender: mpsc::Sender<AcceptedConnection>,
+    connections: Arc<watch::Sender<usize>>,
+}
+
+impl Threads {
+    fn start<A: Application>(transport: &Arc<Transport>, applications: Vec<A>) -> Result<Threads, Error> {
+        let mut threads = Threads {
+            workers: Vec::new(),
+            handles: Vec::new(),
+            connections: Vec::new(),
+        };
+        for (number, application) in applications.into_iter().enumerate() {
+            let (sender, incoming) = mpsc::channel(ACCEPT_QUEUE_LEN);
+            let connections = Arc::new(watch::Sender::new(0));
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .map_err(Error::Thread)?;
+            let thread = Thread {
+                application: Arc::new(application),
+                transport: Arc::clone(transport),
+                connections: Arc::clone(&connections),
+            };
+            let handle = std::thread::Builder::new()
+                .name(format!("rpc-{number}"))
+                .spawn(move || {
+                    runtime.block_on(thread.run(incoming));
+                    // Does not wait for a snapshot that is still being written.
+                    runtime.shutdown_background();
+                })
+                .map_err(Error::Thread)?;
+            threads.handles.push(handle);
+            threads.connections.push(Arc::clone(&connections));
+            threads.workers.push(WorkerSender { sender, connections });
+        }
+        Ok(threads)
+    }
+}
+
+async fn wait_until_drained(connections: &[Arc<watch::Sender<usize>>]) {
+    for connections in connections {
+        let _ = connections.subscribe().wait_for(|count| *count == 0).await;
+    }
+}
+
+/// Accepts connections from one listener and sends each to the thread with the fewest.
+async fn accept(listener: Listener, workers: Arc<Vec<WorkerSender>>, connection_limit: Arc<Semaphore>) {
+    loop {
+        // Connections that are not accepted wait in the kernel and cost no file descriptor.
+        let permit = match Arc::clone(&connection_limit).try_acquire_owned() {
+            Ok(permit) => permit,
+            Err(_) => {
+                tracing::warn!("client connection limit reached; new connections wait in the accept backlog");
+                match Arc::clone(&connection_limit).acquire_owned().await {
+                    Ok(permit) => permit,
+                    Err(_) => return,
+                }
+            }
+        };
+        let socket = match listener.socket.accept().await {
+            Ok(socket) => socket,
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept client connection");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        let Some(worker) = workers.iter().min_by_key(|worker| *worker.connections.borrow()) else {
+            return;
+        };
+        let accepted = AcceptedConnection {
+            socket,
+            protocols: listener.protocols,
+            handshake: listener.handshake.clone(),
+            guard: ConnectionGuard::new(&worker.connections),
+            connection_permit: permit,
+        };
+        if worker.sender.send(accepted).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// One RPC thread.
+struct Thread<A> {
+    application: Arc<A>,
+    transport: Arc<Transport>,
+    connections: Arc<watch::Sender<usize>>,
+}
+
+impl<A: Application> Thread<A> {
+    /// Serves connections. Returns once no more can arrive and all are closed or the drain timeout has expired.
+    async fn run(self, mut incoming: mpsc::Receiver<AcceptedConnection>) {
+        self.application.start();
+        while let Some(accepted) = incoming.recv().await {
+            let (transport, application) = (Arc::clone(&self.transport), Arc::clone(&self.application));
+            tokio::spawn(connection(transport, application, accepted));
+        }
+        let mut phase = self.transport.phase.subscribe();
+        let mut connections = self.connections.subscribe();
+        tokio::select! {
+            _ = phase.wait_for(|phase| *phase == Phase::Closed) => {}
+            _ = connections.wait_for(|count| *count == 0) => {}
+        }
+    }
+}
