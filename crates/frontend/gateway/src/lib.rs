@@ -23,6 +23,7 @@ mod quorum_loss;
 mod route;
 mod rpc_thread;
 mod serve;
+mod serve_service;
 mod services;
 mod shared;
 mod slow_requests;
@@ -39,6 +40,7 @@ pub use options::{
     Backup, ConsoleOptions, Options, SnapshotWriter, StatusExchange, StatusSource, WriteBackup,
 };
 pub use serve::serve;
+pub use serve_service::serve_service;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};
 pub use transport::preface_timeout::PrefaceTimeout;

@@ -1,0 +1,198 @@
+//! Serves another service than a node's behind the same transport, for example that of the gRPC proxy.
+
+use crate::error::Error;
+use crate::options::Options;
+use crate::socket::Listener;
+use crate::status::rejected;
+use crate::transport::application::{Application, Handler};
+use crate::transport::chunked_bytes::ChunkedBytes;
+use crate::transport::client::{Client, Phase, Transport};
+use crate::transport::client_body::ClientBody;
+use crate::transport::content_type::is_call;
+use crate::transport::grpc_frames::GrpcFrameParser;
+use crate::transport::limited_body::LimitedBody;
+use crate::transport::threads;
+use admission::memory::{CallCharge, Charge, ConnectionMemory};
+use api::methods::{Effect, Kind, Method};
+use bytes::Bytes;
+use http::{HeaderMap, Request, Response};
+use http_body::Frame;
+use http_body_util::{BodyExt, Full};
+use model::Rejection;
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use tonic::Status;
+use tonic::body::Body;
+use tower::{Service, ServiceExt};
+
+/// Serves `service` until `shutdown` resolves, then drains like [`serve`](crate::serve()). Its clients have the limits of
+/// a member's: on connections, frames, the size and time of requests, and the memory of requests and unread responses.
+///
+/// The service gets gRPC calls and other HTTP requests, on the RPC threads. The extensions of each request contain the
+/// [`AllowedProtocols`](crate::AllowedProtocols) of its listener, and the `Arc<ConnectionMemory>` of its connection.
+///
+/// These options apply: `rpc_threads`, `request_bytes_max`, `client_memory_max`, `connections_max`,
+/// `concurrent_streams_max`, `keepalive_interval`, `keepalive_timeout`, `ping_interval_min` and `drain_timeout`.
+pub async fn serve_service<S>(
+    options: Options,
+    listeners: Vec<Listener>,
+    service: S,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), Error>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + Sync + 'static,
+    S::Future: Send,
+{
+    let service = Arc::new(move |request| -> ResponseFuture {
+        let response = service.clone().oneshot(request);
+        Box::pin(async { response.await.unwrap_or_else(|never| match never {}) })
+    });
+    let threads = (0..options.rpc_threads.max(1)).map(|_| Forwarder(service.clone()));
+    let threads = threads.collect();
+    threads::serve(Transport::new(options), threads, listeners, shutdown).await
+}
+
+type ResponseFuture = Pin<Box<dyn Future<Output = Response<Body>> + Send>>;
+
+/// The service. Its type is erased, so that the transport is not compiled again for each caller.
+#[derive(Clone)]
+struct Forwarder(Arc<dyn Fn(Request<Body>) -> ResponseFuture + Send + Sync>);
+
+struct Connection {
+    service: Forwarder,
+    client: Arc<Client>,
+}
+
+impl Application for Forwarder {
+    type Handler = Connection;
+
+    fn connect(&self, client: Arc<Client>) -> Connection {
+        let service = self.clone();
+        Connection { service, client }
+    }
+}
+
+impl Handler for Connection {
+    type Body = Body;
+
+    async fn handle(&self, mut request: Request<ClientBody>) -> Response<Body> {
+        request.extensions_mut().insert(self.client.protocols);
+        request.extensions_mut().insert(Arc::clone(&self.client.memory));
+        let response = self.call(request).await;
+        response.unwrap_or_else(Status::into_http)
+    }
+}
+
+impl Connection {
+    async fn call(&self, request: Request<ClientBody>) -> Result<Response<Body>, Status> {
+        let (memory, transport) = (&self.client.memory, &self.client.transport);
+        if !is_call(&request) {
+            return Ok((self.service.0)(request.map(Body::new)).await);
+        }
+        let charge = memory.start_call()?;
+        let method = Method::find(request.uri().path()).ok();
+        // A newer server behind the service can have more methods.
+        let kind = method.map_or(Kind::BidiStream, Method::kind);
+        let (parts, body) = request.into_parts();
+        let bytes_max = transport.options.message_bytes_max();
+        let body = LimitedBody::new(body, kind, bytes_max, Arc::clone(memory));
+        let (body, _request_charge) = match kind {
+            Kind::BidiStream => (Body::new(body), None),
+            _ => read_whole(body).await?,
+        };
+        let response = (self.service.0)(Request::from_parts(parts, body)).await;
+        let mut phase = transport.phase.subscribe();
+        let drained = async move {
+            let _ = phase.wait_for(|phase| *phase != Phase::Serving).await;
+        };
+        Ok(response.map(|body| {
+            Body::new(ChargedBody {
+                body: Some(body),
+                memory: Arc::clone(memory),
+                _charge: charge,
+                has_effect: method.is_none_or(|method| method.rules().effect != Effect::None),
+                drained: kind.is_long_lived().then(|| Box::pin(drained) as _),
+                frames: GrpcFrameParser::default(),
+                chunks: ChunkedBytes::default(),
+            })
+        }))
+    }
+}
+
+/// Receives a request, and returns its charge, which the service would otherwise drop with the body.
+async fn read_whole(mut body: LimitedBody<ClientBody>) -> Result<(Body, Option<Charge>), Status> {
+    let bytes = (&mut body).collect().await?.to_bytes();
+    Ok((Body::new(Full::new(bytes)), body.take_charge()))
+}
+
+/// The responses of a call. Charges them until they have been sent.
+struct ChargedBody {
+    /// `None` after the server has ended the call.
+    body: Option<Body>,
+    memory: Arc<ConnectionMemory>,
+    _charge: CallCharge,
+    has_effect: bool,
+    /// Ends a long-lived stream when the server drains.
+    drained: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
+    frames: GrpcFrameParser,
+    chunks: ChunkedBytes,
+}
+
+impl ChargedBody {
+    /// Ends the call. Within a message, that is possible only with a reset.
+    fn end(&mut self, status: Status) -> Result<Frame<Bytes>, Status> {
+        self.body = None;
+        if self.frames.partial_len() > 0 {
+            return Err(status);
+        }
+        let mut trailers = HeaderMap::new();
+        status.add_header(&mut trailers)?;
+        Ok(Frame::trailers(trailers))
+    }
+
+    fn send(&mut self, data: Bytes) -> Result<Frame<Bytes>, Status> {
+        match self.memory.track(data) {
+            Ok(data) => {
+                // Cannot fail, because responses have no size limit.
+                let _ = self.frames.feed(&data, usize::MAX);
+                Ok(Frame::data(self.chunks.start(data)))
+            }
+            // Clients resume their watches and renewals after this code.
+            Err(status) if self.drained.is_some() => self.end(Status::unavailable(status.message())),
+            Err(_) if self.has_effect => self.end(rejected(Rejection::ResponseDropped)),
+            Err(status) => self.end(status),
+        }
+    }
+}
+
+impl http_body::Body for ChargedBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let this = self.get_mut();
+        if let Some(chunk) = this.chunks.next() {
+            return Poll::Ready(Some(Ok(Frame::data(chunk))));
+        }
+        let Some(body) = &mut this.body else {
+            return Poll::Ready(None);
+        };
+        if this.frames.partial_len() == 0
+            && let Some(drained) = &mut this.drained
+            && drained.as_mut().poll(cx).is_ready()
+        {
+            return Poll::Ready(Some(this.end(rejected(Rejection::Stopped))));
+        }
+        let frame = ready!(Pin::new(body).poll_frame(cx));
+        Poll::Ready(frame.map(|frame| match frame?.into_data() {
+            Ok(data) => this.send(data),
+            Err(trailers) => Ok(trailers),
+        }))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.chunks.is_empty() && self.body.as_ref().is_none_or(Body::is_end_stream)
+    }
+}
