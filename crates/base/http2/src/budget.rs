@@ -3,6 +3,9 @@
 //! Each such frame has a price. Answered requests and sent data earn it back, and so does time. A client that makes
 //! requests therefore never runs out, however many it cancels now and then. A client that only makes work is
 //! disconnected.
+//!
+//! A client may open many streams at once, so their end must not use up the budget. It can cancel all of them without a
+//! price, and can save what the responses to all of them earn.
 
 use crate::error::{Error, Reason};
 use std::time::{Duration, Instant};
@@ -17,22 +20,44 @@ const PROGRESS: u32 = 8;
 const SAVINGS_MAX: u32 = 10_000;
 const EARNED_PER_SECOND: u32 = 1_000;
 
+/// Times that a client can cancel all its streams in a row. Calls that waited for a free stream follow the first ones.
+const CANCELLED_ROUNDS: u32 = 3;
+/// A higher limit of streams does not raise the budget further.
+const STREAMS_MAX: u32 = 100_000;
+
 pub(crate) struct Budget {
     left: u32,
+    /// Streams that the client may have open.
+    streams: u32,
+    /// Cancellations without a price. Each second adds one for each of `streams`.
+    cancellations: u32,
     /// Time until which the time has been credited.
     credited: Option<Instant>,
 }
 
-impl Default for Budget {
-    fn default() -> Budget {
+impl Budget {
+    /// Creates the budget of a client that may have this many streams open.
+    pub fn new(streams: u32) -> Budget {
+        let streams = streams.min(STREAMS_MAX);
         Budget {
             left: SAVINGS_MAX,
+            streams,
+            cancellations: CANCELLED_ROUNDS * streams,
             credited: None,
         }
     }
-}
 
-impl Budget {
+    /// Counts a stream that the client has cancelled. Pays `price` for it if too many were.
+    pub fn cancel(&mut self, price: u32) -> Result<(), Error> {
+        match self.cancellations.checked_sub(1) {
+            Some(left) => {
+                self.cancellations = left;
+                Ok(())
+            }
+            None => self.spend(price),
+        }
+    }
+
     /// Pays for a frame. Fails if too many have come.
     pub fn spend(&mut self, price: u32) -> Result<(), Error> {
         match self.left.checked_sub(price) {
@@ -49,7 +74,7 @@ impl Budget {
 
     /// Credits progress of the client.
     pub fn earn(&mut self) {
-        self.left = (self.left + PROGRESS).min(SAVINGS_MAX);
+        self.left = (self.left + PROGRESS).min(SAVINGS_MAX + PROGRESS * self.streams);
     }
 
     /// Credits the time since the last call.
@@ -58,8 +83,13 @@ impl Budget {
         let credited = *self.credited.get_or_insert(now);
         let elapsed = now.saturating_duration_since(credited);
         if elapsed >= STEP {
-            let earned = elapsed.as_millis().min(60_000) as u32 * EARNED_PER_SECOND / 1000;
-            self.left = (self.left + earned).min(SAVINGS_MAX);
+            let millis = elapsed.as_millis().min(60_000) as u64;
+            let earned = |per_second: u32| (millis * u64::from(per_second) / 1000) as u32;
+            self.left = (self.left + earned(EARNED_PER_SECOND))
+                .min(SAVINGS_MAX)
+                .max(self.left);
+            self.cancellations =
+                (self.cancellations + earned(self.streams)).min(CANCELLED_ROUNDS * self.streams);
             self.credited = Some(now);
         }
     }
@@ -73,7 +103,7 @@ mod tests {
     #[expect(clippy::disallowed_methods, reason = "a start for the times of the test")]
     fn time_and_progress_pay_for_frames() {
         let start = Instant::now();
-        let mut budget = Budget::default();
+        let mut budget = Budget::new(100);
         budget.advance(start);
         while budget.spend(REQUEST).is_ok() {}
         budget.earn();

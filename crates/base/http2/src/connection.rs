@@ -104,6 +104,7 @@ impl Connection {
         if options.connection_window > DEFAULT_WINDOW {
             output.window_update(0, options.connection_window - DEFAULT_WINDOW);
         }
+        let budget = Budget::new(options.concurrent_streams_max);
         let pings = PingPolicy::new(options.ping_interval_min);
         Connection {
             options,
@@ -118,7 +119,7 @@ impl Connection {
             recent_resets: VecDeque::new(),
             unreleased: 0,
             released: 0,
-            budget: Budget::default(),
+            budget,
             pings,
             shutdown: Shutdown::No,
             output,

@@ -114,7 +114,7 @@ impl Connection {
         };
         let stream = self.used_stream(header)?;
         let Some(closed) = self.close(stream) else {
-            self.budget.spend(budget::FRAME)?;
+            self.budget.cancel(budget::FRAME)?;
             // Nothing more may follow on this stream, although this side has reset it as well.
             self.recent_resets.retain(|reset| *reset != stream);
             return Ok(None);
@@ -125,7 +125,7 @@ impl Connection {
         } else {
             budget::REQUEST
         };
-        self.budget.spend(price)?;
+        self.budget.cancel(price)?;
         let is_known = closed.held.is_none();
         Ok(is_known.then_some(Event::Reset { stream, reason }))
     }

@@ -71,7 +71,11 @@ fn rapid_reset_cve_2023_44487() {
             client.headers(stream, path, false);
             client.frame(frame::RST_STREAM, 0, stream, &CALM.0.to_be_bytes());
         });
-        assert!(error.reason == CALM && requests <= 2000, "{requests} {error}");
+        // Besides those that a client with 100 streams may cancel.
+        assert!(
+            error.reason == CALM && requests <= 2000 + 300,
+            "{requests} {error}"
+        );
     }
 }
 
@@ -207,4 +211,59 @@ fn busy_clients_are_not_disconnected() {
         }
         client.output();
     }
+}
+
+/// Opens as many calls as a member allows, and returns their streams.
+fn open_all(client: &mut Client, round: u32) -> Vec<u32> {
+    const STREAMS: u32 = 10_000;
+    let streams: Vec<u32> = (0..STREAMS)
+        .map(|number| 2 * (round * STREAMS + number) + 1)
+        .collect();
+    for stream in &streams {
+        client.headers(*stream, "/", true);
+    }
+    assert_eq!(client.flush().unwrap().len(), streams.len());
+    streams
+}
+
+fn client_of_a_member() -> Client {
+    Client::with_options(Options {
+        concurrent_streams_max: 10_000,
+        ..Options::default()
+    })
+}
+
+/// Fault: a client gives up its waiting calls, and loses the connection with its watches and leases.
+#[test]
+#[expect(clippy::disallowed_methods, reason = "a start for the times of the test")]
+fn all_open_calls_can_be_cancelled_at_once_every_second() {
+    let (mut client, start) = (client_of_a_member(), std::time::Instant::now());
+    for round in 0..6 {
+        // The first rounds follow each other without a pause.
+        let seconds = u64::from(round).saturating_sub(2);
+        client
+            .connection
+            .advance(start + std::time::Duration::from_secs(seconds));
+        for stream in open_all(&mut client, round) {
+            client.frame(frame::RST_STREAM, 0, stream, &Reason::CANCEL.0.to_be_bytes());
+        }
+        assert_eq!(client.flush().unwrap().len(), 10_000);
+    }
+}
+
+/// Fault: the frames with which a client or a reverse proxy answers a burst of responses count as a flood.
+#[test]
+fn all_open_calls_can_be_acknowledged_at_once() {
+    let mut client = client_of_a_member();
+    let streams = open_all(&mut client, 0);
+    for stream in &streams {
+        client.connection.respond(StreamId(*stream), 0, |_| {});
+        client.output();
+    }
+    for stream in streams {
+        client.frame(frame::WINDOW_UPDATE, 0, stream, &[0, 0, 0, 5]);
+        client.frame(frame::WINDOW_UPDATE, 0, 0, &[0, 0, 0, 5]);
+        client.frame(frame::RST_STREAM, 0, stream, &Reason::CANCEL.0.to_be_bytes());
+    }
+    assert_eq!(client.flush(), Ok(vec![]));
 }
