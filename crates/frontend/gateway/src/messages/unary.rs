@@ -5,6 +5,7 @@
 
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::request_body::RequestBody;
+use crate::transport::refusal::malformed;
 use admission::memory::Charge;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::{HeaderValue, Request, Response, header};
@@ -77,7 +78,9 @@ fn check_single(bytes: &[u8]) -> Result<(), Status> {
 }
 
 fn second_message() -> Status {
-    Status::internal("grpc: received more than one message for a unary call")
+    malformed(Status::internal(
+        "grpc: received more than one message for a unary call",
+    ))
 }
 
 /// Returns whether `bytes` contains a complete message.

@@ -2,6 +2,7 @@
 
 use super::client_body::MESSAGE_TIMEOUT;
 use super::grpc_frames::{FrameStats, GrpcFrameParser};
+use super::refusal::malformed;
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES, UNREAD_BYTES};
 use api::methods::Kind;
 use bytes::Bytes;
@@ -81,7 +82,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
                     count(data, stats);
                     self.charge_received(data.len()).err()
                 }
-                Err(error) => Some(Status::resource_exhausted(error.to_string())),
+                Err(error) => Some(malformed(Status::resource_exhausted(error.to_string()))),
             };
             if let Some(status) = rejection {
                 return Poll::Ready(Some(Err(status)));

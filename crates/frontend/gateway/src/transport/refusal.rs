@@ -88,6 +88,22 @@ pub(crate) fn is_refusal(status: &Status) -> bool {
     status.source().is_some_and(|source| source.is::<NotProcessed>())
 }
 
+/// Marks the status of a request whose framing is invalid. Its client cannot be expected to end it.
+#[derive(Debug, thiserror::Error)]
+#[error("the request is malformed")]
+struct Malformed;
+
+/// Marks a status, so that it is sent without waiting for the end of the request.
+pub(crate) fn malformed(mut status: Status) -> Status {
+    status.set_source(Arc::new(Malformed));
+    status
+}
+
+/// Returns whether a status comes from [`malformed`].
+pub(super) fn is_malformed(status: &Status) -> bool {
+    status.source().is_some_and(|source| source.is::<Malformed>())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,7 +4,7 @@ use super::calls::Calls;
 use super::direct_calls::Responses;
 use super::request_body::RequestStream;
 use super::shared_connection::{SharedConnection, State};
-use super::{request, response};
+use super::{request, request_end, response};
 use crate::transport::application::Handler;
 use crate::transport::client::Client;
 use crate::transport::client_body::ClientBody;
@@ -49,9 +49,11 @@ impl<H: Handler> Incoming<'_, H> {
             let http2 = &mut self.state.http2;
             return http2.send_headers(stream, StatusCode::BAD_REQUEST, &HeaderMap::new(), true);
         };
+        let awaits_end = body.is_none() && request_end::is_finite(&request);
+        let discarded_max = awaits_end.then(|| request_end::discarded_max(self.client));
         let request = request.map(|()| match body {
             Some(body) => ClientBody::Whole(body),
-            None => ClientBody::Http2(RequestStream::new(stream, self.shared, self.state)),
+            None => ClientBody::Http2(RequestStream::new(stream, self.shared, self.state, discarded_max)),
         });
         let has_body = request.method() != http::Method::HEAD;
         let (client, handler) = (Arc::clone(self.client), Arc::clone(self.handler));
@@ -66,6 +68,13 @@ impl<H: Handler> Incoming<'_, H> {
                 client.backpressure.released().await;
             }
             let response = handler.handle(request).await;
+            if awaits_end && shared.is_discarding(stream) {
+                if !response.extensions().get().is_some_and(request_end::is_urgent) {
+                    // Boxed, because the state of all other calls would grow.
+                    Box::pin(request_end::wait(&client, &shared, stream)).await;
+                }
+                shared.lock().discarded.remove(&stream);
+            }
             response::send(&client, &shared, stream, response, has_body).await;
             drop(charge);
         });

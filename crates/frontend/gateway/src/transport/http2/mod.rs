@@ -11,6 +11,7 @@ mod keepalive;
 mod limits;
 pub(crate) mod request;
 pub(crate) mod request_body;
+mod request_end;
 mod response;
 pub(super) mod serve;
 mod shared_connection;

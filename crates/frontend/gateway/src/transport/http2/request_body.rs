@@ -1,6 +1,6 @@
 //! Body of a request that does not arrive in one piece.
 
-use super::shared_connection::SharedConnection;
+use super::shared_connection::{Discarded, SharedConnection};
 use bytes::{Bytes, BytesMut};
 use http2::StreamId;
 use std::mem;
@@ -14,6 +14,8 @@ pub(super) struct BodyState {
     data: BytesMut,
     end: Option<End>,
     waker: Option<Waker>,
+    /// Bytes to discard if the handler stops reading; `None` if the response does not wait for them.
+    pub discarded_max: Option<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -60,8 +62,13 @@ impl RequestStream {
         stream: StreamId,
         connection: &Arc<SharedConnection>,
         state: &mut super::shared_connection::State,
+        discarded_max: Option<usize>,
     ) -> RequestStream {
-        state.bodies.insert(stream, BodyState::default());
+        let body = BodyState {
+            discarded_max,
+            ..BodyState::default()
+        };
+        state.bodies.insert(stream, body);
         RequestStream {
             stream,
             connection: Arc::clone(connection),
@@ -102,6 +109,16 @@ impl RequestStream {
 
 impl Drop for RequestStream {
     fn drop(&mut self) {
-        self.connection.lock().bodies.remove(&self.stream);
+        let mut state = self.connection.lock();
+        if let Some(body) = state.bodies.remove(&self.stream)
+            && let (None, Some(bytes_left)) = (body.end, body.discarded_max)
+        {
+            state.http2.release(self.stream, body.data.len());
+            let waker = None;
+            state
+                .discarded
+                .insert(self.stream, Discarded { bytes_left, waker });
+            self.connection.task.wake();
+        }
     }
 }

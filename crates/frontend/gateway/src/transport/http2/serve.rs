@@ -244,11 +244,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
                 Event::Request { stream, head, is_end } => {
                     incoming.start(stream, &head, is_end.then(Bytes::new));
                 }
-                Event::Data { stream, data, is_end } => {
-                    if let Some(body) = state.bodies.get_mut(&stream) {
-                        body.push(data, is_end);
-                    }
-                }
+                Event::Data { stream, data, is_end } => state.receive(stream, data, is_end),
                 Event::Reset { stream, .. } => {
                     state.forget(stream);
                     match self.calls.cancel(stream) {

@@ -49,8 +49,18 @@ pub(super) struct State {
     pub http2: Connection,
     /// Bodies of requests that have not ended, or have not been read.
     pub bodies: HashMap<StreamId, BodyState>,
+    /// Requests whose handlers have stopped reading, until their end.
+    pub discarded: HashMap<StreamId, Discarded>,
     /// Streams that accept no further data at the moment, and the calls that wait for them.
     blocked: HashMap<StreamId, Option<Waker>>,
+}
+
+/// The rest of a request that no handler reads.
+pub(super) struct Discarded {
+    /// Bytes that may still arrive.
+    pub bytes_left: usize,
+    /// Wakes the response that waits for the end.
+    pub waker: Option<Waker>,
 }
 
 impl SharedConnection {
@@ -60,6 +70,7 @@ impl SharedConnection {
             state: Mutex::new(State {
                 http2,
                 bodies: HashMap::new(),
+                discarded: HashMap::new(),
                 blocked: HashMap::new(),
             }),
         })
@@ -111,6 +122,15 @@ impl SharedConnection {
         self.task.wake();
     }
 
+    /// Returns whether a response must wait for the end of its request. If its handler still reads, it never will.
+    pub fn is_discarding(&self, stream: StreamId) -> bool {
+        let mut state = self.lock();
+        if let Some(body) = state.bodies.get_mut(&stream) {
+            body.discarded_max = None;
+        }
+        state.discarded.contains_key(&stream)
+    }
+
     pub fn reset(&self, stream: StreamId, reason: Reason) {
         self.lock().http2.reset(stream, reason);
         self.task.wake();
@@ -127,8 +147,30 @@ impl State {
         }
     }
 
+    /// Passes data of a request to its body, or discards it.
+    pub fn receive(&mut self, stream: StreamId, data: &[u8], is_end: bool) {
+        if let Some(body) = self.bodies.get_mut(&stream) {
+            return body.push(data, is_end);
+        }
+        let Some(discarded) = self.discarded.get_mut(&stream) else {
+            return;
+        };
+        self.http2.release(stream, data.len());
+        match discarded.bytes_left.checked_sub(data.len()) {
+            Some(left) if !is_end => discarded.bytes_left = left,
+            _ => {
+                let waker = self
+                    .discarded
+                    .remove(&stream)
+                    .and_then(|discarded| discarded.waker);
+                waker.into_iter().for_each(Waker::wake);
+            }
+        }
+    }
+
     /// Forgets a stream that the client has reset.
     pub fn forget(&mut self, stream: StreamId) {
+        self.discarded.remove(&stream);
         self.blocked.remove(&stream);
         if let Some(body) = self.bodies.get_mut(&stream) {
             body.fail();
