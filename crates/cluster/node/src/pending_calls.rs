@@ -98,11 +98,23 @@ impl Handle {
 impl<P, R> PendingCalls<P, R> {
     /// Proposes a request. `number` identifies the call and must be unique. The client waits at most for `timeout`.
     pub fn propose(&mut self, number: u64, proposal: Proposal, timeout: Option<Duration>, state: P) {
+        self.propose_charged(number, proposal, timeout, None, state);
+    }
+
+    /// Like [`propose`](Self::propose). Values in the response are charged to `memory` while the request is applied.
+    pub fn propose_charged(
+        &mut self,
+        number: u64,
+        proposal: Proposal,
+        timeout: Option<Duration>,
+        memory: Option<Arc<dyn mvcc::ReadMemory>>,
+        state: P,
+    ) {
         let Proposal { id, entry } = proposal;
         let request = PendingRequest {
             waiter: Waiter::Inbox(Arc::clone(&self.inbox), number),
             queue: self.queue.clone(),
-            memory: None,
+            memory,
         };
         self.node.requests.insert(id, request);
         let call = self.call(timeout, state);

@@ -304,10 +304,10 @@ impl StateMachine {
         match request {
             Request::Put(put) => self.write(|write| {
                 write.check_put(put)?;
-                Ok(Response::Put(write.put(put)?))
+                Ok(Response::Put(write.put(put, client)?))
             }),
             Request::DeleteRange(delete) => {
-                self.write(|write| Ok(Response::DeleteRange(write.delete_range(delete)?)))
+                self.write(|write| Ok(Response::DeleteRange(write.delete_range(delete, client)?)))
             }
             Request::Txn(request) => {
                 self.write(|write| Ok(Response::Txn(txn::execute(write, request, client)?)))

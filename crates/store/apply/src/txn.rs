@@ -221,9 +221,9 @@ fn run(
     for op in ops {
         responses.push(match &op.request {
             Some(Op::RequestRange(range)) => response(Response::ResponseRange(write.range(range, client)?)),
-            Some(Op::RequestPut(put)) => response(Response::ResponsePut(write.put(put)?)),
+            Some(Op::RequestPut(put)) => response(Response::ResponsePut(write.put(put, client)?)),
             Some(Op::RequestDeleteRange(delete)) => {
-                response(Response::ResponseDeleteRange(write.delete_range(delete)?))
+                response(Response::ResponseDeleteRange(write.delete_range(delete, client)?))
             }
             // The header of a nested response stays empty, as in etcd.
             Some(Op::RequestTxn(nested)) => {

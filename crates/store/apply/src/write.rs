@@ -15,7 +15,7 @@ use storage::{ColumnFamily, Op};
 pub enum Client<'a> {
     /// No client waits: work that only the response needs is skipped, and the response is incomplete.
     None,
-    /// Ranges in the response are charged to this memory.
+    /// Values in the response are charged to this memory.
     Waits(Option<&'a dyn ReadMemory>),
 }
 
@@ -123,7 +123,11 @@ impl<'a> WriteRequest<'a> {
     /// Executes a put that passed [`WriteRequest::check_put`]. A kept value or lease is taken from the current version
     /// of the key. If the same transaction has deleted the key, value and lease are empty. [`crate::validate::txn`]
     /// rejects that case, in which an etcd panics.
-    pub(crate) fn put(&mut self, request: &pb::PutRequest) -> Result<pb::PutResponse, ApplyError> {
+    pub(crate) fn put(
+        &mut self,
+        request: &pb::PutRequest,
+        client: Client<'_>,
+    ) -> Result<pb::PutResponse, ApplyError> {
         let (mut value, mut lease) = (request.value.clone(), request.lease);
         if request.ignore_value || request.ignore_lease {
             let kept = self.tx.get(&request.key)?;
@@ -147,7 +151,9 @@ impl<'a> WriteRequest<'a> {
         Ok(pb::PutResponse {
             header: header(self.revision()),
             prev_kv: match previous {
-                Some(previous) if request.prev_kv => previous.encoded,
+                Some(previous) if request.prev_kv && self.charge(previous.encoded.len(), client) => {
+                    previous.encoded
+                }
                 _ => Bytes::new(),
             },
         })
@@ -157,6 +163,7 @@ impl<'a> WriteRequest<'a> {
     pub(crate) fn delete_range(
         &mut self,
         request: &pb::DeleteRangeRequest,
+        client: Client<'_>,
     ) -> Result<pb::DeleteRangeResponse, ApplyError> {
         self.stats.deletes += 1;
         self.stats.ranges += u64::from(request.prev_kv);
@@ -168,7 +175,9 @@ impl<'a> WriteRequest<'a> {
         Ok(pb::DeleteRangeResponse {
             header: header(self.revision()),
             deleted: deleted.len() as i64,
-            prev_kvs: if request.prev_kv {
+            prev_kvs: if request.prev_kv
+                && self.charge(deleted.iter().map(|kv| kv.encoded.len()).sum(), client)
+            {
                 deleted.into_iter().map(|kv| kv.encoded).collect()
             } else {
                 Vec::new()
@@ -188,6 +197,14 @@ impl<'a> WriteRequest<'a> {
             .push(Op::Delete(ColumnFamily::Lease, rows::lease_key(lease)));
         self.stats.leases_revoked += 1;
         Ok(())
+    }
+
+    /// Charges previous values to the client. Returns whether the response may contain them.
+    fn charge(&mut self, bytes: usize, client: Client<'_>) -> bool {
+        if let Client::Waits(Some(memory)) = client {
+            self.response_dropped = self.response_dropped || memory.grow(bytes).is_err();
+        }
+        !self.response_dropped
     }
 
     fn change_lease(&mut self, key: &[u8], from: i64, to: i64) {

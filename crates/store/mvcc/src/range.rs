@@ -34,6 +34,9 @@ impl Reader<'_> {
                 response.count = 1;
                 if plan.passes_filters(found.head())? {
                     let kv = plan.strip(found, &mut Arena::default())?;
+                    if let Some(memory) = self.memory {
+                        memory.grow(kv.len())?;
+                    }
                     response.kvs.push(plan.strip_after_sort(kv)?);
                 }
             }
@@ -97,6 +100,10 @@ impl Reader<'_> {
                 ControlFlow::Continue(())
             })
         })?;
+        // A transaction can have many ranges below one step.
+        if let Some(memory) = self.memory {
+            memory.grow(sink.collected_bytes().saturating_sub(charged))?;
+        }
         if complete {
             return Ok(counter.passed());
         }
