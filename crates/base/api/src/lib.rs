@@ -4,6 +4,7 @@
 #![allow(clippy::all, missing_docs)]
 
 pub mod methods;
+pub mod outcome;
 pub mod status;
 
 include!(concat!(env!("OUT_DIR"), "/services.rs"));

@@ -5,7 +5,8 @@ use super::parameters::KvRequest;
 use super::policy::{Keys, Level};
 use super::{AuditLog, encode, reflect};
 use admission::client_identity::ClientIdentity;
-use api::methods::{Kind, Method, RequestType};
+use api::methods::{Effect, Kind, Method, RequestType};
+use api::outcome::Outcome;
 use api::status::code_name;
 use model::pb::etcdserverpb as pb;
 use parking_lot::Mutex;
@@ -17,8 +18,6 @@ use tonic::Code;
 
 /// Length of a message's gRPC header: compression flag and length.
 const HEADER: usize = 5;
-/// Longest request of a stream that is decoded. Longer ones have unknown keys.
-const STREAM_REQUEST_MAX: usize = 64 << 10;
 
 /// A call that may have to be recorded when it ends.
 pub struct AuditedCall {
@@ -35,8 +34,8 @@ struct State {
     /// Revision of the response, and of a transaction, whether its comparisons succeeded.
     revision: i64,
     succeeded: Option<bool>,
-    /// Request of a stream that has arrived in part.
-    partial: Vec<u8>,
+    /// Whether the request can change anything.
+    has_effect: bool,
 }
 
 #[derive(Default)]
@@ -137,9 +136,8 @@ impl AuditedCall {
         };
         let mut spans: Vec<KeySpan<'_>> = Vec::new();
         reflect::add_spans(&message, &mut spans);
-        let keys = match self.method {
-            // The whole store, and the keys of a lease.
-            Method::Snapshot | Method::LeaseRevoke => Keys::Unknown,
+        let keys = match self.method.rules().keys {
+            api::methods::Keys::Any => Keys::Unknown,
             _ => Keys::Known(&spans),
         };
         self.decide(request_type, keys, |out, with_values| {
@@ -147,31 +145,12 @@ impl AuditedCall {
         });
     }
 
-    /// Receives data of a call whose only request begins a stream. It includes the gRPC header.
-    pub fn receive(&self, data: &[u8]) {
-        if self.method.kind() == Kind::Unary || self.method.kind() == Kind::BidiStream {
-            return;
-        }
-        let mut state = self.state.lock();
-        if !matches!(state.record, Record::Undecided) || state.partial.len() + data.len() > STREAM_REQUEST_MAX
-        {
-            return;
-        }
-        state.partial.extend_from_slice(data);
-        let Some([_, len @ ..]) = state.partial.first_chunk::<HEADER>() else {
-            return;
-        };
-        let end = HEADER + u32::from_be_bytes(*len) as usize;
-        if state.partial.len() >= end {
-            let message = std::mem::take(&mut state.partial);
-            drop(state);
-            self.describe(&message[HEADER..end]);
-        }
-    }
-
     fn decide(&self, request: RequestType, keys: Keys<'_>, parameters: impl FnOnce(&mut Vec<u8>, bool)) {
         let mut state = self.state.lock();
         let level = self.log.level(&state.user, request, keys);
+        let is_single = self.method.kind() == Kind::Unary;
+        state.has_effect =
+            is_single && request != RequestType::Read && self.method.rules().effect != Effect::None;
         state.record = match level {
             Level::None => Record::Unwanted,
             _ => {
@@ -193,17 +172,17 @@ impl AuditedCall {
     }
 
     /// Sets the revision of the response, and whether the comparisons of a transaction succeeded.
-    pub fn set_outcome(&self, revision: i64, succeeded: Option<bool>) {
+    pub fn set_result(&self, revision: i64, succeeded: Option<bool>) {
         let mut state = self.state.lock();
         (state.revision, state.succeeded) = (revision, succeeded);
     }
 
-    /// Takes the outcome from the beginning of an encoded response, with its gRPC header.
-    pub fn read_outcome(&self, framed: &[u8]) {
+    /// Takes the result from the beginning of an encoded response, with its gRPC header.
+    pub fn read_result(&self, framed: &[u8]) {
         let response = framed.get(HEADER..).unwrap_or_default();
-        if let Some((revision, succeeded)) = outcome(response) {
+        if let Some((revision, succeeded)) = result(response) {
             let is_txn = self.method == Method::Txn;
-            self.set_outcome(revision, is_txn.then_some(succeeded));
+            self.set_result(revision, is_txn.then_some(succeeded));
         }
     }
 
@@ -214,12 +193,12 @@ impl AuditedCall {
         let user = user.unwrap_or(&opened_by);
         if let Some(watch) = AuditedCall::begin(&self.log, &self.client, self.method, user) {
             watch.describe_kv(KvRequest::Watch(request));
-            watch.end(code, Duration::ZERO);
+            watch.end(code, Outcome::NotApplied, Duration::ZERO);
         }
     }
 
     /// Records the call. Only the first end counts.
-    pub fn end(&self, code: Code, took: Duration) {
+    pub fn end(&self, code: Code, outcome: Outcome, took: Duration) {
         if matches!(self.state.lock().record, Record::Undecided) {
             if self.method == Method::Watch {
                 return;
@@ -243,6 +222,9 @@ impl AuditedCall {
         if let Some(succeeded) = state.succeeded {
             encode::number(&mut out, "succeeded", succeeded);
         }
+        if state.has_effect {
+            encode::text(&mut out, "outcome", outcome.name());
+        }
         drop(state);
         encode::text(&mut out, "code", code_name(code));
         encode::number(&mut out, "duration_us", took.as_micros());
@@ -252,7 +234,7 @@ impl AuditedCall {
 }
 
 /// Returns the revision in the header of a response, which is its first field, and whether the second field is true.
-fn outcome(response: &[u8]) -> Option<(i64, bool)> {
+fn result(response: &[u8]) -> Option<(i64, bool)> {
     /// Tags of a message in field 1, and of a number in field 2.
     const HEADER_TAG: u8 = 1 << 3 | 2;
     const SUCCEEDED_TAG: u8 = 2 << 3;
@@ -270,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_outcome_is_in_the_first_fields_of_a_response() {
+    fn the_result_is_in_the_first_fields_of_a_response() {
         let header = Some(pb::ResponseHeader {
             cluster_id: u64::MAX,
             member_id: u64::MAX,
@@ -283,9 +265,9 @@ mod tests {
                 succeeded,
                 ..Default::default()
             };
-            assert_eq!(outcome(&txn.encode_to_vec()), Some((i64::MAX, succeeded)));
+            assert_eq!(result(&txn.encode_to_vec()), Some((i64::MAX, succeeded)));
         }
-        assert_eq!(outcome(&[]), None);
-        assert_eq!(outcome(&pb::PutResponse::default().encode_to_vec()), None);
+        assert_eq!(result(&[]), None);
+        assert_eq!(result(&pb::PutResponse::default().encode_to_vec()), None);
     }
 }

@@ -17,6 +17,7 @@ pub use api::methods::RequestType;
 pub use call::AuditedCall;
 pub use log::AuditLog;
 pub use parameters::KvRequest;
+pub use reflect::request_descriptor;
 pub use policy::{Level, Policy, Rule};
 
 use std::io;

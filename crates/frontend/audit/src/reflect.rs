@@ -39,7 +39,7 @@ const FIELDS: &[&str] = &[
 const VALUES: &[&str] = &["value", "query"];
 
 /// Returns the type of a method's requests, if the descriptors contain it.
-pub(super) fn request_descriptor(method: Method) -> Option<MessageDescriptor> {
+pub fn request_descriptor(method: Method) -> Option<MessageDescriptor> {
     static REQUESTS: LazyLock<Vec<Option<MessageDescriptor>>> = LazyLock::new(|| {
         // The descriptors are compiled into the program.
         let pool = DescriptorPool::decode(api::DESCRIPTORS).unwrap_or_default();

@@ -6,7 +6,8 @@ use crate::error::Error;
 use crate::options::Options;
 use admission::client_identity::ClientIdentity;
 use admission::client_limits::{ClientLimiter, LimitedClient, OpenWatches};
-use api::methods::{Kind, Method, Service};
+use api::methods::{Method, Quota};
+use api::outcome::Outcome;
 use audit::{AuditLog, AuditedCall};
 use model::pb::etcdserverpb as pb;
 use prometheus::Registry;
@@ -39,8 +40,6 @@ impl Accounting {
     }
 
     /// Opens the account of a call that has arrived at `now`. `user` is empty without valid credentials.
-    ///
-    /// Health checks are not limited, because a client without a response would leave a healthy member.
     pub fn open(
         &self,
         identity: &Arc<ClientIdentity>,
@@ -49,7 +48,7 @@ impl Accounting {
         now: Instant,
     ) -> Option<Arc<CallAccount>> {
         let limiter = self.limiter.as_ref();
-        let limiter = limiter.filter(|_| method.service() != Service::Health);
+        let limiter = limiter.filter(|_| method.rules().quota != Quota::None);
         let client = limiter.map(|limiter| limiter.client(identity, user, now));
         let audit_log = self.audit_log.as_ref();
         let audited = audit_log.and_then(|log| AuditedCall::begin(log, identity, method, user));
@@ -72,14 +71,13 @@ impl Accounting {
 }
 
 impl CallAccount {
-    /// Checks the limits of the client.
-    ///
-    /// Watches and renewals of leases do not count as requests: etcd's client gives up all watches, or the lease, if
-    /// their stream is rejected.
-    pub fn admit(&self, now: Instant) -> Result<(), Status> {
+    /// Checks the limits of the client, and returns how long the call must wait.
+    pub fn admit(&self, now: Instant) -> Result<Duration, Status> {
         match &self.client {
-            Some(client) if self.method.kind() != Kind::BidiStream => client.admit(now),
-            _ => Ok(()),
+            Some(client) if self.method.rules().quota >= Quota::Requests => {
+                client.admit(now).map(|()| Duration::ZERO)
+            }
+            _ => Ok(Duration::ZERO),
         }
     }
 
@@ -95,15 +93,7 @@ impl CallAccount {
         self.client.clone().map(OpenWatches::new)
     }
 
-    /// Takes data of the request, with its gRPC header.
-    pub fn receive(&self, data: &[u8], bytes: u64) {
-        self.charge(bytes);
-        if let Some(audited) = &self.audited {
-            audited.receive(data);
-        }
-    }
-
-    /// Takes the complete request of a unary call, with its gRPC header.
+    /// Takes the complete request of a call that has only one, with its gRPC header.
     pub fn describe(&self, framed: &[u8]) {
         if let Some(audited) = &self.audited {
             audited.describe_framed(framed);
@@ -111,23 +101,23 @@ impl CallAccount {
     }
 
     /// Sets the result of a successful call.
-    pub fn set_outcome(&self, header: Option<&pb::ResponseHeader>, succeeded: Option<bool>) {
+    pub fn set_result(&self, header: Option<&pb::ResponseHeader>, succeeded: Option<bool>) {
         if let Some(audited) = &self.audited {
-            audited.set_outcome(header.map_or(0, |header| header.revision), succeeded);
+            audited.set_result(header.map_or(0, |header| header.revision), succeeded);
         }
     }
 
     /// Takes the result from the beginning of an encoded response, with its gRPC header.
-    pub fn read_outcome(&self, framed: &[u8]) {
+    pub fn read_result(&self, framed: &[u8]) {
         if let Some(audited) = &self.audited {
-            audited.read_outcome(framed);
+            audited.read_result(framed);
         }
     }
 
     /// Records the end of the call.
-    pub fn end(&self, code: Code, took: Duration) {
+    pub fn end(&self, code: Code, outcome: Outcome, took: Duration) {
         if let Some(audited) = &self.audited {
-            audited.end(code, took);
+            audited.end(code, outcome, took);
         }
     }
 }

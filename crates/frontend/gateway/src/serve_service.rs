@@ -14,6 +14,7 @@ use crate::transport::limited_body::LimitedBody;
 use crate::transport::threads;
 use admission::memory::{CallCharge, Charge, ConnectionMemory};
 use api::methods::{Effect, Kind, Method};
+use api::outcome::Outcome;
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response};
 use http_body::Frame;
@@ -161,7 +162,7 @@ impl ChargedBody {
             }
             // Clients resume their watches and renewals after this code.
             Err(status) if self.drained.is_some() => self.end(Status::unavailable(status.message())),
-            Err(_) if self.has_effect => self.end(rejected(Rejection::ResponseDropped)),
+            Err(cause) if self.has_effect => self.end(Outcome::Applied.undelivered(cause)),
             Err(status) => self.end(status),
         }
     }

@@ -89,6 +89,17 @@ impl Connection {
 
     /// Writes a gRPC response that consists of a status. `message` can be any text.
     pub fn respond_error(&mut self, stream: StreamId, code: u32, message: &str) {
+        self.respond_error_with(stream, code, message, None);
+    }
+
+    /// Like [`respond_error`](Self::respond_error), with the name and value of one more field.
+    pub fn respond_error_with(
+        &mut self,
+        stream: StreamId,
+        code: u32,
+        message: &str,
+        field: Option<(&str, &str)>,
+    ) {
         if self.streams.get_mut(stream).is_none() {
             return;
         }
@@ -98,6 +109,9 @@ impl Connection {
             encoder.field(block, b"grpc-status", code.to_string().as_bytes());
             if !message.is_empty() {
                 encoder.field(block, b"grpc-message", &percent_encoded(message));
+            }
+            if let Some((name, value)) = field {
+                encoder.field(block, name.as_bytes(), value.as_bytes());
             }
         });
         self.finish(stream);

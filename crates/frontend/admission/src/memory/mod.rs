@@ -10,6 +10,7 @@ mod account;
 mod activity;
 mod charge;
 mod connection;
+mod meter;
 mod policy;
 
 pub use account::MemoryAccount;

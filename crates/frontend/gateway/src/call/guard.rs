@@ -5,13 +5,14 @@ use crate::accounting::CallAccount;
 use crate::rpc_thread::RpcThread;
 use crate::slow_requests;
 use admission::memory::ConnectionMemory;
-use api::methods::{Kind, Method};
+use api::methods::{Effect, Kind, Method};
+use api::outcome::Outcome;
 use console::pb::SlowRequest;
 use distributed_tracing::{CallSpan, RemoteParent, SpanContext};
 use node::RequestStats;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tonic::{Code, Status};
+use tonic::Code;
 
 /// Records the metrics of one call, however it ends. A call that is dropped counts as cancelled by its client.
 pub(crate) struct RpcMetricsGuard {
@@ -20,6 +21,8 @@ pub(crate) struct RpcMetricsGuard {
     pub started: Instant,
     /// `None` unless the call counts for the limits of its client, or can have a record in the audit log.
     pub account: Option<Arc<CallAccount>>,
+    /// What the call has changed so far. Its error and its record derive from this.
+    pub outcome: Outcome,
     ended: bool,
     /// Set if the call was slow, until its response has been sent.
     slow: Option<Box<SlowRequest>>,
@@ -49,6 +52,7 @@ impl RpcMetricsGuard {
             method,
             started: Instant::now(),
             account: None,
+            outcome: Outcome::NotApplied,
             ended: false,
             slow: None,
             trace,
@@ -80,7 +84,7 @@ impl RpcMetricsGuard {
         self.rpc_thread.counters.handled(self.method, code);
         shared.metrics.observe(self.method, took, code == Code::Ok);
         if let Some(account) = &self.account {
-            account.end(code, took);
+            account.end(code, self.outcome, took);
         }
         let is_slow = took > shared.options.slow_call && self.method.kind() == Kind::Unary;
         if is_slow || self.trace.is_some() {
@@ -108,12 +112,31 @@ impl RpcMetricsGuard {
         }
     }
 
-    /// Checks the limits of the client.
-    pub fn admit(&self) -> Result<(), Status> {
-        match &self.account {
-            Some(account) => account.admit(self.started),
-            None => Ok(()),
-        }
+    /// Notes that the request is passed to the node, or to a handler.
+    pub fn begin(&mut self) {
+        self.outcome = self
+            .if_has_effect(Outcome::Unknown)
+            .unwrap_or(Outcome::NotApplied);
+    }
+
+    /// Notes the result of the node or the handler.
+    pub fn conclude(&mut self, error: Option<&tonic::Status>) {
+        self.outcome = match error {
+            None => self
+                .if_has_effect(Outcome::Applied)
+                .unwrap_or(Outcome::NotApplied),
+            Some(status) => Outcome::of_error(self.method.rules().effect, status),
+        };
+    }
+
+    /// Returns the outcome that the client is told with an error.
+    pub fn reported_outcome(&self) -> Option<Outcome> {
+        self.if_has_effect(self.outcome)
+    }
+
+    fn if_has_effect(&self, outcome: Outcome) -> Option<Outcome> {
+        let has_effect = self.method.rules().effect != Effect::None && self.method.kind() == Kind::Unary;
+        has_effect.then_some(outcome)
     }
 
     /// Counts bytes of the request or response for the limits of the client.

@@ -1,17 +1,17 @@
 //! Key-value calls that the task of their connection answers: gets of single keys, puts, deletes, and transactions of
 //! single keys. The services answer all others.
 
+use super::admit::{AdmissionHeaders, admit};
 use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
 use super::kv_responses::reject;
-use super::rpc::{self, AdmissionHeaders};
 use crate::accounting::CallAccount;
 use crate::caller::Credentials;
 use crate::quorum_loss::single_proposal_status;
-use crate::services::reads_one_key;
+use crate::services::{reads_one_key, returns_values};
 use crate::status::{rejected, status};
 use crate::transport::content_type::is_grpc;
-use crate::transport::http2::direct_calls::{DirectCalls, Outcome, Responses};
+use crate::transport::http2::direct_calls::{DirectCalls, Dispatch, Responses};
 use crate::transport::http2::request::unary_method;
 use admission::memory::CallCharge;
 use api::methods::Method;
@@ -20,6 +20,7 @@ use audit::{AuditedCall, KvRequest};
 use http2::{Head, Known, StreamId, UnaryRequest};
 use model::pb::etcdserverpb as pb;
 use model::{Request, RequestKind};
+use mvcc::ReadMemory;
 use node::{CallResult, Caller, EncodedRequest, PendingCalls, Proposal, ReadPermit, RequestStats};
 use prost::Message;
 use std::mem;
@@ -43,7 +44,10 @@ pub(super) struct OpenCall {
     pub metrics: RpcMetricsGuard,
     /// Facts about a write, for the report if it is slow.
     pub stats: Option<RequestStats>,
-    _charge: CallCharge,
+    /// Held until the response has been sent.
+    pub charge: Option<CallCharge>,
+    /// Is charged for the values in the response to a write, while it is applied.
+    pub meter: Option<Arc<dyn ReadMemory>>,
 }
 
 /// A range that waits for its read barrier.
@@ -85,9 +89,9 @@ impl RequestMessage {
 }
 
 /// A request that has passed all checks.
-enum Admitted {
+enum Checked {
     Range(pb::RangeRequest, Caller),
-    Write(Proposal, RequestStats),
+    Write(Proposal, RequestStats, Option<Arc<dyn ReadMemory>>),
 }
 
 /// Returns the kind of a method's requests, or `None` if the services answer all of them.
@@ -151,29 +155,23 @@ impl KvCalls {
         Credentials::new(token, self.connection.client.certificate_user())
     }
 
-    /// Runs the checks of the services, in the same order.
+    /// Admits a call, and runs the checks of its handler, in the same order.
     fn admit(
         &self,
         head: &Head,
         request: DirectRequest,
         call: &RpcMetricsGuard,
-    ) -> Result<(Admitted, CallCharge), Status> {
+    ) -> Result<(Checked, CallCharge), Status> {
         let connection = &*self.connection;
         let shared = &connection.rpc_thread.shared;
         let headers =
             AdmissionHeaders::new(head.known(Known::ClientApiVersion), head.known(Known::HasLeader));
-        rpc::admit(
-            &connection.rpc_thread,
-            &connection.version,
-            request.method,
-            headers,
-        )?;
-        call.admit()?;
-        let charge = connection.client.memory.start_call()?;
+        // Only the services can delay a call.
+        let charge = admit(connection, call, headers)?.charge;
         let admitted = match request.message {
             RequestMessage::Range(range) => {
                 shared.check_range(&range)?;
-                Admitted::Range(range, request.caller?)
+                Checked::Range(range, request.caller?)
             }
             RequestMessage::Write(write) => {
                 let validated = match write.request() {
@@ -186,7 +184,8 @@ impl KvCalls {
                 shared.quorum_loss.check()?;
                 request.caller?;
                 let stats = self.pending.write_stats(&write);
-                Admitted::Write(shared.node.check_request(write).map_err(status)?, stats)
+                let meter = returns_values(write.request()).then(|| connection.client.memory.meter());
+                Checked::Write(shared.node.check_request(write).map_err(status)?, stats, meter)
             }
         };
         Ok((admitted, charge))
@@ -199,13 +198,13 @@ fn number(stream: StreamId) -> u64 {
 }
 
 impl DirectCalls for KvCalls {
-    fn call(&mut self, request: &UnaryRequest<'_>, responses: &mut Responses<'_>) -> Outcome {
+    fn call(&mut self, request: &UnaryRequest<'_>, responses: &mut Responses<'_>) -> Dispatch {
         let head = &*request.head;
         let (Some(method), Some(message)) = (unary_method(head), request.message()) else {
-            return Outcome::Declined;
+            return Dispatch::Declined;
         };
         let Some(direct) = self.decode(method, head, message) else {
-            return Outcome::Declined;
+            return Dispatch::Declined;
         };
         let stream = request.stream;
         let mut metrics = RpcMetricsGuard::start(Arc::clone(&self.connection.rpc_thread), method, || {
@@ -230,7 +229,7 @@ impl DirectCalls for KvCalls {
             Ok(admitted) => admitted,
             Err(status) => {
                 reject(stream, &mut metrics, status, responses);
-                return Outcome::Responded;
+                return Dispatch::Responded;
             }
         };
         metrics.charge(message.len() as u64);
@@ -238,10 +237,11 @@ impl DirectCalls for KvCalls {
             stream,
             metrics,
             stats: None,
-            _charge: charge,
+            charge: Some(charge),
+            meter: None,
         };
         match admitted {
-            Admitted::Range(request, caller) => {
+            Checked::Range(request, caller) => {
                 let is_serializable = request.serializable;
                 let read = OpenRead {
                     call,
@@ -256,17 +256,19 @@ impl DirectCalls for KvCalls {
                     self.pending.confirm_read(head.timeout(), read);
                 }
             }
-            Admitted::Write(proposal, mut stats) => {
+            Checked::Write(proposal, mut stats, meter) => {
                 stats.request_bytes = message.len();
                 if let Some(span) = call.metrics.span() {
                     self.pending.trace(&proposal, span);
                 }
                 call.stats = Some(stats);
+                call.meter.clone_from(&meter);
+                call.metrics.begin();
                 self.pending
-                    .propose(number(stream), proposal, head.timeout(), call);
+                    .propose_charged(number(stream), proposal, head.timeout(), meter, call);
             }
         }
-        Outcome::Pending
+        Dispatch::Pending
     }
 
     fn cancel(&mut self, stream: StreamId) {

@@ -7,7 +7,9 @@ use crate::services::unexpected_response;
 use crate::status::status;
 use crate::transport::http2::direct_calls::Responses;
 use crate::transport::refusal;
+use admission::memory::CallCharge;
 use api::methods::Method;
+use api::outcome::Outcome;
 use bytes::BufMut;
 use http2::StreamId;
 use model::Response;
@@ -30,31 +32,34 @@ impl KvCalls {
         responses: &mut Responses<'_>,
     ) {
         let shared = &self.connection.rpc_thread.shared;
+        call.metrics.conclude(result.as_ref().err());
+        // The encoded response is charged instead.
+        call.meter = None;
         let sent = result.and_then(|response| match response {
             Response::Range(mut message) => {
                 shared.fill(&mut message.header);
-                set_outcome(&call, message.header.as_ref(), None);
-                self.send(&call, &message, responses)
+                set_result(&call, message.header.as_ref(), None);
+                self.send(&mut call, &message, responses)
             }
             Response::Put(mut message) => {
                 shared.fill(&mut message.header);
-                set_outcome(&call, message.header.as_ref(), None);
-                self.send(&call, &message, responses)
+                set_result(&call, message.header.as_ref(), None);
+                self.send(&mut call, &message, responses)
             }
             Response::DeleteRange(mut message) => {
                 shared.fill(&mut message.header);
-                set_outcome(&call, message.header.as_ref(), None);
-                self.send(&call, &message, responses)
+                set_result(&call, message.header.as_ref(), None);
+                self.send(&mut call, &message, responses)
             }
             Response::Txn(mut message) => {
                 shared.fill(&mut message.header);
-                set_outcome(&call, message.header.as_ref(), Some(message.succeeded));
-                self.send(&call, &message, responses)
+                set_result(&call, message.header.as_ref(), Some(message.succeeded));
+                self.send(&mut call, &message, responses)
             }
             _ => Err(unexpected_response()),
         });
         let response_bytes = sent.as_ref().map_or(0, |sent| *sent);
-        let code = end(call.stream, sent, responses);
+        let code = end(call.stream, sent, call.metrics.reported_outcome(), responses);
         call.metrics.charge(response_bytes as u64);
         let stats = call.stats.take();
         call.metrics
@@ -105,11 +110,11 @@ impl KvCalls {
                     revision: version.revision.0,
                     ..header
                 };
-                set_outcome(call, Some(&header), None);
+                set_result(call, Some(&header), None);
                 self.send_version(call.stream, header, version.kv, responses)
             });
             let response_bytes = sent.as_ref().map_or(0, |sent| *sent);
-            ends[position] = (end(call.stream, sent, responses), response_bytes);
+            ends[position] = (end(call.stream, sent, None, responses), response_bytes);
         });
         for ((read, _), (code, response_bytes)) in reads.drain(..).zip(ends) {
             let OpenRead {
@@ -145,7 +150,7 @@ impl KvCalls {
             key_len(KVS) + encoded_len_varint(kv.len() as u64) + kv.len()
         });
         let len = before.encoded_len() + kv_len + after.encoded_len();
-        self.send_message(stream, Method::Range, len, responses, |out| {
+        self.send_message(stream, Method::Range, len, &mut None, responses, |out| {
             before.encode_raw(out);
             if let Some(kv) = kv {
                 encode_key(KVS, WireType::LengthDelimited, out);
@@ -158,14 +163,15 @@ impl KvCalls {
 
     fn send(
         &self,
-        call: &OpenCall,
+        call: &mut OpenCall,
         message: &impl Message,
         responses: &mut Responses<'_>,
     ) -> Result<usize, Status> {
         let len = message.encoded_len();
-        self.send_message(call.stream, call.metrics.method, len, responses, |out| {
-            message.encode_raw(out);
-        })
+        let (stream, method) = (call.stream, call.metrics.method);
+        let write = |out: &mut Vec<u8>| message.encode_raw(out);
+        let sent = self.send_message(stream, method, len, &mut call.charge, responses, write);
+        sent.map_err(|cause| call.metrics.outcome.undelivered(cause))
     }
 
     /// Writes a message of `len` bytes. Returns its length, or zero if the client no longer waits for it.
@@ -174,12 +180,13 @@ impl KvCalls {
         stream: StreamId,
         method: Method,
         len: usize,
+        charge: &mut Option<CallCharge>,
         responses: &mut Responses<'_>,
         write: impl FnOnce(&mut Vec<u8>),
     ) -> Result<usize, Status> {
         unary::check_len(len)?;
         let mut is_open = false;
-        responses.respond(stream, len, |out| {
+        responses.respond(stream, len, charge, |out| {
             is_open = true;
             write(out);
         })?;
@@ -191,9 +198,9 @@ impl KvCalls {
 }
 
 /// Sets the result of a successful call for the audit log.
-fn set_outcome(call: &OpenCall, header: Option<&pb::ResponseHeader>, succeeded: Option<bool>) {
+fn set_result(call: &OpenCall, header: Option<&pb::ResponseHeader>, succeeded: Option<bool>) {
     if let Some(account) = &call.metrics.account {
-        account.set_outcome(header, succeeded);
+        account.set_result(header, succeeded);
     }
 }
 
@@ -210,14 +217,19 @@ fn reads_newest_version(request: &pb::RangeRequest) -> bool {
 }
 
 /// Writes the response to a call unless it was sent. Returns the code with which the call ends.
-fn end(stream: StreamId, sent: Result<usize, Status>, responses: &mut Responses<'_>) -> Code {
+fn end(
+    stream: StreamId,
+    sent: Result<usize, Status>,
+    outcome: Option<Outcome>,
+    responses: &mut Responses<'_>,
+) -> Code {
     match sent {
         Ok(0) => Code::Cancelled,
         Ok(_) => Code::Ok,
         Err(status) => {
             match refusal::is_refusal(&status) {
                 true => responses.refuse(stream),
-                false => responses.respond_error(stream, status.code() as u32, status.message()),
+                false => responses.respond_error(stream, &status, outcome),
             }
             status.code()
         }
@@ -231,6 +243,6 @@ pub(super) fn reject(
     status: Status,
     responses: &mut Responses<'_>,
 ) {
-    let code = end(stream, Err(status), responses);
+    let code = end(stream, Err(status), metrics.reported_outcome(), responses);
     metrics.end(code);
 }

@@ -1,15 +1,17 @@
 //! Bodies of responses: one type for everything that a member sends.
 
 use super::guard::RpcMetricsGuard;
+use super::recheck::PermissionCheck;
 use super::termination::Termination;
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::unary;
 use crate::transport::chunked_bytes::ChunkedBytes;
 use crate::transport::grpc_frames::GrpcFrameParser;
 use admission::memory::{CallCharge, ConnectionMemory};
-use api::methods::Kind;
+use api::methods::{Kind, Memory};
+use api::outcome::Outcome;
 use bytes::Bytes;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::Full;
 use http_body_util::combinators::UnsyncBoxBody;
@@ -27,6 +29,16 @@ pub(crate) enum ResponseBody {
     Whole(Full<Bytes>),
     /// An HTTP response body that is produced while it is sent.
     Stream(UnsyncBoxBody<Bytes, Status>),
+}
+
+impl ResponseBody {
+    /// Returns what the call of this response has changed.
+    pub fn outcome(&self) -> Outcome {
+        match self {
+            ResponseBody::Rpc(body) => body.call.outcome,
+            ResponseBody::Whole(_) | ResponseBody::Stream(_) => Outcome::NotApplied,
+        }
+    }
 }
 
 impl Body for ResponseBody {
@@ -58,6 +70,12 @@ impl Body for ResponseBody {
     }
 }
 
+/// Reasons for which the server ends a stream.
+pub(super) struct StreamChecks {
+    pub termination: Termination,
+    pub permission: Option<Box<PermissionCheck>>,
+}
+
 /// The response messages of a call. Counts them, and records how the call ended.
 pub(crate) struct RpcBody {
     body: GrpcBody,
@@ -65,28 +83,35 @@ pub(crate) struct RpcBody {
     frames: GrpcFrameParser,
     chunks: ChunkedBytes,
     call: RpcMetricsGuard,
-    termination: Option<Termination>,
+    checks: Option<StreamChecks>,
+    /// Is charged for each response of a stream.
+    memory: Option<Arc<ConnectionMemory>>,
     ended: bool,
 }
 
 impl RpcBody {
     /// Wraps the response of a handler. Rejects the call if unread responses already take too much memory. A unary call
-    /// ends here in the metrics; `termination` can end a stream early. `stats` are for reports about slow calls.
-    pub fn response(
+    /// ends here in the metrics; `checks` can end a stream early. `stats` are for reports about slow calls.
+    pub(super) fn response(
         mut call: RpcMetricsGuard,
         memory: &Arc<ConnectionMemory>,
         charge: Option<CallCharge>,
         response: http::Response<GrpcBody>,
-        termination: Option<Termination>,
+        checks: Option<StreamChecks>,
         stats: Option<&RequestStats>,
     ) -> http::Response<RpcBody> {
-        let response = track_memory(memory, response).unwrap_or_else(unary::error_response);
+        if let Some(account) = &call.account {
+            account.read_result(response.body().first());
+        }
+        let undelivered = |cause| unary::error_response(call.outcome.undelivered(cause));
+        let mut response = track_memory(memory, response).unwrap_or_else(undelivered);
         if let Some(code) = code_in(response.headers()) {
+            if let Some(outcome) = call.reported_outcome() {
+                let name = HeaderValue::from_static(outcome.name());
+                response.headers_mut().insert(Outcome::HEADER, name);
+            }
             call.end_with(code, Some(memory), || stats.cloned());
         } else if call.method.kind() == Kind::Unary {
-            if let Some(account) = &call.account {
-                account.read_outcome(response.body().first());
-            }
             call.end_with(Code::Ok, Some(memory), || stats.cloned());
             call.set_response_bytes(|| response.body().len());
         }
@@ -95,15 +120,41 @@ impl RpcBody {
             _charge: charge,
             frames: GrpcFrameParser::default(),
             chunks: ChunkedBytes::default(),
+            memory: (call.method.rules().memory == Memory::Streamed).then(|| Arc::clone(memory)),
             call,
-            termination,
+            checks,
             ended: false,
         })
     }
+
+    /// Checks and charges the next data of a stream.
+    fn admit_data(&mut self, data: Bytes) -> Result<Bytes, Status> {
+        // Ending the stream within a message would be a protocol error.
+        if self.frames.partial_len() > 0 {
+            return Ok(data);
+        }
+        if let Some(permission) = self.checks.as_mut().and_then(|checks| checks.permission.as_mut()) {
+            permission.run(&self.call.rpc_thread.shared)?;
+        }
+        match &self.memory {
+            Some(memory) => memory.track(data),
+            None => Ok(data),
+        }
+    }
+
+    /// Ends a stream between two messages, and returns its trailers.
+    fn terminate(&mut self, status: &Status) -> Frame<Bytes> {
+        self.ended = true;
+        self.checks = None;
+        self.call.end(status.code());
+        let mut trailers = HeaderMap::new();
+        // Fails only if the message is not a valid header value. All messages used here are valid.
+        let _ = status.add_header(&mut trailers);
+        Frame::trailers(trailers)
+    }
 }
 
-/// Reserves memory for a response until it has been sent. Streams are not counted here: they are produced while they
-/// are read.
+/// Reserves memory for a response until it has been sent. Streams are charged while they are produced.
 fn track_memory(
     memory: &Arc<ConnectionMemory>,
     response: http::Response<GrpcBody>,
@@ -137,20 +188,18 @@ impl Body for RpcBody {
             return Poll::Ready(Some(Ok(Frame::data(chunk))));
         }
         if this.frames.partial_len() == 0
-            && let Some(termination) = &mut this.termination
-            && let Poll::Ready(status) = termination.as_mut().poll(cx)
+            && let Some(checks) = &mut this.checks
+            && let Poll::Ready(status) = checks.termination.as_mut().poll(cx)
         {
-            this.ended = true;
-            this.termination = None;
-            this.call.end(status.code());
-            let mut trailers = HeaderMap::new();
-            // Fails only if the message is not a valid header value. All messages used here are valid.
-            let _ = status.add_header(&mut trailers);
-            return Poll::Ready(Some(Ok(Frame::trailers(trailers))));
+            return Poll::Ready(Some(Ok(this.terminate(&status))));
         }
         let frame = match ready!(this.body.poll_frame(cx)) {
             Some(Ok(frame)) => match frame.into_data() {
                 Ok(data) => {
+                    let data = match this.admit_data(data) {
+                        Ok(data) => data,
+                        Err(status) => return Poll::Ready(Some(Ok(this.terminate(&status)))),
+                    };
                     // Cannot fail, because responses have no size limit.
                     if let Ok(stats) = this.frames.feed(&data, usize::MAX) {
                         this.call

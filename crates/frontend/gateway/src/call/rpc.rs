@@ -1,53 +1,27 @@
 //! Dispatches a gRPC request to its handler, after the checks that apply to all calls, in etcd's order.
 
-use super::client_version::ClientVersion;
+use super::admit::{AdmissionHeaders, Admitted, admit};
+use super::authorize::{authorize, is_checked};
 use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
-use super::response_body::{ResponseBody, RpcBody};
+use super::recheck::PermissionCheck;
+use super::response_body::{ResponseBody, RpcBody, StreamChecks};
 use super::termination::stream_termination;
 use crate::caller::Credentials;
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::request_body::{RequestBody, RequestSource};
 use crate::messages::unary;
-use crate::quorum_loss;
-use crate::rpc_thread::RpcThread;
-use crate::services::ResponseFuture;
-use crate::status::rejected;
-use crate::transport::client_body::ClientBody;
-use crate::transport::refusal::refusal;
-use api::methods::{Kind, Method, Service};
+use crate::status::status;
+use crate::transport::limited_body::LimitedBody;
+use api::methods::{Kind, Method, Recheck, Service};
+use api::outcome::Outcome;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response};
-use http_body_util::Full;
-use model::Rejection;
+use http_body_util::{BodyExt, Full};
 use node::RequestStats;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
-
-/// Headers that decide whether a call is admitted.
-#[derive(Clone, Copy)]
-pub(crate) struct AdmissionHeaders<'a> {
-    /// `client-api-version`.
-    pub version: Option<&'a [u8]>,
-    /// `hasleader`: whether the call must fail without a leader.
-    pub needs_leader: bool,
-}
-
-impl<'a> AdmissionHeaders<'a> {
-    /// Creates them from the values of `client-api-version` and `hasleader`.
-    pub fn new(version: Option<&'a [u8]>, has_leader: Option<&[u8]>) -> AdmissionHeaders<'a> {
-        AdmissionHeaders {
-            version,
-            needs_leader: has_leader == Some(b"true"),
-        }
-    }
-
-    fn of(headers: &HeaderMap) -> AdmissionHeaders<'_> {
-        let value = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
-        AdmissionHeaders::new(value("client-api-version"), value("hasleader"))
-    }
-}
 
 /// Handles a gRPC call.
 pub(crate) async fn call(connection: &Connection, request: Request<RequestSource>) -> Response<ResponseBody> {
@@ -72,80 +46,111 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
     }
     let headers = AdmissionHeaders::of(request.headers());
     let needs_leader = headers.needs_leader;
-    let admitted = admit(rpc_thread, &connection.version, method, headers)
-        .and_then(|()| call.admit())
-        .and_then(|()| memory.start_call());
-    let response = match admitted {
+    let Admitted { charge, delay } = match admit(connection, &call, headers) {
+        Ok(admitted) => admitted,
         Err(status) => {
-            if let (Some(account), RequestSource::Wire(ClientBody::Whole(framed))) =
-                (&call.account, request.body())
-            {
-                account.describe(framed);
-            }
-            RpcBody::response(call, memory, None, unary::error_response(status), None, None)
-        }
-        Ok(charge) => {
-            let timeout = timeout(request.headers());
-            let account = call.account.clone();
-            let request = request.map(|source| {
-                let rpc_thread = Arc::clone(rpc_thread);
-                RequestBody::new(source, rpc_thread, Arc::clone(memory), method, account)
-            });
-            let mut response = connection.services.call(method, request);
-            if let Some(span) = call.span() {
-                response = Box::pin(node::with_span(span, response));
-            }
-            if method.kind() == Kind::Unary {
-                let (response, stats) = RequestStats::collect(with_timeout(timeout, response)).await;
-                RpcBody::response(call, memory, Some(charge), response, None, Some(&stats))
-            } else {
-                let termination = stream_termination(&rpc_thread.shared, method, needs_leader, timeout);
-                RpcBody::response(
-                    call,
-                    memory,
-                    Some(charge),
-                    response.await,
-                    Some(termination),
-                    None,
-                )
-            }
+            Box::pin(describe_rejected(connection, &call, request.into_body())).await;
+            let response = unary::error_response(status);
+            return RpcBody::response(call, memory, None, response, None, None).map(ResponseBody::Rpc);
         }
     };
+    let timeout = timeout(request.headers());
+    let request = request.map(|source| {
+        let (rpc_thread, account) = (Arc::clone(rpc_thread), call.account.clone());
+        RequestBody::new(source, rpc_thread, Arc::clone(memory), method, account)
+    });
+    let mut permission = None;
+    let response = with_timeout(
+        timeout,
+        handle(connection, &mut call, delay, request, &mut permission),
+    );
+    let (response, stats) = RequestStats::collect(response).await;
+    let response = if method.kind() == Kind::Unary {
+        RpcBody::response(call, memory, Some(charge), response, None, Some(&stats))
+    } else {
+        let termination = stream_termination(&rpc_thread.shared, method, needs_leader, timeout);
+        let checks = StreamChecks {
+            termination,
+            permission,
+        };
+        RpcBody::response(call, memory, Some(charge), response, Some(checks), None)
+    };
     response.map(ResponseBody::Rpc)
+}
+
+/// Receives the request of an admitted call, checks its permission, and runs its handler. Sets `permission` if the
+/// responses must be checked as well.
+async fn handle(
+    connection: &Connection,
+    call: &mut RpcMetricsGuard,
+    delay: Duration,
+    request: Request<RequestBody>,
+    permission: &mut Option<Box<PermissionCheck>>,
+) -> Result<Response<GrpcBody>, Status> {
+    let (shared, method) = (&*connection.rpc_thread.shared, call.method);
+    // The rare steps are boxed, because the state of all calls would grow.
+    if !delay.is_zero() {
+        Box::pin(tokio::time::sleep(delay)).await;
+    }
+    let (parts, mut body) = request.into_parts();
+    // The handlers of streams of requests check each of them.
+    if method.kind() != Kind::BidiStream {
+        let framed = unary::receive(&parts, &mut body).await?;
+        if method.rules().recheck == Recheck::Responses {
+            let credentials = Credentials::from_headers(&parts.headers, &parts.extensions);
+            let message = framed.get(unary::HEADER..).unwrap_or_default();
+            *permission = Some(Box::new(PermissionCheck::new(
+                shared,
+                method,
+                credentials,
+                message,
+            )));
+        }
+        if is_checked(shared, method) {
+            Box::pin(authorize(shared, method, &parts)).await?;
+        }
+        body.set_received(framed);
+    }
+    call.begin();
+    let mut response = connection.services.call(method, Request::from_parts(parts, body));
+    if let Some(span) = call.span() {
+        response = Box::pin(node::with_span(span, response));
+    }
+    let response = response.await;
+    let error = response.extensions().get::<Status>();
+    call.conclude(error);
+    // The handler knows better, for example of a transaction that only reads.
+    if let Some(outcome) = response.extensions().get::<Outcome>() {
+        call.outcome = *outcome;
+    }
+    if let (Some(permission), None) = (permission, error) {
+        permission.identify(shared)?;
+    }
+    Ok(response)
+}
+
+/// Gives the audit log the request of a call that was not admitted. A long request is recorded without its parameters.
+async fn describe_rejected(connection: &Connection, call: &RpcMetricsGuard, source: RequestSource) {
+    const BYTES_MAX: usize = 64 << 10;
+    let (kind, memory) = (call.method.kind(), &connection.client.memory);
+    let audited = call.account.as_ref().and_then(|account| account.audited.as_ref());
+    let Some(audited) = audited.filter(|_| kind != Kind::BidiStream) else {
+        return;
+    };
+    let read = LimitedBody::new(source, kind, BYTES_MAX, Arc::clone(memory)).collect();
+    let request = match memory.start_call() {
+        Ok(_charge) => Some(read.await),
+        // Without memory for the call, only a request that has arrived is described.
+        Err(_) => futures::FutureExt::now_or_never(read),
+    };
+    if let Some(Ok(request)) = request {
+        audited.describe_framed(&request.to_bytes());
+    }
 }
 
 /// Returns the response to a call that no handler sees.
 pub(crate) fn error_response(status: Status) -> Response<ResponseBody> {
     status.into_http::<Full<Bytes>>().map(ResponseBody::Whole)
-}
-
-/// Runs the checks that precede every handler: learner, client version, quorum, leader. etcd first checks whether its
-/// API is enabled, which mattered only for clusters that mixed versions 2 and 3.
-pub(crate) fn admit(
-    rpc_thread: &RpcThread,
-    client: &ClientVersion,
-    method: Method,
-    headers: AdmissionHeaders<'_>,
-) -> Result<(), Status> {
-    let node = &rpc_thread.shared.node;
-    if node.is_learner() && !is_served_by_learners(method) {
-        return Err(rejected(Rejection::NotSupportedForLearner));
-    }
-    client.count(rpc_thread, method, headers.version)?;
-    if rpc_thread.shared.quorum_loss.is_lost() && quorum_loss::needs_quorum(method) {
-        return Err(refusal());
-    }
-    if headers.needs_leader && node.leader().is_none() {
-        return Err(rejected(Rejection::NoLeader));
-    }
-    Ok(())
-}
-
-/// Returns whether learners serve the method. The handlers of ranges and of the console reject linearizable reads
-/// themselves, because only they have decoded the request.
-fn is_served_by_learners(method: Method) -> bool {
-    matches!(method, Method::Status | Method::Range | Method::Snapshot)
-        || method.service() == Service::Console
 }
 
 /// Parses the client's `grpc-timeout` header: digits and a unit. An invalid value means no timeout.
@@ -167,14 +172,19 @@ fn timeout(headers: &HeaderMap) -> Option<Duration> {
     }
 }
 
-async fn with_timeout(timeout: Option<Duration>, response: ResponseFuture) -> Response<GrpcBody> {
-    match timeout {
+async fn with_timeout(
+    timeout: Option<Duration>,
+    response: impl Future<Output = Result<Response<GrpcBody>, Status>>,
+) -> Response<GrpcBody> {
+    let response = std::pin::pin!(response);
+    let response = match timeout {
         None => response.await,
-        Some(timeout) => match tokio::time::timeout(timeout, response).await {
-            Ok(response) => response,
-            Err(_) => unary::error_response(crate::status::status(node::Error::DeadlineExceeded)),
-        },
-    }
+        Some(timeout) => {
+            let response = tokio::time::timeout(timeout, response).await;
+            response.unwrap_or_else(|_| Err(status(node::Error::DeadlineExceeded)))
+        }
+    };
+    response.unwrap_or_else(unary::error_response)
 }
 
 #[cfg(test)]

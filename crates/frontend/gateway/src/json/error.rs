@@ -2,6 +2,7 @@
 
 use crate::call::response_body::ResponseBody;
 use crate::http_message;
+use api::outcome::Outcome;
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
 use serde_json::json;
@@ -44,7 +45,17 @@ fn object(status: &Status) -> serde_json::Value {
 }
 
 fn respond(status: &Status, body: serde_json::Value) -> Response<ResponseBody> {
-    let mut response = http_message::body(http_status(status.code()), JSON, body.to_string());
+    let outcome = Outcome::in_metadata(status);
+    let code = match outcome {
+        // HTTP clients repeat a request after 429.
+        Some(Outcome::Applied) => StatusCode::INSUFFICIENT_STORAGE,
+        _ => http_status(status.code()),
+    };
+    let mut response = http_message::body(code, JSON, body.to_string());
+    if let Some(outcome) = outcome {
+        let name = HeaderValue::from_static(outcome.name());
+        response.headers_mut().insert(Outcome::HEADER, name);
+    }
     if status.code() == Code::Unauthenticated
         && let Ok(message) = HeaderValue::from_str(status.message())
     {

@@ -81,7 +81,9 @@ async fn unary(
 ) -> Result<Response<ResponseBody>, Status> {
     let request = whole_request(connection, method, schema, request).await?;
     let permit = call_permit(&connection.rpc_thread).await?;
-    let mut messages = MessageReader::new(rpc::call(connection, request).await, None)?;
+    let response = rpc::call(connection, request).await;
+    let outcome = response.body().outcome();
+    let mut messages = MessageReader::new(response, None)?;
     let message = messages
         .next()
         .await?
@@ -89,8 +91,11 @@ async fn unary(
     // The call's status follows the message.
     while messages.next().await?.is_some() {}
     drop((messages, permit));
-    let chunks = JsonChunks::new(schema, message, Envelope::NONE, &connection.client.memory)?;
-    let (first, rest) = chunks.next().await?;
+    let first = async {
+        let chunks = JsonChunks::new(schema, message, Envelope::NONE, &connection.client.memory)?;
+        chunks.next().await
+    };
+    let (first, rest) = first.await.map_err(|cause| outcome.undelivered(cause))?;
     let Some(rest) = rest else {
         return Ok(http_message::body(StatusCode::OK, JSON, first));
     };

@@ -202,6 +202,7 @@ impl Call {
             Envelope::NONE
         };
         let memory = &self.connection.client.memory;
+        let outcome = response.body().outcome();
         let mut messages = match MessageReader::new(response, is_stream.then(|| Arc::clone(memory))) {
             Ok(messages) => messages,
             Err(status) => return end(sink, Some(&status), is_stream).await,
@@ -219,7 +220,7 @@ impl Call {
             match first.await {
                 Ok(Some((first, rest))) => send(&mut sink, first, rest).await?,
                 Ok(None) => return end(sink, None, is_stream).await,
-                Err(status) => return end(sink, Some(&status), is_stream).await,
+                Err(cause) => return end(sink, Some(&outcome.undelivered(cause)), is_stream).await,
             }
         }
     }

@@ -52,6 +52,8 @@ impl Body for RequestSource {
 /// The request messages of a call. Counts them, and rejects messages that are too large.
 pub(crate) struct RequestBody {
     body: LimitedBody<RequestSource>,
+    /// The whole request, if it was received before its handler began.
+    received: Bytes,
     rpc_thread: Arc<RpcThread>,
     method: Method,
     account: Option<Arc<CallAccount>>,
@@ -68,10 +70,21 @@ impl RequestBody {
         let bytes_max = rpc_thread.shared.options.message_bytes_max();
         RequestBody {
             body: LimitedBody::new(source, method.kind(), bytes_max, memory),
+            received: Bytes::new(),
             rpc_thread,
             method,
             account,
         }
+    }
+
+    /// Keeps the whole request for the handler.
+    pub fn set_received(&mut self, framed: Bytes) {
+        self.received = framed;
+    }
+
+    /// Returns the request of [`set_received`](Self::set_received).
+    pub fn take_received(&mut self) -> Bytes {
+        std::mem::take(&mut self.received)
     }
 
     /// Returns the account of the call, if it has one.
@@ -112,20 +125,19 @@ impl Body for RequestBody {
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let this = self.get_mut();
-        this.body.poll_counted(cx, |data, stats| {
+        if !this.received.is_empty() {
+            return Poll::Ready(Some(Ok(Frame::data(this.take_received()))));
+        }
+        this.body.poll_counted(cx, |stats| {
             let counters = &this.rpc_thread.counters;
             counters.received(this.method, stats.messages, stats.bytes);
             if let Some(account) = &this.account {
-                account.receive(data, stats.bytes);
+                account.charge(stats.bytes);
             }
         })
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        self.received.is_empty() && self.body.is_end_stream()
     }
 }

@@ -7,6 +7,7 @@ use crate::messages::grpc_body::GrpcBody;
 use crate::messages::request_body::RequestBody;
 use crate::transport::refusal::malformed;
 use admission::memory::Charge;
+use api::outcome::Outcome;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::{HeaderValue, Request, Response, header};
 use http_body_util::BodyExt;
@@ -17,17 +18,28 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
 /// Length of a message's gRPC header: compression flag and length.
-const HEADER: usize = 5;
+pub(crate) const HEADER: usize = 5;
 /// Maximum memory reserved for a message before its bytes have arrived.
 const RESERVED_MAX: usize = 256 << 10;
 
-/// Reads and decodes the request of a call.
+/// Decodes the request of a call, which has been [received](receive).
 ///
 /// The charge covers the memory of a large request and must be held until the request has been handled.
-pub(crate) async fn read<M: Message + Default>(
+pub(crate) fn read<M: Message + Default>(
     request: Request<RequestBody>,
 ) -> Result<(tonic::Request<M>, Option<Charge>), Status> {
     let (parts, mut body) = request.into_parts();
+    let message = decode(body.take_received()).map_err(|status| Outcome::NotApplied.add_to(status))?;
+    let request = tonic::Request::from_parts(
+        MetadataMap::from_headers(parts.headers),
+        parts.extensions,
+        message,
+    );
+    Ok((request, body.take_charge()))
+}
+
+/// Receives the only message of a call, with its gRPC header.
+pub(crate) async fn receive(parts: &http::request::Parts, body: &mut RequestBody) -> Result<Bytes, Status> {
     let mut bytes = Bytes::new();
     let mut joined = BytesMut::new();
     while let Some(frame) = body.frame().await {
@@ -44,7 +56,7 @@ pub(crate) async fn read<M: Message + Default>(
                 bytes = data;
                 continue;
             }
-            body.check_caller(&parts, frame_len(&data)).await?;
+            body.check_caller(parts, frame_len(&data)).await?;
             // The announced length is only a claim: its bytes may never arrive.
             joined.reserve(frame_len(&data).min(RESERVED_MAX).max(data.len()));
         } else if !bytes.is_empty() || is_whole(&joined) {
@@ -60,13 +72,7 @@ pub(crate) async fn read<M: Message + Default>(
     if let Some(account) = body.account() {
         account.describe(&bytes);
     }
-    let message = decode(bytes)?;
-    let request = tonic::Request::from_parts(
-        MetadataMap::from_headers(parts.headers),
-        parts.extensions,
-        message,
-    );
-    Ok((request, body.take_charge()))
+    Ok(bytes)
 }
 
 /// Rejects data after the first message. A body can deliver several frames together.

@@ -9,7 +9,9 @@ use crate::shared::Shared;
 use crate::status::rejected;
 use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_server::{self, Kv as _};
+use api::outcome::Outcome;
 use apply::{txn, validate};
+use futures::StreamExt;
 use model::Rejection;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::range_request::SortTarget;
@@ -33,7 +35,7 @@ impl Kv {
         let shared = &*self.0;
         let response = async {
             let mut caller = self.admit_range(&request).await?;
-            caller.memory = Some(Arc::new(memory.charge(0)?));
+            caller.memory = Some(memory.meter());
             let request = request.into_inner();
             shared
                 .node
@@ -63,21 +65,86 @@ impl Kv {
         }
     }
 
-    /// Handles a transaction. Its ranges are charged to `memory` while they are read.
+    /// Handles a put. The previous value is charged to `memory`.
+    pub async fn handle_put(
+        &self,
+        request: Request<pb::PutRequest>,
+        memory: &Arc<ConnectionMemory>,
+    ) -> http::Response<GrpcBody> {
+        let meter = request.get_ref().prev_kv.then(|| memory.meter());
+        unary::write(self.run_put(request, meter).await)
+    }
+
+    /// Handles a delete. The previous values are charged to `memory`.
+    pub async fn handle_delete_range(
+        &self,
+        request: Request<pb::DeleteRangeRequest>,
+        memory: &Arc<ConnectionMemory>,
+    ) -> http::Response<GrpcBody> {
+        let meter = request.get_ref().prev_kv.then(|| memory.meter());
+        unary::write(self.run_delete_range(request, meter).await)
+    }
+
+    /// Handles a transaction. The values in its response are charged to `memory` while they are read.
     pub async fn handle_txn(
         &self,
         request: Request<pb::TxnRequest>,
         memory: &Arc<ConnectionMemory>,
     ) -> http::Response<GrpcBody> {
-        let charge = match reads_ranges(request.get_ref()) {
-            true => memory
-                .charge(0)
-                .map(|charge| Some(Arc::new(charge) as Arc<dyn ReadMemory>)),
-            false => Ok(None),
-        };
-        match charge {
-            Ok(charge) => unary::write(self.run_txn(request, charge).await),
-            Err(status) => unary::error_response(status),
+        let meter = txn_returns_values(request.get_ref()).then(|| memory.meter());
+        let is_read_only = txn::is_read_only(request.get_ref());
+        let mut response = unary::write(self.run_txn(request, meter).await);
+        if is_read_only {
+            response.extensions_mut().insert(Outcome::NotApplied);
+        }
+        response
+    }
+
+    async fn run_put(
+        &self,
+        request: Request<pb::PutRequest>,
+        memory: Option<Arc<dyn ReadMemory>>,
+    ) -> Result<Response<pb::PutResponse>, Status> {
+        let shared = &*self.0;
+        validate::put(request.get_ref()).map_err(rejected)?;
+        let mut caller = shared.caller(&request).await?;
+        caller.memory = memory;
+        let request = model::Request::Put(request.into_inner());
+        match shared
+            .node
+            .propose(request, &caller)
+            .await
+            .map_err(single_proposal_status)?
+        {
+            model::Response::Put(mut response) => {
+                shared.fill(&mut response.header);
+                Ok(Response::new(response))
+            }
+            _ => Err(unexpected_response()),
+        }
+    }
+
+    async fn run_delete_range(
+        &self,
+        request: Request<pb::DeleteRangeRequest>,
+        memory: Option<Arc<dyn ReadMemory>>,
+    ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
+        let shared = &*self.0;
+        validate::delete_range(request.get_ref()).map_err(rejected)?;
+        let mut caller = shared.caller(&request).await?;
+        caller.memory = memory;
+        let request = model::Request::DeleteRange(request.into_inner());
+        match shared
+            .node
+            .propose(request, &caller)
+            .await
+            .map_err(single_proposal_status)?
+        {
+            model::Response::DeleteRange(mut response) => {
+                shared.fill(&mut response.header);
+                Ok(Response::new(response))
+            }
+            _ => Err(unexpected_response()),
         }
     }
 
@@ -133,18 +200,26 @@ pub(crate) fn unexpected_response() -> Status {
     Status::internal("internal error: response type does not match request")
 }
 
-/// Returns whether a transaction can read more than single keys.
-fn reads_ranges(request: &pb::TxnRequest) -> bool {
+/// Returns whether the response to a write can contain values.
+pub(crate) fn returns_values(request: &model::Request) -> bool {
+    match request {
+        model::Request::Put(put) => put.prev_kv,
+        model::Request::DeleteRange(delete) => delete.prev_kv,
+        model::Request::Txn(txn) => txn_returns_values(txn),
+        _ => false,
+    }
+}
+
+fn txn_returns_values(request: &pb::TxnRequest) -> bool {
     use pb::request_op::Request as Op;
-    request
-        .success
-        .iter()
-        .chain(&request.failure)
-        .any(|op| match &op.request {
-            Some(Op::RequestRange(range)) => !range.range_end.is_empty(),
-            Some(Op::RequestTxn(nested)) => reads_ranges(nested),
-            _ => false,
-        })
+    let mut operations = request.success.iter().chain(&request.failure);
+    operations.any(|op| match &op.request {
+        Some(Op::RequestRange(range)) => !range.count_only,
+        Some(Op::RequestPut(put)) => put.prev_kv,
+        Some(Op::RequestDeleteRange(delete)) => delete.prev_kv,
+        Some(Op::RequestTxn(nested)) => txn_returns_values(nested),
+        None => false,
+    })
 }
 
 #[async_trait]
@@ -172,17 +247,23 @@ impl kv_server::Kv for Kv {
         if !request.get_ref().serializable {
             shared.quorum_loss.check()?;
         }
-        let caller = shared.caller(&request).await?;
+        let mut caller = shared.caller(&request).await?;
+        let memory = request.extensions().get::<Arc<ConnectionMemory>>().cloned();
         let request = request.into_inner();
         // Unless sorted by key, the whole range must be read before the first response.
         if request.sort_target() != SortTarget::Key && !request.count_only {
+            caller.memory = memory.map(|memory| memory.meter());
             let mut response = shared
                 .node
                 .range(request, &caller)
                 .await
                 .map_err(single_proposal_status)?;
             shared.fill(&mut response.header);
-            return Ok(Response::new(range_stream::split(shared, response)));
+            // The range stays charged until the stream ends.
+            let chunks = range_stream::split(shared, response).inspect(move |_| {
+                let _charged = &caller;
+            });
+            return Ok(Response::new(Box::pin(chunks)));
         }
         let view = shared
             .node
@@ -197,44 +278,14 @@ impl kv_server::Kv for Kv {
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
-        let shared = &*self.0;
-        validate::put(request.get_ref()).map_err(rejected)?;
-        let caller = shared.caller(&request).await?;
-        let request = model::Request::Put(request.into_inner());
-        match shared
-            .node
-            .propose(request, &caller)
-            .await
-            .map_err(single_proposal_status)?
-        {
-            model::Response::Put(mut response) => {
-                shared.fill(&mut response.header);
-                Ok(Response::new(response))
-            }
-            _ => Err(unexpected_response()),
-        }
+        self.run_put(request, None).await
     }
 
     async fn delete_range(
         &self,
         request: Request<pb::DeleteRangeRequest>,
     ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
-        let shared = &*self.0;
-        validate::delete_range(request.get_ref()).map_err(rejected)?;
-        let caller = shared.caller(&request).await?;
-        let request = model::Request::DeleteRange(request.into_inner());
-        match shared
-            .node
-            .propose(request, &caller)
-            .await
-            .map_err(single_proposal_status)?
-        {
-            model::Response::DeleteRange(mut response) => {
-                shared.fill(&mut response.header);
-                Ok(Response::new(response))
-            }
-            _ => Err(unexpected_response()),
-        }
+        self.run_delete_range(request, None).await
     }
 
     async fn txn(&self, request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {

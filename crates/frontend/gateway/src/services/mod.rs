@@ -17,7 +17,7 @@ mod watch;
 mod watch_permissions;
 
 pub(crate) use self::console::{QueryThread, member_status};
-pub(crate) use kv::{reads_one_key, unexpected_response};
+pub(crate) use kv::{reads_one_key, returns_values, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 
 use crate::messages::grpc_body::GrpcBody;
@@ -67,8 +67,22 @@ macro_rules! unary {
     ($service:expr, $request:ident, $method:ident) => {{
         let service = Arc::clone(&$service);
         Box::pin(async move {
-            match unary::read($request).await {
+            match unary::read($request) {
                 Ok((request, _charge)) => unary::write(service.$method(request).await),
+                Err(status) => unary::error_response(status),
+            }
+        })
+    }};
+}
+
+/// Handles a unary call whose values are charged while they are read from the store.
+macro_rules! metered {
+    ($service:expr, $request:ident, $method:ident) => {{
+        let service = Arc::clone(&$service);
+        let memory = Arc::clone($request.body().memory());
+        Box::pin(async move {
+            match unary::read($request) {
+                Ok((request, _charge)) => service.$method(request, &memory).await,
                 Err(status) => unary::error_response(status),
             }
         })
@@ -106,30 +120,12 @@ impl Services {
     /// Handles a call that has passed the checks.
     pub fn call(&self, method: Method, request: Request<RequestBody>) -> ResponseFuture {
         match method {
-            Method::Range => {
-                let service = Arc::clone(&self.kv);
-                let memory = Arc::clone(request.body().memory());
-                Box::pin(async move {
-                    match unary::read(request).await {
-                        Ok((request, _charge)) => service.handle_range(request, &memory).await,
-                        Err(status) => unary::error_response(status),
-                    }
-                })
-            }
-            Method::Put => unary!(self.kv, request, put),
-            Method::Txn => {
-                let service = Arc::clone(&self.kv);
-                let memory = Arc::clone(request.body().memory());
-                Box::pin(async move {
-                    match unary::read(request).await {
-                        Ok((request, _charge)) => service.handle_txn(request, &memory).await,
-                        Err(status) => unary::error_response(status),
-                    }
-                })
-            }
-            Method::DeleteRange => unary!(self.kv, request, delete_range),
+            Method::Range => metered!(self.kv, request, handle_range),
+            Method::Put => metered!(self.kv, request, handle_put),
+            Method::Txn => metered!(self.kv, request, handle_txn),
+            Method::DeleteRange => metered!(self.kv, request, handle_delete_range),
             Method::Compact => unary!(self.kv, request, compact),
-            Method::RangeStream => streaming!(self.kv, request, KvServer),
+            Method::RangeStream => streaming!(self.kv, with_memory(request), KvServer),
             Method::Watch => Box::pin(std::future::ready(self.watch.handle(request))),
             Method::LeaseKeepAlive => {
                 streaming!(self.lease, with_memory(request), LeaseServer)

@@ -56,11 +56,11 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
         &self.memory
     }
 
-    /// Returns the next frame. Passes its data to `count`, with the messages that begin in it.
+    /// Returns the next frame. Passes the messages that begin in it to `count`.
     pub fn poll_counted(
         &mut self,
         cx: &mut Context<'_>,
-        count: impl FnOnce(&[u8], FrameStats),
+        count: impl FnOnce(FrameStats),
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let polled = Pin::new(&mut self.source).poll_frame(cx);
         if polled.is_pending() {
@@ -79,7 +79,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             self.is_unread = true;
             let rejection = match self.frames.feed(data, self.bytes_max) {
                 Ok(stats) => {
-                    count(data, stats);
+                    count(stats);
                     self.charge_received(data.len()).err()
                 }
                 Err(error) => Some(malformed(Status::resource_exhausted(error.to_string()))),
@@ -133,7 +133,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> Body for LimitedBody<B> {
     type Error = Status;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        self.get_mut().poll_counted(cx, |_, _| {})
+        self.get_mut().poll_counted(cx, |_| {})
     }
 
     fn is_end_stream(&self) -> bool {

@@ -6,6 +6,8 @@ use super::response;
 use super::shared_connection::SharedConnection;
 use crate::transport::client::Client;
 use crate::transport::refusal;
+use admission::memory::CallCharge;
+use api::outcome::Outcome;
 use bytes::{BufMut, Bytes};
 use http2::{Connection, StreamId, UnaryRequest};
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use std::task::Context;
 use tonic::Status;
 
 /// Result of [`DirectCalls::call`].
-pub(crate) enum Outcome {
+pub(crate) enum Dispatch {
     /// The response has been written.
     Responded,
     /// The response will be written by [`DirectCalls::poll`].
@@ -25,7 +27,7 @@ pub(crate) enum Outcome {
 /// Answers calls on the task of one connection. Sees each complete unary request before the services do.
 pub(crate) trait DirectCalls: Send {
     /// Handles a request, or declines it. The message is in the connection's read buffer.
-    fn call(&mut self, request: &UnaryRequest<'_>, responses: &mut Responses<'_>) -> Outcome;
+    fn call(&mut self, request: &UnaryRequest<'_>, responses: &mut Responses<'_>) -> Dispatch;
 
     /// Forgets a pending call whose client has cancelled it.
     fn cancel(&mut self, stream: StreamId);
@@ -42,8 +44,8 @@ pub(crate) trait DirectCalls: Send {
 pub(crate) struct NoDirectCalls;
 
 impl DirectCalls for NoDirectCalls {
-    fn call(&mut self, _: &UnaryRequest<'_>, _: &mut Responses<'_>) -> Outcome {
-        Outcome::Declined
+    fn call(&mut self, _: &UnaryRequest<'_>, _: &mut Responses<'_>) -> Dispatch {
+        Dispatch::Declined
     }
 
     fn cancel(&mut self, _: StreamId) {}
@@ -64,17 +66,19 @@ pub(crate) struct Responses<'a> {
 impl Responses<'_> {
     /// Writes a successful response with one message of `len` bytes, which `write` appends. `write` does not run if the
     /// client has cancelled the call. Fails if there is no memory for a response that the client does not read.
+    /// A response that must wait takes over the `charge` of its call, so that a small one cannot fail.
     pub fn respond(
         &mut self,
         stream: StreamId,
         len: usize,
+        charge: &mut Option<CallCharge>,
         write: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), Status> {
         if self.http2.output_len() <= OUTPUT_MAX && self.http2.can_respond(stream, len) {
             self.http2.respond(stream, len, write);
             Ok(())
         } else {
-            self.respond_later(stream, len, write)
+            self.respond_later(stream, len, charge, write)
         }
     }
 
@@ -84,9 +88,13 @@ impl Responses<'_> {
         &mut self,
         stream: StreamId,
         len: usize,
+        charge: &mut Option<CallCharge>,
         write: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), Status> {
-        let charge = self.client.memory.start_call()?;
+        let charge = match charge.take() {
+            Some(charge) => charge,
+            None => self.client.memory.start_call()?,
+        };
         let mut framed = Vec::with_capacity(5 + len);
         framed.put_u8(0);
         // The caller has checked the length.
@@ -106,8 +114,10 @@ impl Responses<'_> {
         refusal::refuse(stream, self.http2, self.client);
     }
 
-    /// Writes the response to a failed call. `code` is a gRPC code.
-    pub fn respond_error(&mut self, stream: StreamId, code: u32, message: &str) {
-        self.http2.respond_error(stream, code, message);
+    /// Writes the response to a failed call.
+    pub fn respond_error(&mut self, stream: StreamId, status: &Status, outcome: Option<Outcome>) {
+        let field = outcome.map(|outcome| (Outcome::HEADER, outcome.name()));
+        self.http2
+            .respond_error_with(stream, status.code() as u32, status.message(), field);
     }
 }

@@ -1,7 +1,7 @@
 //! The task of a connection.
 
 use super::calls::{Call, Calls};
-use super::direct_calls::{DirectCalls, Outcome, Responses};
+use super::direct_calls::{DirectCalls, Dispatch, Responses};
 use super::incoming::Incoming;
 use super::keepalive::{Due, Keepalive};
 use super::limits::{OUTPUT_MAX, limits};
@@ -232,11 +232,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             match event {
                 Event::Unary(request) => {
                     // A blocked client must wait, and its calls are counted meanwhile.
-                    let outcome = match self.is_blocked {
-                        true => Outcome::Declined,
+                    let dispatch = match self.is_blocked {
+                        true => Dispatch::Declined,
                         false => self.direct.call(&request, &mut incoming.responses()),
                     };
-                    if let Outcome::Declined = outcome {
+                    if let Dispatch::Declined = dispatch {
                         let body = Bytes::copy_from_slice(request.body);
                         incoming.start(request.stream, &request.head, Some(body));
                     }

@@ -1,0 +1,80 @@
+//! Decides whether a call begins. The direct path, the services and JSON all ask [`admit`].
+
+use super::connection::Connection;
+use super::guard::RpcMetricsGuard;
+use crate::quorum_loss;
+use crate::status::rejected;
+use crate::transport::refusal::refusal;
+use admission::memory::CallCharge;
+use api::methods::{Method, Service};
+use http::{HeaderMap, HeaderValue};
+use model::Rejection;
+use std::time::Duration;
+use tonic::Status;
+
+/// Headers that decide whether a call is admitted.
+#[derive(Clone, Copy)]
+pub(crate) struct AdmissionHeaders<'a> {
+    /// `client-api-version`.
+    pub version: Option<&'a [u8]>,
+    /// `hasleader`: whether the call must fail without a leader.
+    pub needs_leader: bool,
+}
+
+impl<'a> AdmissionHeaders<'a> {
+    /// Creates them from the values of `client-api-version` and `hasleader`.
+    pub fn new(version: Option<&'a [u8]>, has_leader: Option<&[u8]>) -> AdmissionHeaders<'a> {
+        AdmissionHeaders {
+            version,
+            needs_leader: has_leader == Some(b"true"),
+        }
+    }
+
+    pub fn of(headers: &HeaderMap) -> AdmissionHeaders<'_> {
+        let value = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
+        AdmissionHeaders::new(value("client-api-version"), value("hasleader"))
+    }
+}
+
+/// A call that may begin.
+pub(super) struct Admitted {
+    /// To be held until the response has been sent.
+    pub charge: CallCharge,
+    /// Time for which the call must wait first, because of the limits of its client.
+    pub delay: Duration,
+}
+
+/// Runs the checks that precede every handler, in etcd's order: learner, client version, quorum, leader. Then come the
+/// limits of the client, and its memory. etcd first checks whether its API is enabled, which mattered only for clusters
+/// that mixed versions 2 and 3.
+pub(super) fn admit(
+    connection: &Connection,
+    call: &RpcMetricsGuard,
+    headers: AdmissionHeaders<'_>,
+) -> Result<Admitted, Status> {
+    let (rpc_thread, method) = (&*connection.rpc_thread, call.method);
+    let node = &rpc_thread.shared.node;
+    if node.is_learner() && !is_served_by_learners(method) {
+        return Err(rejected(Rejection::NotSupportedForLearner));
+    }
+    connection.version.count(rpc_thread, method, headers.version)?;
+    if rpc_thread.shared.quorum_loss.is_lost() && quorum_loss::needs_quorum(method) {
+        return Err(refusal());
+    }
+    if headers.needs_leader && node.leader().is_none() {
+        return Err(rejected(Rejection::NoLeader));
+    }
+    let delay = match &call.account {
+        Some(account) => account.admit(call.started)?,
+        None => Duration::ZERO,
+    };
+    let charge = connection.client.memory.start_call()?;
+    Ok(Admitted { charge, delay })
+}
+
+/// Returns whether learners serve the method. The handlers of ranges and of the console reject linearizable reads
+/// themselves, because only they have decoded the request.
+fn is_served_by_learners(method: Method) -> bool {
+    matches!(method, Method::Status | Method::Range | Method::Snapshot)
+        || method.service() == Service::Console
+}

@@ -1,0 +1,92 @@
+//! Ends a stream whose user loses the permission for it.
+//!
+//! The check runs after a response has been produced, and before it is passed on. So a client gets nothing that was read
+//! after the loss was applied. Only the permissions count: a stream outlives its token, and a new password does not end it.
+
+use crate::caller::Credentials;
+use crate::shared::Shared;
+use crate::status::rejected;
+use api::methods::{Keys, Method, Permission};
+use auth::{AuthSnapshot, Principal};
+use bytes::Bytes;
+use console::with_prefix;
+use model::{KeyRange, Rejection};
+use prost_reflect::DynamicMessage;
+use std::sync::Arc;
+use tonic::Status;
+
+/// Permission of one stream.
+pub(super) struct PermissionCheck {
+    permission: Permission,
+    keys: KeyRange,
+    credentials: Credentials,
+    /// `None` until the credentials were valid with authentication enabled.
+    user: Option<String>,
+    /// Users and roles that the stream was checked against.
+    auth: Arc<AuthSnapshot>,
+}
+
+impl PermissionCheck {
+    /// Creates the check for a request, before its handler runs.
+    pub fn new(shared: &Shared, method: Method, credentials: Credentials, message: &[u8]) -> PermissionCheck {
+        PermissionCheck {
+            permission: method.rules().permission,
+            // The handler rejects a request that cannot be decoded.
+            keys: keys(method, message).unwrap_or_else(KeyRange::all),
+            credentials,
+            user: None,
+            auth: shared.node.auth(),
+        }
+    }
+
+    /// Remembers the user. Call when the handler has accepted the credentials, before they expire.
+    pub fn identify(&mut self, shared: &Shared) -> Result<(), Status> {
+        if self.user.is_none() && shared.node.auth().is_enabled() {
+            // A token from before the stream began needs no waiting.
+            let caller = shared.identify_now(&self.credentials);
+            let caller = caller.unwrap_or_else(|| Err(rejected(Rejection::InvalidAuthToken)))?;
+            self.user = Some(caller.username);
+        }
+        Ok(())
+    }
+
+    /// Fails if the user has lost the permission.
+    pub fn run(&mut self, shared: &Shared) -> Result<(), Status> {
+        if shared.node.is_current_auth(&self.auth) {
+            return Ok(());
+        }
+        self.auth = shared.node.auth();
+        self.identify(shared)?;
+        let principal = Principal {
+            user: self.user.as_deref().unwrap_or_default(),
+            revision: self.auth.revision(),
+        };
+        let result = match self.permission {
+            Permission::Anyone => Ok(()),
+            Permission::User => self.auth.require_user(principal),
+            Permission::Visible => self.auth.readable(principal, &self.keys).map(drop),
+            Permission::Keys => self.auth.require_read(principal, &self.keys),
+            Permission::Root => self.auth.require_root(principal),
+        };
+        result.map_err(rejected)
+    }
+}
+
+/// Returns the keys of a request, by the names of its fields.
+fn keys(method: Method, message: &[u8]) -> Option<KeyRange> {
+    let message = DynamicMessage::decode(audit::request_descriptor(method)?, message).ok()?;
+    let field = |name: &str| message.get_field_by_name(name);
+    let bytes = |name: &str| -> Option<Bytes> { field(name)?.as_bytes().cloned() };
+    match method.rules().keys {
+        Keys::None | Keys::Any => None,
+        Keys::Queue => Some(with_prefix(&Bytes::from([&bytes("name")?[..], b"/"].concat()))),
+        Keys::Request => {
+            let is_prefix = field("prefix").is_some_and(|prefix| prefix.as_bool() == Some(true));
+            Some(match bytes("key") {
+                Some(key) if is_prefix => with_prefix(&key),
+                Some(key) => KeyRange::new(key, bytes("range_end").unwrap_or_default()),
+                None => with_prefix(&bytes("prefix")?),
+            })
+        }
+    }
+}
