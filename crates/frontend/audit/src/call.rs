@@ -1,7 +1,7 @@
 //! A request on its way from its arrival to its record.
 
 use super::key_span::KeySpan;
-use super::parameters::KvRequest;
+use super::parameters::{KvRequest, RecordsValue};
 use super::policy::{Keys, Level};
 use super::{AuditLog, encode, reflect};
 use admission::client_identity::ClientIdentity;
@@ -78,8 +78,8 @@ impl AuditedCall {
             true => request.spans(),
             false => Vec::new(),
         };
-        self.decide(request_type, Keys::Known(&spans), |out, with_values| {
-            request.encode(out, with_values);
+        self.decide(request_type, Keys::Known(&spans), |out, records_value| {
+            request.encode(out, records_value);
         });
     }
 
@@ -140,12 +140,21 @@ impl AuditedCall {
             api::methods::Keys::Any => Keys::Unknown,
             _ => Keys::Known(&spans),
         };
-        self.decide(request_type, keys, |out, with_values| {
+        self.decide(request_type, keys, |out, records_value| {
+            let with_values = match &spans[..] {
+                [] => records_value(None),
+                spans => spans.iter().all(|span| records_value(Some(*span))),
+            };
             reflect::encode(out, &message, with_values);
         });
     }
 
-    fn decide(&self, request: RequestType, keys: Keys<'_>, parameters: impl FnOnce(&mut Vec<u8>, bool)) {
+    fn decide(
+        &self,
+        request: RequestType,
+        keys: Keys<'_>,
+        parameters: impl FnOnce(&mut Vec<u8>, RecordsValue<'_>),
+    ) {
         let mut state = self.state.lock();
         let level = self.log.level(&state.user, request, keys);
         let is_single = self.method.kind() == Kind::Unary;
@@ -164,7 +173,9 @@ impl AuditedCall {
                 encode::text(&mut out, "service", self.method.service().name());
                 encode::text(&mut out, "method", self.method.name());
                 encode::field_name(&mut out, "parameters");
-                parameters(&mut out, level == Level::Values);
+                parameters(&mut out, &|span| {
+                    self.log.records_value(&state.user, request, span)
+                });
                 out.push(b',');
                 Record::Begun(out)
             }

@@ -4,10 +4,13 @@
 //! request from its arrival to its end, on either of the two paths that requests can take. `log` passes records to one
 //! thread, which writes them. It never waits: records that do not fit into its queue are dropped and counted.
 
+mod bugs;
 mod call;
 mod encode;
 mod key_span;
 mod log;
+#[cfg(test)]
+mod model_test;
 mod parameters;
 mod policy;
 mod reflect;

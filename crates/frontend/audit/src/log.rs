@@ -1,6 +1,7 @@
 //! The part of the audit log that requests see. None of its methods waits.
 
 use super::Options;
+use super::key_span::KeySpan;
 use super::policy::{Keys, Level, Policy};
 use super::writer::{Message, Record, Writer};
 use crate::Error;
@@ -13,7 +14,8 @@ use std::time::{Duration, SystemTime};
 
 /// Records that can wait for the writer. At 20,000 requests per second, half a second of a slow disk.
 const RECORDS_MAX: usize = 10_000;
-/// Bytes of these records.
+/// Bytes of these records from which on further ones are dropped. The size of the next one does not count, so that a
+/// client cannot hide a request by making it large.
 const BYTES_MAX: usize = 16 << 20;
 
 /// Passes records to the thread that writes them.
@@ -115,6 +117,10 @@ impl AuditLog {
         self.policy.level(user, request, keys)
     }
 
+    pub(super) fn records_value(&self, user: &str, request: RequestType, span: Option<KeySpan<'_>>) -> bool {
+        self.policy.records_value(user, request, span)
+    }
+
     /// Adds the record of a request that has just ended after `took`. `fields` begins after the time of the request.
     #[expect(
         clippy::disallowed_methods,
@@ -128,7 +134,7 @@ impl AuditLog {
         let queued = self.counters.queued_bytes.fetch_add(len, Relaxed);
         let record = Message::Record(Record { time, fields });
         // Wakes the writer only if it waits for the first record of a batch.
-        if queued + len > BYTES_MAX || self.queue.try_send(record).is_err() {
+        if queued >= BYTES_MAX || self.queue.try_send(record).is_err() {
             self.counters.queued_bytes.fetch_sub(len, Relaxed);
             self.counters.overflow(time);
         }

@@ -1,5 +1,6 @@
 //! Parameters of key-value requests, which are by far the most frequent ones. `reflect` describes the others.
 
+use super::bugs::AuditBug;
 use super::encode;
 use super::key_span::KeySpan;
 use model::Request;
@@ -7,8 +8,8 @@ use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::compare::TargetUnion;
 use model::pb::etcdserverpb::request_op::Request as Op;
 
-/// Operations and comparisons that are recorded of a transaction.
-const OPERATIONS_MAX: usize = 100;
+/// Returns whether the value for these keys is recorded.
+pub(super) type RecordsValue<'a> = &'a dyn Fn(Option<KeySpan<'_>>) -> bool;
 
 /// A request for keys.
 #[derive(Clone, Copy)]
@@ -52,14 +53,9 @@ impl<'a> KvRequest<'a> {
         matches!(self, KvRequest::Txn(txn) if !writes(txn))
     }
 
-    /// Appends the request as a JSON object.
-    pub(super) fn encode(&self, out: &mut Vec<u8>, with_values: bool) {
-        let mut encoder = Encoder {
-            out,
-            with_values,
-            operations_left: OPERATIONS_MAX,
-            omitted: 0,
-        };
+    /// Appends the request as a JSON object, with all its operations: a client must not be able to hide one behind others.
+    pub(super) fn encode(&self, out: &mut Vec<u8>, records_value: RecordsValue<'_>) {
+        let mut encoder = Encoder { out, records_value };
         match *self {
             KvRequest::Range(range) => encoder.range(&range.key, &range.range_end, range.revision),
             KvRequest::Put(put) => encoder.put(put),
@@ -98,9 +94,7 @@ fn writes(txn: &pb::TxnRequest) -> bool {
 
 struct Encoder<'a> {
     out: &'a mut Vec<u8>,
-    with_values: bool,
-    operations_left: usize,
-    omitted: usize,
+    records_value: RecordsValue<'a>,
 }
 
 impl Encoder<'_> {
@@ -122,7 +116,7 @@ impl Encoder<'_> {
         if put.lease != 0 {
             encode::number(self.out, "lease", put.lease);
         }
-        if self.with_values {
+        if (self.records_value)(Some(KeySpan::Range(&put.key, b""))) {
             encode::bytes(self.out, "value", &put.value);
         }
         encode::end(self.out, b'}');
@@ -130,7 +124,9 @@ impl Encoder<'_> {
 
     fn compare(&mut self, compare: &pb::Compare) {
         self.range(&compare.key, &compare.range_end, 0);
-        if let (true, Some(TargetUnion::Value(value))) = (self.with_values, &compare.target_union) {
+        if let Some(TargetUnion::Value(value)) = &compare.target_union
+            && (self.records_value)(Some(KeySpan::Range(&compare.key, &compare.range_end)))
+        {
             self.out.pop();
             self.out.push(b',');
             encode::bytes(self.out, "value", value);
@@ -143,10 +139,6 @@ impl Encoder<'_> {
         self.list("compare", &txn.compare, Encoder::compare);
         self.list("success", &txn.success, Encoder::operation);
         self.list("failure", &txn.failure, Encoder::operation);
-        let omitted = std::mem::take(&mut self.omitted);
-        if omitted > 0 {
-            encode::number(self.out, "omitted_operations", omitted);
-        }
         encode::end(self.out, b'}');
     }
 
@@ -156,12 +148,12 @@ impl Encoder<'_> {
         }
         encode::field_name(self.out, name);
         self.out.push(b'[');
-        for (position, item) in items.iter().enumerate() {
-            if self.operations_left == 0 {
-                self.omitted += items.len() - position;
-                break;
-            }
-            self.operations_left -= 1;
+        let recorded = if AuditBug::LongListCut.is_on() {
+            100
+        } else {
+            items.len()
+        };
+        for item in items.iter().take(recorded) {
             write(self, item);
             self.out.push(b',');
         }
@@ -214,7 +206,7 @@ mod tests {
 
     fn encoded(txn: &pb::TxnRequest, with_values: bool) -> Value {
         let mut out = Vec::new();
-        KvRequest::Txn(txn).encode(&mut out, with_values);
+        KvRequest::Txn(txn).encode(&mut out, &|_| with_values);
         serde_json::from_slice(&out).unwrap()
     }
 
@@ -251,17 +243,5 @@ mod tests {
         assert_eq!(KvRequest::Txn(&txn).spans(), keys);
         assert!(!KvRequest::Txn(&txn).is_read_only_txn());
         assert!(KvRequest::Txn(&pb::TxnRequest::default()).is_read_only_txn());
-    }
-
-    #[test]
-    fn long_transactions_are_cut() {
-        let txn = pb::TxnRequest {
-            success: vec![put("a"); OPERATIONS_MAX + 7],
-            failure: vec![put("b"); 3],
-            ..Default::default()
-        };
-        let shown = encoded(&txn, false);
-        assert_eq!(shown["success"].as_array().unwrap().len(), OPERATIONS_MAX);
-        assert_eq!(shown["omitted_operations"], 10);
     }
 }

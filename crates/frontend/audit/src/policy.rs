@@ -1,5 +1,6 @@
 //! Rules that decide which requests are recorded. The first rule that matches decides, as in Kubernetes' audit policy.
 
+use super::bugs::AuditBug;
 use super::key_span::KeySpan;
 use api::methods::RequestType;
 
@@ -50,15 +51,38 @@ impl Policy {
     /// Returns how much of a request is recorded.
     pub(crate) fn level(&self, user: &str, request: RequestType, keys: Keys<'_>) -> Level {
         let matches = |rule: &&Rule| {
-            rule.has_type(request)
-                && (rule.users.is_empty() || rule.users.iter().any(|name| name == user))
-                && (rule.prefixes.is_empty() || rule.has_keys(keys))
+            rule.applies_to(user, request) && (rule.prefixes.is_empty() || rule.has_keys(keys))
         };
         self.0.iter().find(matches).map_or(Level::None, |rule| rule.level)
+    }
+
+    /// Returns whether a value in a request is recorded. The rule for its own keys decides, whatever other keys the
+    /// request has. `span` is `None` for a value without a key.
+    pub(crate) fn records_value(&self, user: &str, request: RequestType, span: Option<KeySpan<'_>>) -> bool {
+        let has_prefix = |rule: &Rule, test: fn(&KeySpan<'_>, &[u8]) -> bool| {
+            let mut prefixes = rule.prefixes.iter();
+            rule.prefixes.is_empty() || span.is_some_and(|span| prefixes.any(|prefix| test(&span, prefix)))
+        };
+        let rules = self.0.iter().filter(|rule| rule.applies_to(user, request));
+        for rule in rules.filter(|rule| has_prefix(rule, |span, prefix| span.touches(prefix))) {
+            match rule.level {
+                Level::Values if AuditBug::PartOfRangeSuffices.is_on() => return true,
+                Level::Values if has_prefix(rule, |span, prefix| span.is_within(prefix)) => return true,
+                // Later rules decide about the rest of the range.
+                Level::Values => {}
+                Level::None | Level::Metadata if AuditBug::EarlierRuleIgnored.is_on() => {}
+                Level::None | Level::Metadata => return false,
+            }
+        }
+        false
     }
 }
 
 impl Rule {
+    fn applies_to(&self, user: &str, request: RequestType) -> bool {
+        self.has_type(request) && (self.users.is_empty() || self.users.iter().any(|name| name == user))
+    }
+
     fn has_type(&self, request: RequestType) -> bool {
         self.requests.is_empty() || self.requests.contains(&request)
     }
