@@ -142,7 +142,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("http2", &[]),
     // mvcc: reads are charged while they collect keys.
     ("admission", &["api", "model", "mvcc"]),
-    ("audit", &["admission", "api", "model"]),
+    ("audit", &["admission", "api", "model", "seeded-bugs"]),
     // apply: validation of requests. auth, mvcc, watch: types that node returns.
     (
         "gateway",
