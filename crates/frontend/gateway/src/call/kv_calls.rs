@@ -59,7 +59,6 @@ pub(super) struct OpenRead {
 
 /// A decoded request that is answered here.
 struct DirectRequest {
-    method: Method,
     message: RequestMessage,
     caller: Result<Caller, Status>,
 }
@@ -141,11 +140,7 @@ impl KvCalls {
                 RequestMessage::Write(shared.node.decode_request(kind, message, caller).ok()??)
             }
         };
-        Some(DirectRequest {
-            method,
-            message,
-            caller,
-        })
+        Some(DirectRequest { message, caller })
     }
 
     fn credentials(&self, head: &Head) -> Credentials {
