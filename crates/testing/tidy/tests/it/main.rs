@@ -1,6 +1,7 @@
 //! Rules of the repository.
 
 mod alerts;
+mod circles;
 mod edges;
 mod files;
 mod language;
