@@ -65,6 +65,7 @@ pub struct RawClient(TcpStream);
 impl RawClient {
     pub async fn connect(server: &Server) -> RawClient {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
+        stream.set_nodelay(true).unwrap();
         let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
         stream.write_all(preface).await.unwrap();
         RawClient(stream)

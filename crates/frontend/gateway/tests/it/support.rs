@@ -46,22 +46,37 @@ impl Server {
     }
 
     pub async fn with(options: Options) -> Server {
-        Server::listening(options, |socket| Listener::plain(socket, AllowedProtocols::All)).await
+        Server::with_node(options, |_| {}).await
     }
 
-    /// Starts a server that accepts connections with and without a handshake.
-    pub async fn secured(options: Options) -> Server {
-        Server::listening(options, |socket| {
-            Listener::either(socket, AllowedProtocols::All, Arc::new(crate::secure::FakeTls))
+    /// Starts a server after `change` has changed the options of its node.
+    pub async fn with_node(options: Options, change: impl FnOnce(&mut node::Options)) -> Server {
+        Server::listening(options, change, |socket| {
+            Listener::plain(socket, AllowedProtocols::All)
         })
         .await
     }
 
-    async fn listening(options: Options, listener: impl FnOnce(Accept) -> Listener) -> Server {
+    /// Starts a server that accepts connections with and without a handshake.
+    pub async fn secured(options: Options) -> Server {
+        Server::listening(
+            options,
+            |_| {},
+            |socket| Listener::either(socket, AllowedProtocols::All, Arc::new(crate::secure::FakeTls)),
+        )
+        .await
+    }
+
+    async fn listening(
+        options: Options,
+        change: impl FnOnce(&mut node::Options),
+        listener: impl FnOnce(Accept) -> Listener,
+    ) -> Server {
         let data = tempfile::tempdir().unwrap();
         let registry = prometheus::Registry::new();
         let mut node_options = node_options(&data, registry.clone());
         node_options.tracer.clone_from(&options.tracer);
+        change(&mut node_options);
         let node = Handle::start(node_options).unwrap();
         within(node.ready()).await;
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
