@@ -5,6 +5,7 @@ mod backup;
 mod bad_input;
 mod bench;
 mod bit_flips;
+mod bursts;
 mod client_limits;
 mod client_memory;
 mod console;
