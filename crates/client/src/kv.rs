@@ -44,15 +44,7 @@ pub fn event(encoded: &Bytes) -> Result<Event> {
 /// Returns the end of the range of all keys that begin with `prefix`. It is a zero byte, which means "no end", if no
 /// greater key exists.
 pub fn prefix_end(prefix: &[u8]) -> Bytes {
-    let kept = prefix.iter().rposition(|byte| *byte != 0xff);
-    match kept {
-        None => Bytes::from_static(&[0]),
-        Some(last) => {
-            let mut end = prefix[..=last].to_vec();
-            end[last] += 1;
-            end.into()
-        }
-    }
+    model::KeyRange::after_prefix(prefix).unwrap_or(Bytes::from_static(&[0]))
 }
 
 #[cfg(test)]

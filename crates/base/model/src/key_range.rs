@@ -30,6 +30,23 @@ impl KeyRange {
         }
     }
 
+    /// Returns the range of all keys that begin with `prefix`.
+    pub fn prefix(prefix: Bytes) -> KeyRange {
+        match KeyRange::after_prefix(&prefix) {
+            Some(end) => KeyRange::Interval(prefix, end),
+            None if prefix.is_empty() => KeyRange::all(),
+            None => KeyRange::From(prefix),
+        }
+    }
+
+    /// Returns the first possible key after all those that begin with `prefix`; `None` if there cannot be one.
+    pub fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
+        let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
+        let mut end = prefix[..=last].to_vec();
+        end[last] += 1;
+        Some(end.into())
+    }
+
     /// Returns the first key that can be in the range.
     pub fn start(&self) -> &Bytes {
         match self {
@@ -87,6 +104,22 @@ mod tests {
         assert!(range("a", b"\0").contains(b"\xff") && !range("b", b"\0").contains(b"a"));
         assert!(range("a", b"c").contains(b"b") && !range("a", b"c").contains(b"c"));
         assert!(range("c", b"a").is_empty() && !range("c", b"a").contains(b"b"));
+    }
+
+    #[test]
+    fn a_prefix_contains_exactly_the_keys_that_begin_with_it() {
+        let bytes = [0, 1, 0xfe, 0xff];
+        let mut keys = vec![Vec::new()];
+        for shorter in 0..21 {
+            keys.extend(bytes.map(|byte| [&keys[shorter][..], &[byte]].concat()));
+        }
+        for prefix in &keys {
+            let range = KeyRange::prefix(prefix.clone().into());
+            assert_eq!(KeyRange::new(range.start().clone(), range.range_end()), range);
+            for key in &keys[1..] {
+                assert_eq!(range.contains(key), key.starts_with(prefix), "{prefix:?} {key:?}");
+            }
+        }
     }
 
     #[test]
