@@ -1,10 +1,11 @@
 //! etcd's election recipe: candidates queue as for a lock. The first one is the leader, and its value is the proclamation.
 
-use crate::mutex::{created_at, delete, enqueue, first, op, revision, wait_for_turn};
+use crate::mutex::{join, revision, wait_for_turn};
 use crate::{Client, Error, Result, Session, Watcher, kv};
+use ::lease::lock::{Entry, Queue};
 use bytes::Bytes;
-use model::pb::etcdserverpb::request_op::Request;
-use model::pb::etcdserverpb::{PutRequest, ResponseHeader, TxnRequest, WatchCreateRequest};
+use model::LeaseId;
+use model::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest};
 use model::pb::mvccpb::KeyValue;
 use model::pb::mvccpb::event::EventType;
 use std::collections::VecDeque;
@@ -12,30 +13,27 @@ use std::collections::VecDeque;
 /// A won election. Lost when its session ends, and released by [`Election::resign`].
 pub struct Election {
     client: Client,
-    lease: i64,
-    key: Bytes,
-    created: i64,
+    lease: LeaseId,
+    entry: Entry,
 }
 
 impl Election {
     /// Waits until the session is the leader of election `name`, with the proclamation `value`.
     pub async fn campaign(session: &Session, name: &str, value: Bytes) -> Result<Election> {
-        let prefix = format!("{name}/");
-        let key = Bytes::from(format!("{prefix}{:x}", session.lease()));
-        let position = enqueue(session, &prefix, &key, value.clone()).await?;
+        let queue = Queue::new(name.as_bytes());
+        let (joined, _) = join(session, &queue, value.clone()).await?;
         let election = Election {
             client: session.client().clone(),
-            lease: session.lease(),
-            key,
-            created: position.created,
+            lease: LeaseId(session.lease()),
+            entry: joined.entry,
         };
         let ready = async {
-            if position.existing.is_some_and(|existing| existing != value) {
+            if joined.existing.is_some_and(|existing| existing != value) {
                 election.proclaim(value).await?;
             }
-            match position.first {
+            match joined.is_first {
                 true => Ok(()),
-                false => wait_for_turn(session, &prefix, election.created).await,
+                false => wait_for_turn(session, &queue, &election.entry).await,
             }
         };
         match ready.await {
@@ -50,18 +48,17 @@ impl Election {
 
     /// Returns the leader's key.
     pub fn key(&self) -> &Bytes {
-        &self.key
+        &self.entry.key
     }
 
     /// Proclaims another value.
     pub async fn proclaim(&self, value: Bytes) -> Result<()> {
-        let put = PutRequest {
-            key: self.key.clone(),
-            value,
-            lease: self.lease,
-            ..Default::default()
-        };
-        match self.if_leader(Request::RequestPut(put)).await? {
+        match self
+            .client
+            .txn(self.entry.proclaim(self.lease, value))
+            .await?
+            .succeeded
+        {
             true => Ok(()),
             false => Err(Error::SessionExpired),
         }
@@ -69,25 +66,15 @@ impl Election {
 
     /// Resigns. Does nothing if leadership was lost before.
     pub async fn resign(&self) -> Result<()> {
-        self.if_leader(Request::RequestDeleteRange(delete(self.key.clone())))
-            .await?;
+        self.client.txn(self.entry.leave()).await?;
         Ok(())
-    }
-
-    async fn if_leader(&self, request: Request) -> Result<bool> {
-        let request = TxnRequest {
-            compare: vec![created_at(self.key.clone(), self.created)],
-            success: vec![op(request)],
-            failure: Vec::new(),
-        };
-        Ok(self.client.txn(request).await?.succeeded)
     }
 }
 
 /// Observes the leaders of an election and their proclamations.
 pub struct Observer {
     client: Client,
-    prefix: String,
+    queue: Queue,
     /// Watches the current leader.
     leader: Option<Watcher>,
     ready: VecDeque<(ResponseHeader, KeyValue)>,
@@ -98,7 +85,7 @@ impl Observer {
     pub fn new(client: &Client, name: &str) -> Observer {
         Observer {
             client: client.clone(),
-            prefix: format!("{name}/"),
+            queue: Queue::new(name.as_bytes()),
             leader: None,
             ready: VecDeque::new(),
         }
@@ -134,12 +121,12 @@ impl Observer {
 
     /// Returns the leader. Waits for one if there is none.
     async fn find(&self) -> Result<(ResponseHeader, KeyValue)> {
-        let response = self.client.range(first(&self.prefix)).await?;
+        let response = self.client.range(self.queue.first()).await?;
         let mut header = response.header.unwrap_or_default();
         if let Some(kv) = response.kvs.first() {
             return Ok((header, kv::key_value(kv)?));
         }
-        let request = first(&self.prefix);
+        let request = self.queue.first();
         let mut watcher = self.client.watch(WatchCreateRequest {
             key: request.key,
             range_end: request.range_end,

@@ -1,16 +1,10 @@
-//! etcd's lock recipe: each client has a key with the lock's name as prefix, and the oldest key holds the lock.
+//! Locks: waits in a queue of keys, by the rules of [`::lease::lock`].
 
 use crate::{Client, Error, Result, Session, kv};
+use ::lease::lock::{self, Entry, Joined, Malformed, Queue};
 use bytes::Bytes;
-use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use model::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
-use model::pb::etcdserverpb::request_op::Request;
-use model::pb::etcdserverpb::response_op::Response;
-use model::pb::etcdserverpb::{
-    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
-    WatchCreateRequest,
-};
-use model::pb::mvccpb::KeyValue;
+use model::LeaseId;
+use model::pb::etcdserverpb::{DeleteRangeRequest, WatchCreateRequest};
 use model::pb::mvccpb::event::EventType;
 
 /// A held lock. Lost when its session ends, and released by [`Mutex::unlock`].
@@ -24,29 +18,29 @@ impl Mutex {
     /// Waits until the session holds the lock `name`.
     pub async fn lock(session: &Session, name: &str) -> Result<Mutex> {
         let client = session.client();
-        let prefix = format!("{name}/");
-        let key = Bytes::from(format!("{prefix}{:x}", session.lease()));
-        let position = enqueue(session, &prefix, &key, Bytes::new()).await?;
+        let queue = Queue::new(name.as_bytes());
+        let (Joined { entry, is_first, .. }, joined_at) = join(session, &queue, Bytes::new()).await?;
         let mutex = |revision| Mutex {
             client: client.clone(),
-            key: key.clone(),
+            key: entry.key.clone(),
             revision,
         };
-        if position.first {
-            return Ok(mutex(position.revision));
+        if is_first {
+            return Ok(mutex(joined_at));
         }
-        let waited = wait_for_turn(session, &prefix, position.created).await;
         // If the lease expired while waiting, the key is deleted, and another client can have the lock.
-        let check = match waited {
-            Ok(()) => client.range(get(key.clone())).await,
+        let check = match wait_for_turn(session, &queue, &entry).await {
+            Ok(()) => client.range(entry.get()).await,
             Err(error) => Err(error),
         };
         match check {
-            Ok(response) if response.kvs.is_empty() => Err(Error::SessionExpired),
-            Ok(response) => Ok(mutex(revision(&response.header))),
+            Ok(response) if entry.is_in(&response).map_err(malformed)? => {
+                Ok(mutex(revision(&response.header)))
+            }
+            Ok(_) => Err(Error::SessionExpired),
             Err(error) => {
                 // Best effort: the key disappears with the session.
-                _ = client.delete_range(delete(key.clone())).await;
+                _ = client.txn(entry.leave()).await;
                 Err(error)
             }
         }
@@ -64,76 +58,30 @@ impl Mutex {
 
     /// Releases the lock.
     pub async fn unlock(self) -> Result<()> {
-        self.client.delete_range(delete(self.key)).await?;
+        let request = DeleteRangeRequest {
+            key: self.key,
+            ..Default::default()
+        };
+        self.client.delete_range(request).await?;
         Ok(())
     }
 }
 
-/// A session's place in the queue.
-pub(crate) struct QueuePosition {
-    /// Whether the session's key is the oldest.
-    pub first: bool,
-    /// Revision that created the session's key.
-    pub created: i64,
-    /// Revision of the response.
-    pub revision: i64,
-    /// Value of the session's key, if the key existed already.
-    pub existing: Option<Bytes>,
+/// Creates the session's key unless it exists. Also returns the revision of the response.
+pub(crate) async fn join(session: &Session, queue: &Queue, value: Bytes) -> Result<(Joined, i64)> {
+    let lease = LeaseId(session.lease());
+    let response = session.client().txn(queue.join(lease, value)).await?;
+    let joined = queue.joined(lease, &response).map_err(malformed)?;
+    Ok((joined, revision(&response.header)))
 }
 
-/// Creates the session's key under the prefix unless it exists. Returns its position.
-pub(crate) async fn enqueue(
-    session: &Session,
-    prefix: &str,
-    key: &Bytes,
-    value: Bytes,
-) -> Result<QueuePosition> {
-    let put = PutRequest {
-        key: key.clone(),
-        value,
-        lease: session.lease(),
-        ..Default::default()
-    };
-    let request = TxnRequest {
-        compare: vec![created_at(key.clone(), 0)],
-        success: vec![
-            op(Request::RequestPut(put)),
-            op(Request::RequestRange(first(prefix))),
-        ],
-        failure: vec![
-            op(Request::RequestRange(get(key.clone()))),
-            op(Request::RequestRange(first(prefix))),
-        ],
-    };
-    let response = session.client().txn(request).await?;
-    let existing = match response.succeeded {
-        true => None,
-        false => range_at(&response, 0)?,
-    };
-    let revision = revision(&response.header);
-    let created = existing.as_ref().map_or(revision, |kv| kv.create_revision);
-    let holder = range_at(&response, 1)?;
-    Ok(QueuePosition {
-        first: holder.is_none_or(|holder| holder.create_revision == created),
-        created,
-        revision,
-        existing: existing.map(|kv| kv.value),
-    })
-}
-
-/// Waits until no key under the prefix is older than the one created at `created`. Watches one predecessor at a time,
-/// so that a release wakes only one client.
-pub(crate) async fn wait_for_turn(session: &Session, prefix: &str, created: i64) -> Result<()> {
+/// Waits until no key of the queue is older than `entry`.
+pub(crate) async fn wait_for_turn(session: &Session, queue: &Queue, entry: &Entry) -> Result<()> {
     let waiting = async {
-        loop {
-            let predecessor = RangeRequest {
-                max_create_revision: created - 1,
-                sort_order: SortOrder::Descend as i32,
-                ..first(prefix)
-            };
-            let response = session.client().range(predecessor).await?;
-            let Some(predecessor) = kv::key_values(&response.kvs)?.pop() else {
-                return Ok(());
+        while let Some(request) = queue.predecessor(entry) {
+            let response = session.client().range(request).await?;
+            let Some(predecessor) = lock::found(&response).map_err(malformed)? else {
+                break;
             };
             let mut watcher = session.client().watch(WatchCreateRequest {
                 key: predecessor.key,
@@ -148,6 +96,7 @@ pub(crate) async fn wait_for_turn(session: &Session, prefix: &str, created: i64)
                 }
             }
         }
+        Ok(())
     };
     tokio::select! {
         result = waiting => result,
@@ -155,59 +104,10 @@ pub(crate) async fn wait_for_turn(session: &Session, prefix: &str, created: i64)
     }
 }
 
-pub(crate) fn created_at(key: Bytes, revision: i64) -> Compare {
-    Compare {
-        result: CompareResult::Equal as i32,
-        target: CompareTarget::Create as i32,
-        key,
-        target_union: Some(TargetUnion::CreateRevision(revision)),
-        ..Default::default()
-    }
-}
-
-/// Returns the request for the oldest key under the prefix.
-pub(crate) fn first(prefix: &str) -> RangeRequest {
-    RangeRequest {
-        key: Bytes::copy_from_slice(prefix.as_bytes()),
-        range_end: kv::prefix_end(prefix.as_bytes()),
-        limit: 1,
-        sort_order: SortOrder::Ascend as i32,
-        sort_target: SortTarget::Create as i32,
-        ..Default::default()
-    }
-}
-
-pub(crate) fn get(key: Bytes) -> RangeRequest {
-    RangeRequest {
-        key,
-        ..Default::default()
-    }
-}
-
-pub(crate) fn delete(key: Bytes) -> DeleteRangeRequest {
-    DeleteRangeRequest {
-        key,
-        ..Default::default()
-    }
-}
-
-pub(crate) fn op(request: Request) -> RequestOp {
-    RequestOp {
-        request: Some(request),
-    }
-}
-
 pub(crate) fn revision(header: &Option<model::pb::etcdserverpb::ResponseHeader>) -> i64 {
     header.as_ref().map_or(0, |header| header.revision)
 }
 
-fn range_at(response: &TxnResponse, number: usize) -> Result<Option<KeyValue>> {
-    let Some(Some(Response::ResponseRange(RangeResponse { kvs, .. }))) =
-        response.responses.get(number).map(|op| &op.response)
-    else {
-        return Err(Error::Malformed(
-            "the transaction response lacks a range response".into(),
-        ));
-    };
-    kvs.first().map(kv::key_value).transpose()
+fn malformed(error: Malformed) -> Error {
+    Error::Malformed(error.to_string())
 }

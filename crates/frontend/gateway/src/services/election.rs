@@ -1,14 +1,14 @@
 //! Elections. The candidates form a queue, and the first one is the leader.
 
-use super::queue::{self, Events, LeaveOnDrop, QueueEntry, WaitQueue, as_client};
+use super::queue::{self, Events, LeaveOnDrop, WaitQueue, as_client};
 use crate::messages::responses::Responses;
 use crate::shared::Shared;
 use api::v3electionpb::election_server;
 use bytes::Bytes;
 use futures::stream;
+use lease::lock::Entry;
 use model::LeaseId;
 use model::pb::etcdserverpb as pb;
-use model::pb::etcdserverpb::request_op::Request as Op;
 use model::pb::mvccpb::KeyValue;
 use model::pb::mvccpb::event::EventType;
 use model::pb::v3electionpb::{
@@ -56,7 +56,7 @@ impl election_server::Election for Election {
         let leader = leader.ok_or_else(missing_leader)?;
         let queue = self.queue(caller, &leader.name);
         let lease = queue.lease(leader.lease).await.map_err(as_client)?;
-        let entry = QueueEntry {
+        let entry = Entry {
             key: leader.key,
             created: leader.rev,
         };
@@ -96,11 +96,11 @@ impl election_server::Election for Election {
         let caller = self.caller(&request).await?;
         let leader = request.into_inner().leader.ok_or_else(missing_leader)?;
         let queue = self.queue(caller, &leader.name);
-        let entry = QueueEntry {
+        let entry = Entry {
             key: leader.key,
             created: leader.rev,
         };
-        let header = resign(&queue, &entry).await.map_err(as_client)?;
+        let header = queue.txn(entry.leave()).await.map_err(as_client)?.header;
         Ok(Response::new(ResignResponse { header }))
     }
 }
@@ -118,10 +118,10 @@ fn response(header: pb::ResponseHeader, kv: KeyValue) -> LeaderResponse {
 
 async fn campaign(queue: Arc<WaitQueue>, request: CampaignRequest) -> Result<CampaignResponse, Status> {
     let lease = queue.lease(request.lease).await?;
-    let joined = queue.join(lease, request.value.clone()).await?;
+    let (joined, header) = queue.join(lease, request.value.clone()).await?;
     let entry = joined.entry;
     let leave = LeaveOnDrop::new(Arc::clone(&queue), entry.clone());
-    if joined.found.is_some_and(|kv| kv.value != request.value) {
+    if joined.existing.is_some_and(|value| value != request.value) {
         // On failure the key is deleted, as in etcd.
         proclaim(&queue, &entry, lease, request.value).await?;
     }
@@ -129,7 +129,7 @@ async fn campaign(queue: Arc<WaitQueue>, request: CampaignRequest) -> Result<Cam
     leave.keep();
     result?;
     Ok(CampaignResponse {
-        header: Some(joined.header),
+        header,
         leader: Some(LeaderKey {
             name: request.name,
             key: entry.key,
@@ -142,36 +142,15 @@ async fn campaign(queue: Arc<WaitQueue>, request: CampaignRequest) -> Result<Cam
 /// Changes the leader's value, if its key still exists.
 async fn proclaim(
     queue: &WaitQueue,
-    entry: &QueueEntry,
+    entry: &Entry,
     lease: LeaseId,
     value: Bytes,
 ) -> Result<Option<pb::ResponseHeader>, Status> {
-    let put = pb::PutRequest {
-        key: entry.key.clone(),
-        value,
-        lease: lease.0,
-        ..Default::default()
-    };
-    let request = pb::TxnRequest {
-        compare: vec![queue::created_at(entry.key.clone(), entry.created)],
-        success: vec![queue::op(Op::RequestPut(put))],
-        failure: Vec::new(),
-    };
-    let response = queue.txn(request).await?;
+    let response = queue.txn(entry.proclaim(lease, value)).await?;
     match response.succeeded {
         true => Ok(response.header),
         false => Err(Status::unknown("election: not leader")),
     }
-}
-
-/// Deletes the leader's key, if it still exists.
-async fn resign(queue: &WaitQueue, entry: &QueueEntry) -> Result<Option<pb::ResponseHeader>, Status> {
-    let request = pb::TxnRequest {
-        compare: vec![queue::created_at(entry.key.clone(), entry.created)],
-        success: vec![queue::delete_op(entry.key.clone())],
-        failure: Vec::new(),
-    };
-    Ok(queue.txn(request).await?.header)
 }
 
 /// Streams the current leader, each of its proclamations, then the next leader.
@@ -241,9 +220,10 @@ impl Observer {
 
     /// Returns the first key put into the queue; `None` if the watch start was compacted.
     async fn first_put(&self, from_revision: i64) -> Result<Option<KeyValue>, Status> {
+        let keys = self.queue.rules.keys();
         let mut events = self.queue.watch(pb::WatchCreateRequest {
-            key: self.queue.prefix.clone(),
-            range_end: queue::prefix_end(&self.queue.prefix),
+            key: keys.start().clone(),
+            range_end: keys.range_end(),
             start_revision: from_revision,
             ..Default::default()
         });

@@ -1,10 +1,9 @@
 //! Lock service.
 
-use super::queue::{LeaveOnDrop, WaitQueue, as_client};
+use super::queue::{LeaveOnDrop, WaitQueue, as_client, malformed};
 use crate::shared::Shared;
 use api::v3lockpb::lock_server;
 use model::pb::etcdserverpb as pb;
-use model::pb::mvccpb::KeyValue;
 use model::pb::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 use std::sync::Arc;
 use tonic::{Request, Response, Status, async_trait};
@@ -41,24 +40,19 @@ impl lock_server::Lock for Lock {
 
 async fn lock(queue: Arc<WaitQueue>, lease: i64) -> Result<LockResponse, Status> {
     let lease = queue.lease(lease).await?;
-    let joined = queue.join(lease, Default::default()).await?;
+    let (joined, header) = queue.join(lease, Default::default()).await?;
     let entry = joined.entry;
-    let is_own = |first: KeyValue| first.create_revision == entry.created;
-    if joined.first.is_none_or(is_own) {
+    if joined.is_first {
         return Ok(LockResponse {
-            header: Some(joined.header),
+            header,
             key: entry.key,
         });
     }
     let leave = LeaveOnDrop::new(Arc::clone(&queue), entry.clone());
     queue.wait_until_first(&entry).await?;
-    let request = pb::RangeRequest {
-        key: entry.key.clone(),
-        ..Default::default()
-    };
-    let own = queue.range(request).await?;
+    let own = queue.range(entry.get()).await?;
     leave.keep();
-    if own.kvs.is_empty() {
+    if !entry.is_in(&own).map_err(malformed)? {
         return Err(Status::unknown("mutex: session is expired"));
     }
     Ok(LockResponse {

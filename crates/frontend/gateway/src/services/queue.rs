@@ -1,17 +1,11 @@
-//! The queue behind locks and elections: keys with a common prefix, each attached to a lease, ordered by create
-//! revision.
-//!
-//! Keys and rules are those of Go's `concurrency` package, so clients of both share one queue.
+//! Waiting in the queue of a lock or an election. [`lease::lock`] has the rules.
 
 use crate::shared::Shared;
 use crate::status::{rejected, status};
 use bytes::Bytes;
 use futures::future::poll_fn;
+use lease::lock::{self, Entry, Joined, Malformed, Queue};
 use model::pb::etcdserverpb as pb;
-use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
-use model::pb::etcdserverpb::range_request::{SortOrder, SortTarget};
-use model::pb::etcdserverpb::request_op;
-use model::pb::etcdserverpb::response_op;
 use model::pb::mvccpb::event::EventType;
 use model::pb::mvccpb::{Event, KeyValue};
 use model::{LeaseId, Rejection};
@@ -27,28 +21,7 @@ const LEASE_SECONDS: i64 = 60;
 pub(super) struct WaitQueue {
     pub shared: Arc<Shared>,
     pub caller: Caller,
-    /// `name/`, the common prefix of the queue's keys.
-    pub prefix: Bytes,
-}
-
-/// A caller's key in a queue.
-#[derive(Clone, Debug)]
-pub(super) struct QueueEntry {
-    /// `name/lease`.
-    pub key: Bytes,
-    /// Create revision of the key. Lower revisions come first.
-    pub created: i64,
-}
-
-/// Result of [`WaitQueue::join`].
-pub(super) struct Joined {
-    pub entry: QueueEntry,
-    /// Header of the transaction that joined.
-    pub header: pb::ResponseHeader,
-    /// The caller's key-value pair, if it existed before.
-    pub found: Option<KeyValue>,
-    /// First key of the queue, if there is one.
-    pub first: Option<KeyValue>,
+    pub rules: Queue,
 }
 
 /// Converts a status to the one that etcd returns. There, these services call their own server as clients, and most
@@ -65,7 +38,7 @@ impl WaitQueue {
         WaitQueue {
             shared,
             caller,
-            prefix: [name, b"/"].concat().into(),
+            rules: Queue::new(name),
         }
     }
 
@@ -87,72 +60,26 @@ impl WaitQueue {
         Ok(LeaseId(granted.id))
     }
 
-    /// Adds a key at the end of the queue, unless the lease already has one.
-    pub async fn join(&self, lease: LeaseId, value: Bytes) -> Result<Joined, Status> {
-        let key: Bytes = [&self.prefix[..], format!("{lease}").as_bytes()].concat().into();
-        let put = pb::PutRequest {
-            key: key.clone(),
-            value,
-            lease: lease.0,
-            ..Default::default()
-        };
-        let get = pb::RangeRequest {
-            key: key.clone(),
-            ..Default::default()
-        };
-        let first = self.first_request();
-        let request = pb::TxnRequest {
-            compare: vec![created_at(key.clone(), 0)],
-            success: vec![op(request_op::Request::RequestPut(put)), range_op(first.clone())],
-            failure: vec![range_op(get), range_op(first)],
-        };
-        let response = self.txn(request).await?;
-        let header = response.header.unwrap_or_default();
-        let mut responses = response.responses.into_iter().map(kvs);
-        let found: Option<KeyValue> = responses
-            .next()
-            .and_then(|kvs| kvs.into_iter().next())
-            .map(decode)
-            .transpose()?;
-        let first = responses
-            .next()
-            .and_then(|kvs| kvs.into_iter().next())
-            .map(decode)
-            .transpose()?;
-        let created = found.as_ref().map_or(header.revision, |kv| kv.create_revision);
-        Ok(Joined {
-            entry: QueueEntry { key, created },
-            header,
-            found,
-            first,
-        })
+    /// Adds a key at the end of the queue, unless the lease already has one. Also returns the header of the transaction.
+    pub async fn join(
+        &self,
+        lease: LeaseId,
+        value: Bytes,
+    ) -> Result<(Joined, Option<pb::ResponseHeader>), Status> {
+        let response = self.txn(self.rules.join(lease, value)).await?;
+        let joined = self.rules.joined(lease, &response).map_err(malformed)?;
+        Ok((joined, response.header))
     }
 
-    /// Waits until no earlier key exists. Each caller watches only the key directly before its own, so a deletion wakes
-    /// one caller.
-    pub async fn wait_until_first(&self, entry: &QueueEntry) -> Result<(), Status> {
-        loop {
-            let request = pb::RangeRequest {
-                key: self.prefix.clone(),
-                range_end: prefix_end(&self.prefix),
-                limit: 1,
-                sort_order: SortOrder::Descend.into(),
-                sort_target: SortTarget::Create.into(),
-                max_create_revision: entry.created - 1,
-                ..Default::default()
+    /// Waits until no earlier key exists.
+    pub async fn wait_until_first(&self, entry: &Entry) -> Result<(), Status> {
+        while let Some(request) = self.rules.predecessor(entry) {
+            let (header, Some(predecessor)) = self.find(request).await? else {
+                break;
             };
-            // 0 would mean no bound. No key can be created before revision 2.
-            if request.max_create_revision <= 0 {
-                return Ok(());
-            }
-            let response = self.range(request).await?;
-            let Some(before) = response.kvs.into_iter().next() else {
-                return Ok(());
-            };
-            let revision = response.header.map_or(0, |header| header.revision);
-            self.wait_deleted(decode::<KeyValue>(before)?.key, revision)
-                .await?;
+            self.wait_deleted(predecessor.key, header.revision).await?;
         }
+        Ok(())
     }
 
     /// Waits until the key has been deleted. Can also return early, so the caller must check again.
@@ -183,20 +110,16 @@ impl WaitQueue {
 
     /// Returns the first key of the queue.
     pub async fn first(&self) -> Result<(pb::ResponseHeader, Option<KeyValue>), Status> {
-        let response = self.range(self.first_request()).await?;
-        let first = response.kvs.into_iter().next().map(decode).transpose()?;
-        Ok((response.header.unwrap_or_default(), first))
+        self.find(self.rules.first()).await
     }
 
-    fn first_request(&self) -> pb::RangeRequest {
-        pb::RangeRequest {
-            key: self.prefix.clone(),
-            range_end: prefix_end(&self.prefix),
-            limit: 1,
-            sort_order: SortOrder::Ascend.into(),
-            sort_target: SortTarget::Create.into(),
-            ..Default::default()
-        }
+    async fn find(
+        &self,
+        request: pb::RangeRequest,
+    ) -> Result<(pb::ResponseHeader, Option<KeyValue>), Status> {
+        let response = self.range(request).await?;
+        let found = lock::found(&response).map_err(malformed)?;
+        Ok((response.header.unwrap_or_default(), found))
     }
 
     /// Deletes a key from the queue.
@@ -246,11 +169,11 @@ impl WaitQueue {
 /// Deletes the caller's key when dropped, because a canceled call must not block the queue.
 pub(super) struct LeaveOnDrop {
     queue: Arc<WaitQueue>,
-    entry: Option<QueueEntry>,
+    entry: Option<Entry>,
 }
 
 impl LeaveOnDrop {
-    pub fn new(queue: Arc<WaitQueue>, entry: QueueEntry) -> LeaveOnDrop {
+    pub fn new(queue: Arc<WaitQueue>, entry: Entry) -> LeaveOnDrop {
         LeaveOnDrop {
             queue,
             entry: Some(entry),
@@ -270,13 +193,8 @@ impl Drop for LeaveOnDrop {
         };
         let queue = Arc::clone(&self.queue);
         runtime.spawn(async move {
-            let request = pb::TxnRequest {
-                compare: vec![created_at(entry.key.clone(), entry.created)],
-                success: vec![delete_op(entry.key)],
-                failure: Vec::new(),
-            };
             // If this fails, the key expires with its lease.
-            let _ = queue.txn(request).await;
+            let _ = queue.txn(entry.leave()).await;
         });
     }
 }
@@ -315,46 +233,6 @@ pub(super) fn decode<T: Message + Default>(bytes: Bytes) -> Result<T, Status> {
     T::decode(bytes).map_err(|error| Status::unknown(error.to_string()))
 }
 
-/// Returns the end of the key range with this prefix, which must end with a slash.
-pub(super) fn prefix_end(prefix: &[u8]) -> Bytes {
-    let mut end = prefix.to_vec();
-    if let Some(last) = end.last_mut() {
-        *last += 1;
-    }
-    end.into()
-}
-
-/// Returns a comparison that holds if the key was created at `revision`; 0 if the key does not exist.
-pub(super) fn created_at(key: Bytes, revision: i64) -> pb::Compare {
-    pb::Compare {
-        result: CompareResult::Equal.into(),
-        target: CompareTarget::Create.into(),
-        key,
-        target_union: Some(TargetUnion::CreateRevision(revision)),
-        ..Default::default()
-    }
-}
-
-pub(super) fn op(request: request_op::Request) -> pb::RequestOp {
-    pb::RequestOp {
-        request: Some(request),
-    }
-}
-
-pub(super) fn delete_op(key: Bytes) -> pb::RequestOp {
-    op(request_op::Request::RequestDeleteRange(pb::DeleteRangeRequest {
-        key,
-        ..Default::default()
-    }))
-}
-
-fn range_op(request: pb::RangeRequest) -> pb::RequestOp {
-    op(request_op::Request::RequestRange(request))
-}
-
-fn kvs(response: pb::ResponseOp) -> Vec<Bytes> {
-    match response.response {
-        Some(response_op::Response::ResponseRange(response)) => response.kvs,
-        _ => Vec::new(),
-    }
+pub(super) fn malformed(error: Malformed) -> Status {
+    Status::unknown(error.to_string())
 }
