@@ -22,7 +22,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("storage-rocksdb", &["storage", "support"]),
     ("storage-fjall", &["storage", "support"]),
     ("mvcc", &["failpoint", "model", "storage", "seeded-bugs"]),
-    ("lease", &["model"]),
+    ("lease", &["model", "seeded-bugs"]),
     ("auth", &["model", "seeded-bugs", "support", "x509"]),
     ("membership", &["model"]),
     ("founding", &["membership", "seeded-bugs", "support"]),
@@ -159,11 +159,13 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "auth",
             "console-ui",
             "http2",
+            "lease",
             "mvcc",
             "watch",
         ],
     ),
-    ("client", &["api", "model", "tls"]),
+    // lease: the rules of locks and elections.
+    ("client", &["api", "lease", "model", "tls"]),
     ("discovery", &["client", "model"]),
     // Knows a cluster only through its API.
     ("grpc-proxy", &["api", "client", "model", "tls"]),
