@@ -56,6 +56,40 @@ pub(crate) struct Dialer {
 }
 
 impl Dialer {
+    /// Parses an endpoint and loads the certificates. `protocol` is for ALPN.
+    pub(crate) fn new(endpoint: &str, options: &Options, protocol: &str) -> Result<Dialer> {
+        let parsed = Endpoint::parse(endpoint)?;
+        let mut dialer = Dialer {
+            address: parsed.address,
+            encryption: None,
+            timeout: match options.dial_timeout {
+                Duration::ZERO => Duration::MAX,
+                timeout => timeout,
+            },
+            alert: LastTlsAlert::default(),
+            opened: Arc::default(),
+        };
+        if parsed.tls.unwrap_or(options.tls.is_some()) {
+            let settings = options.tls.clone().unwrap_or_default();
+            let uri: Uri = format!("https://{}", dialer.authority())
+                .parse()
+                .map_err(|_| invalid(endpoint, "not host:port".into()))?;
+            let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+            let name = settings.server_name.as_deref().unwrap_or(host).to_owned();
+            let name = ServerName::try_from(name).map_err(|error| invalid(endpoint, error.to_string()))?;
+            dialer.encryption = Some((Arc::new(crate::tls::open(&settings, &[protocol])?), name));
+        }
+        Ok(dialer)
+    }
+
+    /// Returns the server's name in requests.
+    pub(crate) fn authority(&self) -> &str {
+        match &self.address {
+            Address::Tcp(address) => address,
+            Address::Unix(_) => "localhost",
+        }
+    }
+
     /// Opens a socket for the first request. Returns the reason of a failure.
     pub(crate) async fn open_ahead(&self) -> Result<(), String> {
         let socket = match tokio::time::timeout(self.timeout, self.connect()).await {
@@ -92,7 +126,7 @@ impl Dialer {
         Ok(TokioIo::new(socket))
     }
 
-    async fn connect(&self) -> io::Result<Socket> {
+    pub(crate) async fn connect(&self) -> io::Result<Socket> {
         let plain = match &self.address {
             Address::Tcp(address) => {
                 let stream = TcpStream::connect(address).await?;
@@ -134,29 +168,9 @@ pub fn open_channel(endpoint: &str, options: &Options) -> Result<Channel> {
 
 /// Returns a channel that connects when first used and reconnects after a failure, and its dialer.
 pub(crate) fn channel(endpoint: &str, options: &Options) -> Result<(Channel, Dialer)> {
-    let parsed = Endpoint::parse(endpoint)?;
-    let invalid = |reason: String| Error::Endpoint {
-        endpoint: endpoint.to_owned(),
-        reason,
-    };
-    let authority = match &parsed.address {
-        Address::Tcp(address) => address.as_str(),
-        Address::Unix(_) => "localhost",
-    };
-    let secure = parsed.tls.unwrap_or(options.tls.is_some());
-    let encryption = if secure {
-        let settings = options.tls.clone().unwrap_or_default();
-        let uri: Uri = format!("https://{authority}")
-            .parse()
-            .map_err(|_| invalid("not host:port".into()))?;
-        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        let name = settings.server_name.as_deref().unwrap_or(host).to_owned();
-        let name = ServerName::try_from(name).map_err(|error| invalid(error.to_string()))?;
-        Some((Arc::new(crate::tls::open(&settings, &["h2"])?), name))
-    } else {
-        None
-    };
-
+    let dialer = Dialer::new(endpoint, options, "h2")?;
+    let invalid = |reason: String| invalid(endpoint, reason);
+    let (authority, secure) = (dialer.authority(), dialer.encryption.is_some());
     // The transport rejects `https` without its own TLS. It gets an `http` URL, and the real scheme as the origin.
     let origin = format!("{}://{authority}", if secure { "https" } else { "http" });
     let origin: Uri = origin.parse().map_err(|_| invalid("not host:port".into()))?;
@@ -173,33 +187,30 @@ pub(crate) fn channel(endpoint: &str, options: &Options) -> Result<(Channel, Dia
             .keep_alive_while_idle(options.keep_alive_while_idle)
             .keep_alive_timeout(timeout);
     }
-    let dialer = Dialer {
-        address: parsed.address,
-        encryption,
-        timeout: match options.dial_timeout {
-            Duration::ZERO => Duration::MAX,
-            timeout => timeout,
-        },
-        alert: LastTlsAlert::default(),
-        opened: Arc::default(),
-    };
     let dial = dialer.clone();
     let connector = tower::service_fn(move |_: Uri| dial.clone().socket());
     Ok((target.connect_with_connector_lazy(connector), dialer))
 }
 
-enum Plain {
+fn invalid(endpoint: &str, reason: String) -> Error {
+    Error::Endpoint {
+        endpoint: endpoint.to_owned(),
+        reason,
+    }
+}
+
+pub(crate) enum Plain {
     Tcp(TcpStream),
     Unix(UnixStream),
 }
 
-enum Socket {
+pub(crate) enum Socket {
     Plain(Plain),
     Tls(AlertRecorder),
 }
 
 /// A TLS connection that records the server's alerts.
-struct AlertRecorder {
+pub(crate) struct AlertRecorder {
     stream: Box<TlsStream<Plain>>,
     alert: LastTlsAlert,
 }

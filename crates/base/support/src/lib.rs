@@ -1,10 +1,12 @@
 //! Small helpers that several crates need and the standard library lacks. Depends on nothing.
 
+mod backoff;
 pub mod fs;
 pub mod go_duration;
 mod random;
 mod settings_error;
 pub mod varint;
 
+pub use backoff::Backoff;
 pub use random::{SplitMix64, mix};
 pub use settings_error::SettingsError;

@@ -2,13 +2,8 @@
 
 use crate::{Error, Result};
 use bytes::Bytes;
-use client::{Tls, tls_config};
 use http::{Method, Request, StatusCode, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::rt::TokioIo;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use url::Url;
 
 /// Timeout for connecting, sending the request and reading the response.
@@ -40,54 +35,22 @@ async fn request_once(
     form: Option<String>,
 ) -> Result<(StatusCode, Option<String>, Bytes)> {
     let failure = |error: &dyn std::fmt::Display| Error::Service(format!("{url}: {error}"));
-    let host = url.host_str().ok_or_else(|| failure(&"the URL has no host"))?;
-    let port = url.port_or_known_default().unwrap_or(80);
-    let stream = TcpStream::connect((host.trim_matches(['[', ']']), port))
-        .await
-        .map_err(|error| failure(&error))?;
+    let host = &url[url::Position::BeforeHost..url::Position::AfterPort];
+    // A redirect must not lead to a Unix socket, which the client would accept.
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err(failure(&"the URL must begin with http:// or https://"));
+    }
     let request = Request::builder()
         .method(method)
         .uri(&url[url::Position::BeforePath..url::Position::AfterQuery])
-        .header(
-            header::HOST,
-            &url[url::Position::BeforeHost..url::Position::AfterPort],
-        )
+        .header(header::HOST, host)
         .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
-        .body(Full::new(Bytes::from(form.unwrap_or_default())))
+        .body(Bytes::from(form.unwrap_or_default()))
         .map_err(|error| failure(&error))?;
-    match url.scheme() {
-        "https" => {
-            let config = tls_config(&Tls::default(), &["http/1.1"])?;
-            let name =
-                rustls::pki_types::ServerName::try_from(host.to_owned()).map_err(|error| failure(&error))?;
-            let stream = tokio_rustls::TlsConnector::from(config)
-                .connect(name, stream)
-                .await
-                .map_err(|error| failure(&error))?;
-            exchange(stream, request).await.map_err(|error| failure(&error))
-        }
-        _ => exchange(stream, request).await.map_err(|error| failure(&error)),
-    }
-}
-
-type RawResponse = (StatusCode, Option<String>, Bytes);
-
-async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    request: Request<Full<Bytes>>,
-) -> Result<RawResponse, Box<dyn std::error::Error + Send + Sync>> {
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let driver = tokio::spawn(connection);
-    let response = sender.send_request(request).await?;
-    let status = response.status();
-    let next = response
-        .headers()
-        .get(header::LOCATION)
-        .and_then(|location| location.to_str().ok())
-        .map(str::to_owned);
-    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX)
-        .collect()
-        .await?;
-    driver.abort();
-    Ok((status, next, body.to_bytes()))
+    let (endpoint, options) = (format!("{}://{host}", url.scheme()), client::Options::default());
+    let response = client::http_request(&endpoint, &options, request, RESPONSE_BYTES_MAX).await;
+    let (head, body) = response.map_err(|error| failure(&error))?.into_parts();
+    let next = head.headers.get(header::LOCATION);
+    let next = next.and_then(|location| location.to_str().ok());
+    Ok((head.status, next.map(str::to_owned), body))
 }

@@ -12,10 +12,11 @@ use client::{Client, kv};
 use model::pb::etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest};
 use std::future::Future;
 use std::time::Duration;
+use support::Backoff;
 
 const PREFIX: &str = "/_etcd/registry";
-/// Pauses between attempts double, from two seconds up to 2 to the power of this number.
-const PAUSE_EXPONENT_MAX: u32 = 8;
+/// Pauses between attempts to reach a discovery service, as in etcd.
+pub const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(256));
 
 /// Client for the registration of one new cluster.
 pub struct DiscoveryClient {
@@ -160,14 +161,13 @@ pub(crate) async fn retry<T, F: Future<Output = Result<T>>>(
     step: &str,
     mut attempt: impl FnMut() -> F,
 ) -> Result<T> {
-    let mut retries = 0;
+    let mut backoff = BACKOFF;
     loop {
         let error = match attempt().await {
             Err(error @ (Error::Client(_) | Error::Service(_))) => error,
             result => return result,
         };
-        retries = (retries + 1).min(PAUSE_EXPONENT_MAX);
-        let pause = Duration::from_secs(1 << retries);
+        let pause = backoff.pause();
         tracing::warn!(step, %error, backoff = ?pause, "retry connecting to discovery service");
         tokio::time::sleep(pause).await;
     }

@@ -4,10 +4,10 @@ use crate::{Connector, Error, Requests, Versions};
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, HOST};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::rt::TokioIo;
+use http_body_util::Full;
 use model::ClusterId;
 use model::pb::etcdserverpb as pb;
+use net::http1;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -199,41 +199,21 @@ async fn exchange(
         .connect(target)
         .await
         .map_err(|error| unreachable(error.to_string()))?;
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io)).await;
-    let (mut sender, connection) = handshake.map_err(|error| unreachable(error.to_string()))?;
     let request = match body {
         Some(_) => Request::post(path).header(CONTENT_TYPE, "application/json"),
         None => Request::get(path),
     };
-    let request = request
-        .header(HOST, host)
-        .body(Full::new(body.unwrap_or_default()));
+    let request = request.header(HOST, host).body(body.unwrap_or_default());
     let request = request.map_err(|error| unexpected(url, error.to_string()))?;
-    let answer = async {
-        let response = sender
-            .send_request(request)
-            .await
-            .map_err(|error| unreachable(error.to_string()))?;
-        if response.status() != StatusCode::OK {
-            return Err(unexpected(url, format!("status {}", response.status())));
-        }
-        let cluster = response.headers().get(CLUSTER_ID).and_then(|id| id.to_str().ok());
-        let cluster = cluster
-            .and_then(|id| u64::from_str_radix(id, 16).ok())
-            .map(ClusterId);
-        let body = Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await;
-        Ok((
-            cluster,
-            body.map_err(|error| unexpected(url, error.to_string()))?
-                .to_bytes(),
-        ))
+    let response = match http1::exchange(io, request, BODY_BYTES_MAX).await {
+        Ok(response) if response.status() == StatusCode::OK => response,
+        Ok(response) => return Err(unexpected(url, format!("status {}", response.status()))),
+        Err(http1::Error::Connection(error)) => return Err(unreachable(error.to_string())),
+        Err(error) => return Err(unexpected(url, error.to_string())),
     };
-    let mut answer = std::pin::pin!(answer);
-    // The connection makes progress only while it is polled. It may end as soon as the response has arrived.
-    tokio::select! {
-        answer = &mut answer => answer,
-        _ = connection => answer.await,
-    }
+    let cluster = response.headers().get(CLUSTER_ID).and_then(|id| id.to_str().ok());
+    let cluster = cluster.and_then(|id| u64::from_str_radix(id, 16).ok());
+    Ok((cluster.map(ClusterId), response.into_body()))
 }
 
 /// Returns whether a request has failed because the member does not serve its path.

@@ -4,11 +4,10 @@ use crate::headers;
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
 use model::MemberId;
+use net::http1;
 use peer::{Connector, Identity};
 use std::convert::Infallible;
 use std::io;
@@ -33,7 +32,7 @@ pub(crate) struct Client {
 
 /// A connection. Closed when it and the last response are dropped.
 pub(crate) struct Connection {
-    sender: SendRequest<RequestBody>,
+    sender: http1::Connection<RequestBody>,
     url: Url,
     client: Client,
     /// Token of the user on whose behalf requests are sent.
@@ -64,14 +63,12 @@ impl Client {
                 .connect(url.clone())
                 .await
                 .map_err(|error| error.to_string())?;
-            handshake(TokioIo::new(io))
+            http1::Connection::new(io)
                 .await
                 .map_err(|error| error.to_string())
         };
         let connected = tokio::time::timeout(self.connect_timeout, connect).await;
-        let (sender, connection) = connected.map_err(|_| "timed out connecting".to_owned())??;
-        // Ends when the connection is closed, or when nothing uses it any more.
-        tokio::spawn(connection);
+        let sender = connected.map_err(|_| "timed out connecting".to_owned())??;
         Ok(Connection {
             sender,
             url,
@@ -111,11 +108,7 @@ impl Connection {
         }
         let request = headers::sign(request, &self.client.identity, self.client.to, &self.url);
         let request = request.body(body).map_err(|error| error.to_string())?;
-        self.sender.ready().await.map_err(|error| error.to_string())?;
-        self.sender
-            .send_request(request)
-            .await
-            .map_err(|error| error.to_string())
+        self.sender.send(request).await.map_err(|error| error.to_string())
     }
 
     /// Sends a request and reads the whole response.
@@ -133,12 +126,12 @@ impl Connection {
 
 /// Reads the body of a response.
 pub(crate) async fn read(response: Response<Incoming>) -> Result<Answer, String> {
-    let status = response.status();
-    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX)
-        .collect()
-        .await;
-    let body = body.map_err(|error| error.to_string())?.to_bytes();
-    Ok(Answer { status, body })
+    let response = http1::read(response, RESPONSE_BYTES_MAX).await;
+    let response = response.map_err(|error| error.to_string())?;
+    Ok(Answer {
+        status: response.status(),
+        body: response.into_body(),
+    })
 }
 
 /// Returns a body of known length.

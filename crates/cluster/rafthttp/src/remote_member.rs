@@ -299,7 +299,7 @@ impl RemoteMember {
 /// Finds out what the member runs, and keeps the connections of that program open.
 async fn run(member: Arc<RemoteMember>, shared: Arc<Shared>) {
     run_quorate(&member, &shared).await;
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = support::Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
     for attempt in 0usize.. {
         let urls = member.urls();
         let Some(url) = attempt.checked_rem(urls.len()).and_then(|index| urls.get(index)) else {
@@ -319,27 +319,26 @@ async fn run(member: Arc<RemoteMember>, shared: Arc<Shared>) {
                     member.log_unreachable(url, &reason);
                 }
                 if started.elapsed() >= STABLE_AFTER {
-                    backoff = BACKOFF_MIN;
+                    backoff.reset();
                 }
-                backoff
+                backoff.pause()
             }
             Ok(_) => {
                 shared.quorate.add(member.id, member.urls());
                 member.set_program(Program::Quorate);
                 run_quorate(&member, &shared).await;
-                backoff = BACKOFF_MIN;
+                backoff.reset();
                 continue;
             }
             Err(reason) => {
                 member.log_unreachable(url, &reason);
-                backoff
+                backoff.pause()
             }
         };
         if !member.has_stream() {
             member.posts.clear();
             shared.report_unreachable(member.id);
         }
-        backoff = (backoff * 2).min(BACKOFF_MAX);
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
             () = member.retry.notified() => {}

@@ -2,20 +2,13 @@
 
 use crate::kv;
 use crate::proxy::Proxy;
-use client::{Options, tls_config};
-use futures::future::BoxFuture;
-use http::header::{CONTENT_TYPE, HOST};
-use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Empty, Full, Limited};
-use hyper_util::rt::TokioIo;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Method, Response, StatusCode};
+use http_body_util::Full;
 use model::Rejection;
 use model::pb::etcdserverpb::RangeRequest;
-use rustls::pki_types::ServerName;
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
@@ -24,8 +17,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 const WATCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for a member to send its metrics.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
-/// Size of a member's metrics in bytes.
-const METRICS_BYTES_MAX: usize = 16 << 20;
 const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 
 /// Handles a request that is not a gRPC call.
@@ -126,45 +117,7 @@ async fn check_proxy(proxy: &Arc<Proxy>) -> Result<(), String> {
     }
 }
 
-type AnyError = Box<dyn Error + Send + Sync>;
-
-/// Returns the metrics of the member that the proxy uses. etcd serves them over HTTP/1 only, without TLS.
-async fn cluster_metrics(proxy: &Proxy) -> Result<String, AnyError> {
-    let address = proxy.upstream.connection().address;
-    let Options { tls, .. } = proxy.upstream.options();
-    let (scheme, authority) = match address.split_once("://") {
-        Some((scheme, authority)) => (scheme, authority.trim_end_matches('/')),
-        None if tls.is_some() => ("https", &address[..]),
-        None => ("http", &address[..]),
-    };
-    let request = Request::get("/metrics")
-        .header(HOST, authority)
-        .body(Empty::new())?;
-    let stream = TcpStream::connect(authority).await?;
-    if scheme != "https" {
-        return fetch(stream, request).await;
-    }
-    let config = tls_config(&tls.clone().unwrap_or_default(), &["http/1.1"])?;
-    let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
-    let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())?;
-    let stream = tokio_rustls::TlsConnector::from(config)
-        .connect(name, stream)
-        .await?;
-    fetch(stream, request).await
-}
-
-fn fetch<S>(stream: S, request: Request<Empty<bytes::Bytes>>) -> BoxFuture<'static, Result<String, AnyError>>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    Box::pin(async {
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let driver = tokio::spawn(connection);
-        let response = sender.send_request(request).await?;
-        let body = Limited::new(response.into_body(), METRICS_BYTES_MAX)
-            .collect()
-            .await?;
-        driver.abort();
-        Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned())
-    })
+/// Returns the metrics of the member that the proxy uses.
+async fn cluster_metrics(proxy: &Proxy) -> std::io::Result<String> {
+    client::metrics(&proxy.upstream.connection().address, proxy.upstream.options()).await
 }
