@@ -222,7 +222,7 @@ async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
         // Requests for votes from that time would compete with each other.
         peer.outbox.clear();
     }
-    let mut backoff = BACKOFF_MIN;
+    let mut backoff = support::Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
     for attempt in 0.. {
         let (url, version) = peer.target(attempt);
         let Some(url) = url else {
@@ -234,13 +234,10 @@ async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
         let pause = match end {
             StreamEnd::UrlsChanged => continue,
             StreamEnd::Lost { stable: true } => {
-                backoff = BACKOFF_MIN;
-                backoff
+                backoff.reset();
+                backoff.pause()
             }
-            StreamEnd::Lost { stable: false } | StreamEnd::Unreachable => {
-                backoff = (backoff * 2).min(BACKOFF_MAX);
-                backoff
-            }
+            StreamEnd::Lost { stable: false } | StreamEnd::Unreachable => backoff.pause(),
             StreamEnd::Rejected => REJECTED_PAUSE,
         };
         peer.metrics.send_failures.inc();

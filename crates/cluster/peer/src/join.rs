@@ -8,7 +8,6 @@
 
 use crate::foundings::caller_of;
 use crate::http::{TIMEOUT, call, json, text};
-use crate::serve::ACCEPT_PAUSE;
 use crate::{Connector, Error, IncomingConnection, Requests};
 use bytes::Bytes;
 use futures::StreamExt;
@@ -120,8 +119,9 @@ pub async fn serve_empty(
     heard: &HeardClusters,
 ) {
     let serve = |accepted: io::Result<IncomingConnection>| async move {
-        let Ok(connection) = accepted else {
-            return tokio::time::sleep(ACCEPT_PAUSE).await;
+        let connection = match accepted {
+            Ok(connection) => connection,
+            Err(error) => return net::recover("peer", &error).await,
         };
         let heard = heard.clone();
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {

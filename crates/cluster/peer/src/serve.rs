@@ -35,9 +35,6 @@ const STREAMS_MAX: u32 = 256;
 /// Prune authenticated and closed connections once the list is longer than this.
 const PRUNE_THRESHOLD: usize = 512;
 
-/// Pause after a failure to accept, usually caused by a lack of file descriptors.
-pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
 /// Limits for peers.
 pub(crate) struct Limits {
     /// Concurrent connections.
@@ -110,10 +107,7 @@ pub(crate) async fn run(
                 let task = connections.spawn(serve(connection, router.clone(), handle.clone()));
                 unauthenticated.add(task, handle);
             }
-            Err(error) => {
-                tracing::warn!(%error, "failed to accept connection on peer endpoint");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
+            Err(error) => net::recover("peer", &error).await,
         }
     }
 }

@@ -88,18 +88,10 @@ impl Fields {
     }
 
     fn varint(&mut self) -> Result<u64, Malformed> {
-        let mut value = 0u64;
-        for (position, &byte) in self.rest.iter().take(10).enumerate() {
-            if position == 9 && byte > 1 {
-                return Err("varint out of range");
-            }
-            value |= u64::from(byte & 0x7f) << (7 * position);
-            if byte & 0x80 == 0 {
-                self.rest.advance(position + 1);
-                return Ok(value);
-            }
-        }
-        Err("varint does not end")
+        let mut len = 0;
+        let value = support::varint::get(&self.rest, &mut len).ok_or("invalid varint")?;
+        self.rest.advance(len);
+        Ok(value)
     }
 }
 

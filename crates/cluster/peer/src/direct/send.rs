@@ -6,10 +6,8 @@ use crate::peers::Shared;
 use crate::{BoxIo, checksum};
 use api::quorate::peer::RaftBatch;
 use bytes::{Buf, BufMut, Bytes};
+use http::Request;
 use http::header::{CONNECTION, HOST, UPGRADE};
-use http::{Request, StatusCode};
-use http_body_util::Empty;
-use hyper_util::rt::TokioIo;
 use model::MemberId;
 use parking_lot::Mutex;
 use prost::Message;
@@ -97,26 +95,16 @@ pub(crate) async fn connect(shared: &Shared, to: MemberId, url: &str) -> io::Res
         .connector
         .connect(url.parse().map_err(io::Error::other)?)
         .await?;
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(socket));
-    let (mut client, connection) = handshake.await.map_err(io::Error::other)?;
     let request = Request::get(PATH)
         .header(HOST, "peer")
         .header(CONNECTION, "upgrade")
         .header(UPGRADE, PROTOCOL);
-    let mut request = request.body(Empty::<Bytes>::new()).map_err(io::Error::other)?;
+    let mut request = request.body(()).map_err(io::Error::other)?;
     let mut identity = MetadataMap::new();
     shared.add_sender_headers(&mut identity, to);
     request.headers_mut().extend(identity.into_headers());
-    let upgrade = async {
-        let response = client.send_request(request).await.map_err(io::Error::other)?;
-        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            return Err(io::Error::other(format!("status {}", response.status())));
-        }
-        hyper::upgrade::on(response).await.map_err(io::Error::other)
-    };
-    let connection = async { connection.with_upgrades().await.map_err(io::Error::other) };
-    let (socket, ()) = tokio::try_join!(upgrade, connection)?;
-    Ok(Box::new(TokioIo::new(socket)))
+    let socket = net::http1::upgrade(socket, request).await;
+    Ok(Box::new(socket.map_err(io::Error::other)?))
 }
 
 /// Sends the member's messages until the connection fails. Without a connection, it never completes.
