@@ -121,15 +121,8 @@ pub(crate) struct Input<'a>(pub &'a [u8]);
 
 impl<'a> Input<'a> {
     pub fn varint(&mut self) -> Result<u64> {
-        let mut value = 0;
-        for (place, byte) in self.0.iter().enumerate().take(10) {
-            value |= u64::from(byte & 0x7f) << (7 * place);
-            if byte & 0x80 == 0 {
-                self.0 = &self.0[place + 1..];
-                return Ok(value);
-            }
-        }
-        Err(Error::Corrupt("unterminated varint in a stored record".into()))
+        prost::encoding::decode_varint(&mut self.0)
+            .map_err(|_| Error::Corrupt("invalid varint in a stored record".into()))
     }
 
     pub fn bytes(&mut self) -> Result<&'a [u8]> {
@@ -154,5 +147,17 @@ impl<'a> Input<'a> {
             }
             _ => Err(Error::Corrupt("log record has no event".into())),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn varints_beyond_64_bits_are_corrupt() {
+        let varint = |last: u8| Input(&[&[0xff; 9][..], &[last]].concat()).varint();
+        assert_eq!(varint(1).unwrap(), u64::MAX);
+        assert!(matches!(varint(2), Err(Error::Corrupt(_))));
     }
 }
