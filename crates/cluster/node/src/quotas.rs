@@ -61,7 +61,7 @@ impl QuotaScope {
     /// Returns the ranges of the keys that count.
     fn ranges(&self, auth: &AuthSnapshot) -> Vec<KeyRange> {
         match self {
-            QuotaScope::Prefix(prefix) => vec![prefix_range(prefix)],
+            QuotaScope::Prefix(prefix) => vec![KeyRange::prefix(prefix.clone())],
             QuotaScope::User(user) => auth.writable(user),
         }
     }
@@ -125,15 +125,6 @@ fn ends(range: &KeyRange) -> Vec<Bytes> {
         KeyRange::Interval(start, end) => vec![start.clone(), end.clone()],
         KeyRange::From(start) => vec![start.clone()],
     }
-}
-
-fn prefix_range(prefix: &Bytes) -> KeyRange {
-    let Some(last) = prefix.iter().rposition(|byte| *byte < u8::MAX) else {
-        return KeyRange::From(prefix.clone());
-    };
-    let mut end = prefix[..=last].to_vec();
-    end[last] += 1;
-    KeyRange::Interval(prefix.clone(), end.into())
 }
 
 /// Usage of all quotas of this member.
