@@ -87,6 +87,11 @@ impl Context {
         Ok(self.client().await?.with_timeout(None))
     }
 
+    /// Returns the metrics of an endpoint.
+    pub async fn metrics(&self, endpoint: &str) -> std::io::Result<String> {
+        tokio::time::timeout(self.timeout, client::metrics(endpoint, &self.options)).await?
+    }
+
     async fn connect(&self, endpoints: Vec<String>) -> Result<Result<Client, Vec<Unreachable>>> {
         let options = Options {
             endpoints,

@@ -7,8 +7,6 @@ use client::pb::etcdserverpb::StatusRequest;
 use client::{Client, Options};
 use std::sync::Mutex;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -273,10 +271,7 @@ impl Member {
 
     /// Reads the role from the metrics: with authentication enabled, the status requires a user.
     async fn role(&self) -> std::io::Result<State> {
-        let mut stream = TcpStream::connect(self.client_url.trim_start_matches("http://")).await?;
-        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text).await?;
+        let text = client::metrics(&self.client_url, &Options::default()).await?;
         let is_set = |gauge: &str| text.lines().any(|line| line.strip_prefix(gauge) == Some(" 1"));
         Ok(if is_set("etcd_server_is_leader") {
             State::Leader

@@ -10,8 +10,6 @@ use clap::Args;
 use client::Client;
 use client::pb::etcdserverpb::PutRequest;
 use std::cell::{Cell, RefCell};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 #[derive(Args, Debug)]
 pub struct Flags {
@@ -34,8 +32,6 @@ pub struct Flags {
 const KEY_LEN: usize = 512;
 const VALUE_LEN: usize = 512;
 const METRIC: &str = "process_resident_memory_bytes";
-/// Larger than the metrics page of any server.
-const PAGE_BYTES_MAX: u64 = 64 << 20;
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
     let (keys, clients_count) = match &*flags.load {
@@ -52,7 +48,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let prefix = Bytes::from(flags.prefix.clone());
     check::is_unused(&clients[0], &prefix).await?;
     let endpoint = &context.endpoints[0];
-    let before = memory(endpoint, "before").await?;
+    let before = memory(context, endpoint, "before").await?;
     print_line(format!(
         "Start data scale check for work load [{keys} key-value pairs, {} bytes per key-value, {clients_count} \
          concurrent clients].",
@@ -71,7 +67,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     if progress::is_visible() {
         progress::clear();
     }
-    let after = memory(endpoint, "after").await?;
+    let after = memory(context, endpoint, "after").await?;
     check::clean_up(&clients[0], &prefix, flags.auto_compact, flags.auto_defrag).await?;
     let errors = errors.into_inner();
     if !errors.is_empty() {
@@ -113,8 +109,8 @@ async fn write(
 }
 
 /// Returns the memory of the server's process, from its metrics.
-async fn memory(endpoint: &str, when: &str) -> Result<f64> {
-    match metric(endpoint).await {
+async fn memory(context: &Context, endpoint: &str, when: &str) -> Result<f64> {
+    match metric(context, endpoint).await {
         Ok(Some(bytes)) if bytes > 0.0 => return Ok(bytes),
         Ok(_) => print_line(format!("could not find: {METRIC}"))?,
         Err(error) => print_line(format!("fetch error: {error}"))?,
@@ -125,15 +121,8 @@ async fn memory(endpoint: &str, when: &str) -> Result<f64> {
     Err(Failure::silent(1))
 }
 
-/// Reads the metric with a minimal HTTP/1.0 request, which needs no HTTP client library. Does not support TLS.
-async fn metric(endpoint: &str) -> std::io::Result<Option<f64>> {
-    let address = endpoint.strip_prefix("http://").unwrap_or(endpoint);
-    let mut stream = TcpStream::connect(address).await?;
-    let request = format!("GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n");
-    stream.write_all(request.as_bytes()).await?;
-    let mut page = Vec::new();
-    stream.take(PAGE_BYTES_MAX).read_to_end(&mut page).await?;
-    let page = String::from_utf8_lossy(&page);
+async fn metric(context: &Context, endpoint: &str) -> std::io::Result<Option<f64>> {
+    let page = context.metrics(endpoint).await?;
     let line = page.lines().find_map(|line| line.strip_prefix(METRIC));
     Ok(line.and_then(|value| value.trim().parse().ok()))
 }

@@ -56,15 +56,7 @@ pub(crate) fn fields(mut message: &[u8]) -> Option<Vec<Field<'_>>> {
 }
 
 fn varint(input: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for (place, byte) in input.iter().enumerate().take(10) {
-        value |= u64::from(byte & 0x7f) << (7 * place);
-        if byte & 0x80 == 0 {
-            *input = &input[place + 1..];
-            return Some(value);
-        }
-    }
-    None
+    prost::encoding::decode_varint(input).ok()
 }
 
 fn take<const N: usize>(input: &mut &[u8]) -> Option<[u8; N]> {
@@ -291,6 +283,13 @@ mod tests {
         serde_json::from_str::<serde_json::Value>(&text)
             .unwrap_or_else(|error| panic!("{error}: {text}"))
             .to_string()
+    }
+
+    #[test]
+    fn varints_beyond_64_bits_are_not_protobuf() {
+        let field = |last: u8| [&[8][..], &[0xff; 9], &[last]].concat();
+        assert_eq!(fields(&field(1)).unwrap()[0].value, Value::Varint(u64::MAX));
+        assert_eq!(fields(&field(2)), None);
     }
 
     #[test]

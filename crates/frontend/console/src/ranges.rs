@@ -5,21 +5,7 @@ use model::KeyRange;
 
 /// Returns the range of all keys that begin with `prefix`.
 pub fn with_prefix(prefix: &Bytes) -> KeyRange {
-    if prefix.is_empty() {
-        return KeyRange::all();
-    }
-    match after_prefix(prefix) {
-        Some(end) => KeyRange::Interval(prefix.clone(), end),
-        None => KeyRange::From(prefix.clone()),
-    }
-}
-
-/// Returns the first possible key after all those that begin with `prefix`; `None` if there cannot be one.
-pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
-    let last = prefix.iter().rposition(|byte| *byte != 0xff)?;
-    let mut end = prefix[..=last].to_vec();
-    end[last] += 1;
-    Some(end.into())
+    KeyRange::prefix(prefix.clone())
 }
 
 /// Returns the parts of sorted ranges at or after `start`.
@@ -36,7 +22,7 @@ pub fn starting_at(ranges: &[KeyRange], start: &Bytes) -> Vec<KeyRange> {
 /// Returns the parts of sorted ranges within the keys that begin with `prefix`.
 pub(crate) fn within(ranges: &[KeyRange], prefix: &Bytes) -> Vec<KeyRange> {
     let parts = starting_at(ranges, prefix).into_iter();
-    let Some(limit) = after_prefix(prefix) else {
+    let Some(limit) = KeyRange::after_prefix(prefix) else {
         return parts.collect();
     };
     let parts = parts.map(|range| match range {

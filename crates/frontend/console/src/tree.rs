@@ -101,7 +101,7 @@ impl Tree {
             if let Some(node) = node {
                 self.complete(view, &ranges::within(&keys, &node.name), node)?;
                 read += COUNT_KEYS;
-                after = ranges::after_prefix(&node.name);
+                after = KeyRange::after_prefix(&node.name);
             }
             match after {
                 Some(after) => start = after,
