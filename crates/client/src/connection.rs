@@ -113,6 +113,11 @@ impl Dialer {
         Ok(())
     }
 
+    /// Returns the time limit of a connection attempt.
+    pub(crate) fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
     pub(crate) fn alert(&self) -> &LastTlsAlert {
         &self.alert
     }
@@ -169,6 +174,18 @@ pub fn open_channel(endpoint: &str, options: &Options) -> Result<Channel> {
 /// Returns a channel that connects when first used and reconnects after a failure, and its dialer.
 pub(crate) fn channel(endpoint: &str, options: &Options) -> Result<(Channel, Dialer)> {
     let dialer = Dialer::new(endpoint, options, "h2")?;
+    let dial = dialer.clone();
+    let connector = tower::service_fn(move |_: Uri| dial.clone().socket());
+    let channel = transport(endpoint, &dialer, options)?.connect_with_connector_lazy(connector);
+    Ok((channel, dialer))
+}
+
+/// Returns the settings of HTTP/2 for the connections of a dialer.
+pub(crate) fn transport(
+    endpoint: &str,
+    dialer: &Dialer,
+    options: &Options,
+) -> Result<tonic::transport::Endpoint> {
     let invalid = |reason: String| invalid(endpoint, reason);
     let (authority, secure) = (dialer.authority(), dialer.encryption.is_some());
     // The transport rejects `https` without its own TLS. It gets an `http` URL, and the real scheme as the origin.
@@ -187,9 +204,7 @@ pub(crate) fn channel(endpoint: &str, options: &Options) -> Result<(Channel, Dia
             .keep_alive_while_idle(options.keep_alive_while_idle)
             .keep_alive_timeout(timeout);
     }
-    let dial = dialer.clone();
-    let connector = tower::service_fn(move |_: Uri| dial.clone().socket());
-    Ok((target.connect_with_connector_lazy(connector), dialer))
+    Ok(target)
 }
 
 fn invalid(endpoint: &str, reason: String) -> Error {

@@ -12,6 +12,7 @@ pub mod kv;
 mod lease;
 mod mutex;
 mod options;
+mod pool;
 mod session;
 mod tls;
 mod unary;
@@ -26,6 +27,7 @@ pub use error::{Error, Result, Unreachable};
 pub use http1::{http_request, metrics};
 pub use mutex::Mutex;
 pub use options::{Endpoint, Options, Tls};
+pub use pool::{ChannelPool, PooledChannel};
 pub use session::Session;
 pub use watch::Watcher;
 
