@@ -12,8 +12,6 @@ use tracing::{info, warn};
 /// Timeout for connecting to an endpoint. etcd has none: a host that drops packets would block a client for minutes
 /// while other endpoints are available.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause after a failure to accept, e.g. for lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Endpoints and their state.
 pub struct TcpProxy {
@@ -54,15 +52,8 @@ impl TcpProxy {
         info!(?endpoints, "ready to proxy client requests");
         tokio::spawn(self.clone().reactivate());
         loop {
-            match listener.accept().await {
-                Ok((client, _)) => {
-                    tokio::spawn(self.clone().serve(client));
-                }
-                Err(error) => {
-                    warn!(%error, "failed to accept connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            }
+            let (client, _) = net::accept("client", || listener.accept()).await;
+            tokio::spawn(self.clone().serve(client));
         }
     }
 
