@@ -7,7 +7,6 @@ use config::address::texts;
 use discovery::{DiscoveryClient, Resolver};
 use membership::{Cluster, InitialCluster};
 use model::MemberId;
-use std::time::Duration;
 use tracing::{info, warn};
 
 pub use config::discover::{RegistryOptions, Source};
@@ -93,7 +92,7 @@ pub async fn first_members(config: &Config) -> anyhow::Result<InitialMembers> {
         }
         Source::Registry(options) => {
             let (id, member) = registration(config, &advertised, &options.token)?;
-            let mut pause = Duration::from_secs(2);
+            let mut backoff = discovery::BACKOFF;
             let client = loop {
                 match connect(options).await {
                     Ok(client) => break client,
@@ -101,9 +100,9 @@ pub async fn first_members(config: &Config) -> anyhow::Result<InitialMembers> {
                         return Err(error).context("discovery");
                     }
                     Err(error) => {
+                        let pause = backoff.pause();
                         warn!(%error, backoff = ?pause, "retry connecting to discovery service");
                         tokio::time::sleep(pause).await;
-                        pause = (pause * 2).min(Duration::from_secs(256));
                     }
                 }
             };

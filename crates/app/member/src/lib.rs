@@ -18,7 +18,7 @@ mod data_dir;
 pub mod discover;
 mod embedded;
 mod etcd_database;
-mod fd_budget;
+pub mod fd_budget;
 mod foundings;
 mod go_metrics;
 mod identity;
@@ -37,7 +37,7 @@ mod restore_on_start;
 pub mod run;
 pub mod signal;
 mod store;
-mod system_memory;
+pub mod system_memory;
 mod tls_sockets;
 mod traces;
 
