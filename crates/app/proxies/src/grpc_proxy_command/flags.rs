@@ -67,6 +67,7 @@ flags! {
         "max-send-bytes" Signed, "BYTES", "1572864" => Full, "Largest request to the cluster";
         "max-recv-bytes" Signed, "BYTES", "2147483647" => Full, "Largest response of the cluster to requests for keys";
         "max-concurrent-streams" Unsigned, "N", "4294967295" => Full, "Concurrent calls of one connection";
+        "client-memory-bytes" Unsigned, "BYTES", "0" => Full, "Memory for requests, responses and watches; 0 for a quarter of all";
         "dial-keepalive-time" Duration, "TIME", "0s" => Full, "Idle time before a ping to the cluster; 0s for none";
         "dial-keepalive-timeout" Duration, "TIME", "20s" => Full, "Time for its response";
         "permit-without-stream" Bool, "", "false" => Full, "Also ping while there are no calls";
