@@ -144,24 +144,9 @@ impl Head {
         Some(&self.text[field.name as usize..field.value as usize])
     }
 
-    /// Returns the time limit in `grpc-timeout`: up to eight digits and a unit. An invalid value means no limit.
+    /// Returns the time limit in `grpc-timeout`.
     pub fn timeout(&self) -> Option<Duration> {
-        let (unit, digits) = self.known(Known::GrpcTimeout)?.split_last()?;
-        if digits.is_empty() || digits.len() > 8 || !digits.iter().all(u8::is_ascii_digit) {
-            return None;
-        }
-        let number = digits
-            .iter()
-            .fold(0, |number, digit| number * 10 + u64::from(digit - b'0'));
-        match unit {
-            b'H' => Some(Duration::from_secs(number * 3600)),
-            b'M' => Some(Duration::from_secs(number * 60)),
-            b'S' => Some(Duration::from_secs(number)),
-            b'm' => Some(Duration::from_millis(number)),
-            b'u' => Some(Duration::from_micros(number)),
-            b'n' => Some(Duration::from_nanos(number)),
-            _ => None,
-        }
+        grpc_timeout(self.known(Known::GrpcTimeout)?)
     }
 
     /// Returns the regular fields in their order, without pseudo-headers.
@@ -212,6 +197,26 @@ impl std::fmt::Debug for Head {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let names = self.all().map(|(_, name, _)| String::from_utf8_lossy(name));
         f.debug_list().entries(names).finish()
+    }
+}
+
+/// Parses a value of `grpc-timeout`: up to eight digits and a unit. An invalid value means no limit.
+pub fn grpc_timeout(value: &[u8]) -> Option<Duration> {
+    let (unit, digits) = value.split_last()?;
+    if digits.is_empty() || digits.len() > 8 || !digits.iter().all(u8::is_ascii_digit) {
+        return None;
+    }
+    let number = digits
+        .iter()
+        .fold(0, |number, digit| number * 10 + u64::from(digit - b'0'));
+    match unit {
+        b'H' => Some(Duration::from_secs(number * 3600)),
+        b'M' => Some(Duration::from_secs(number * 60)),
+        b'S' => Some(Duration::from_secs(number)),
+        b'm' => Some(Duration::from_millis(number)),
+        b'u' => Some(Duration::from_micros(number)),
+        b'n' => Some(Duration::from_nanos(number)),
+        _ => None,
     }
 }
 

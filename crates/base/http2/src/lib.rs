@@ -53,7 +53,7 @@ pub use connection::Connection;
 pub use error::{Error, Reason};
 pub use event::{Event, UnaryRequest};
 pub use frame::PREFACE;
-pub use head::Head;
+pub use head::{Head, grpc_timeout};
 pub use hpack::Known;
 pub use options::{Options, UnaryMethods};
 pub use streams::StreamId;

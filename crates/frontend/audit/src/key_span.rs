@@ -35,11 +35,7 @@ impl KeySpan<'_> {
 
 /// Returns whether `end` is the first key after all keys with the prefix.
 fn is_end_of(prefix: &[u8], end: &[u8]) -> bool {
-    let last = prefix.iter().rposition(|byte| *byte != 0xff);
-    match last {
-        Some(last) => end.len() == last + 1 && end[..last] == prefix[..last] && end[last] == prefix[last] + 1,
-        None => end == [0],
-    }
+    model::KeyRange::after_prefix(prefix).as_deref().unwrap_or(&[0]) == end
 }
 
 #[cfg(test)]

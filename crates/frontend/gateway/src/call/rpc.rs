@@ -155,21 +155,7 @@ pub(crate) fn error_response(status: Status) -> Response<ResponseBody> {
 
 /// Parses the client's `grpc-timeout` header: digits and a unit. An invalid value means no timeout.
 fn timeout(headers: &HeaderMap) -> Option<Duration> {
-    let text = headers.get("grpc-timeout")?.to_str().ok()?;
-    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    if digits.len() > 8 {
-        return None;
-    }
-    let number: u64 = digits.parse().ok()?;
-    match unit {
-        "H" => Some(Duration::from_secs(number * 3600)),
-        "M" => Some(Duration::from_secs(number * 60)),
-        "S" => Some(Duration::from_secs(number)),
-        "m" => Some(Duration::from_millis(number)),
-        "u" => Some(Duration::from_micros(number)),
-        "n" => Some(Duration::from_nanos(number)),
-        _ => None,
-    }
+    http2::grpc_timeout(headers.get("grpc-timeout")?.as_bytes())
 }
 
 async fn with_timeout(
@@ -185,29 +171,4 @@ async fn with_timeout(
         }
     };
     response.unwrap_or_else(unary::error_response)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn grpc_timeout_is_digits_and_a_unit() {
-        let parse = |text: &'static str| {
-            timeout(&HeaderMap::from_iter([(
-                http::HeaderName::from_static("grpc-timeout"),
-                HeaderValue::from_static(text),
-            )]))
-        };
-        assert_eq!(parse("5S"), Some(Duration::from_secs(5)));
-        assert_eq!(parse("99999999H"), Some(Duration::from_secs(99_999_999 * 3600)));
-        assert_eq!(parse("250m"), Some(Duration::from_millis(250)));
-        assert_eq!(parse("4999936u"), Some(Duration::from_micros(4_999_936)));
-        for nonsense in ["", "S", "5", "5d", "-5S", "999999999S", "5\u{e4}"] {
-            if let Ok(value) = HeaderValue::from_str(nonsense) {
-                let headers = HeaderMap::from_iter([(http::HeaderName::from_static("grpc-timeout"), value)]);
-                assert_eq!(timeout(&headers), None, "{nonsense}");
-            }
-        }
-    }
 }

@@ -11,14 +11,11 @@ use crate::error::Error;
 use crate::socket::Listener;
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
 /// Number of accepted sockets that can wait for an RPC thread.
 const ACCEPT_QUEUE_LEN: usize = 128;
-/// Pause after a failed accept, for example because file descriptors have run out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Serves the listeners until `shutdown` resolves, then drains. Each of the `applications` gets a thread.
 pub(crate) async fn serve<A: Application>(
@@ -140,14 +137,7 @@ async fn accept(listener: Listener, workers: Arc<Vec<WorkerSender>>, connection_
                 }
             }
         };
-        let socket = match listener.socket.accept().await {
-            Ok(socket) => socket,
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept client connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
-            }
-        };
+        let socket = net::accept("client", || listener.socket.accept()).await;
         let Some(worker) = workers.iter().min_by_key(|worker| *worker.connections.borrow()) else {
             return;
         };

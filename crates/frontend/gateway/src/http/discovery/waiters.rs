@@ -94,12 +94,9 @@ fn open(hub: &watch::Hub) -> watch::WatchReceiver {
     events
 }
 
-/// Returns the end of the range of keys with this prefix, which must end with a slash.
+/// Returns the end of the range of keys with this prefix.
 pub(super) fn prefix_end(prefix: &str) -> Bytes {
-    let mut end = prefix.as_bytes().to_vec();
-    end.pop();
-    end.push(b'/' + 1);
-    end.into()
+    model::KeyRange::prefix(Bytes::copy_from_slice(prefix.as_bytes())).range_end()
 }
 
 /// Returns the token whose registrations an event changed.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use console::Cursor;
 use console::pb::{LockClaim, LockQueue, LocksResponse};
+use lease::lock::Queue;
 use model::{KeyRange, LeaseId};
 use mvcc::{Kv, Read, View};
 use std::collections::BTreeMap;
@@ -55,12 +56,11 @@ impl List {
         // The order of the leases, which depends on the time, does not matter.
         let leases = node.lessor().lock().leases(Duration::ZERO);
         for lease in leases {
-            let suffix = format!("/{lease}");
             let mut checked = 0;
             // Locked for each lease separately: applying entries needs the lock too.
             node.lessor().lock().all_keys(lease, |key| {
                 checked += 1;
-                if let Some(name) = key.strip_suffix(suffix.as_bytes())
+                if let Some(name) = Queue::name_of(key, lease)
                     && self.includes(name, key)
                 {
                     let claim = (Bytes::copy_from_slice(key), lease);
