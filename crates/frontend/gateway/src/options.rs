@@ -48,7 +48,7 @@ pub struct Options {
     /// `--grpc-keepalive-timeout`: time limit for the response to a ping.
     pub keepalive_timeout: Duration,
     /// `--grpc-keepalive-min-time`: minimum time between the pings of a client. Clients that ping more often lose their
-    /// connection.
+    /// connection. Zero allows any number.
     pub ping_interval_min: Duration,
     /// `--leader-loss-timeout`: time without a leader after which requests that need a quorum are refused, so that their
     /// clients use other members; `None` lets them wait for a leader.

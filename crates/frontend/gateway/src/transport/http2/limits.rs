@@ -33,6 +33,6 @@ pub(super) fn limits(client: &Client) -> http2::Options {
         stream_window: STREAM_WINDOW,
         connection_window: CONNECTION_WINDOW,
         header_bytes_max: HEADERS_BYTES_MAX,
-        ping_interval_min: limits_pings.then_some(options.ping_interval_min),
+        ping_interval_min: Some(options.ping_interval_min).filter(|min| limits_pings && !min.is_zero()),
     }
 }
