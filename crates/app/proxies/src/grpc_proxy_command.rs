@@ -7,7 +7,8 @@ use crate::gateway_command::Search;
 use config::command_line;
 use config::value;
 use flags::Values;
-use grpc_proxy::{Connections, Content, Proxy, Registration, serve};
+use grpc_proxy::{Connections, Content, Listener, Proxy, Registration, Resources, serve_all};
+use member::fd_budget::FdBudget;
 use member::metrics;
 use member::notify::ServiceManager;
 use std::fmt::Display;
@@ -73,7 +74,8 @@ async fn start(values: &Values) -> Result<(), String> {
         registry: metrics::process_registry().map_err(text)?,
     };
     let address = values.text("listen-addr");
-    let listener = bind(address).await?;
+    let resources = resources(values)?;
+    let mut listeners = vec![Listener::new(bind(address).await?, tls.clone(), Content::All)];
     let proxy = Proxy::new(options)?;
     proxy.start();
     let metrics_address = values.text("metrics-addr");
@@ -92,11 +94,22 @@ async fn start(values: &Values) -> Result<(), String> {
         };
         let listener = bind(address.trim_end_matches('/')).await?;
         info!(address = metrics_address, "gRPC proxy listening for metrics");
-        tokio::spawn(serve(proxy.clone(), listener, tls, Content::Pages));
+        listeners.push(Listener::new(listener, tls, Content::Pages));
     }
     info!(address, "started gRPC proxy");
     ServiceManager::from_environment().ready(&format!("serving {address}"));
-    match serve(proxy, listener, tls, Content::All).await {}
+    serve_all(proxy, listeners, resources).await.map_err(text)
+}
+
+/// Returns the limits of a member. The file descriptors that it keeps for its store serve connections to the cluster.
+fn resources(values: &Values) -> Result<Resources, String> {
+    let mut resources = Resources::default();
+    resources.connections_max = FdBudget::allocate(1).map_err(text)?.clients;
+    resources.memory_max = match values.number("client-memory-bytes") {
+        0 => member::system_memory::share_of_clients(1),
+        bytes => usize::try_from(bytes).unwrap_or(usize::MAX),
+    };
+    Ok(resources)
 }
 
 async fn bind(address: &str) -> Result<TcpListener, String> {

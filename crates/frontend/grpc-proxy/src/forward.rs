@@ -1,92 +1,128 @@
-//! Calls that the proxy passes on as they are, with all metadata. Flow control of HTTP/2 limits what is in transit.
+//! Streams that the proxy passes on as they are, with all metadata. Flow control of HTTP/2 limits what is in transit.
 
-use crate::kv::too_large;
 use crate::proxy::Proxy;
-use crate::upstream::{Connection, Retry};
+use crate::unary;
+use crate::upstream::{self, Connection, Lane, Retry, connection_failure};
+use admission::memory::{Charge, ConnectionMemory};
 use bytes::Bytes;
-use http::{Request, Response};
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::body::{Frame, Incoming};
+use client::PooledChannel;
+use http::request::Parts;
+use http::{HeaderMap, Request, Response};
+use http_body::Frame;
+use http_body_util::Full;
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tonic::Status;
 use tonic::body::Body;
-use tonic::transport::Channel;
-use tonic::{Code, Status};
-use tower::ServiceExt;
 
-/// Bytes before a message: the compression flag and the length.
-const PREFIX_BYTES: usize = 5;
-
-/// Forwards a call whose client sends one message. Repeats it if no member has received it.
-pub async fn unary(proxy: &Proxy, request: Request<Incoming>, has_response_stream: bool) -> Response<Body> {
-    let bytes_max = proxy.upstream.options().request_bytes_max;
-    let (parts, body) = request.into_parts();
-    let body = match Limited::new(body, bytes_max + PREFIX_BYTES).collect().await {
-        Ok(body) => body.to_bytes(),
-        Err(error) if error.is::<LengthLimitError>() => {
-            return too_large(bytes_max + 1, bytes_max).into_http();
-        }
-        Err(_) => return Status::cancelled("the client closed the call").into_http(),
-    };
-    let request = Request::from_parts(parts, body);
-    let call = |connection: &Connection| {
-        let channel = match has_response_stream {
-            true => proxy.upstream.dedicated(connection),
-            false => Ok(connection.channel.clone()),
-        };
-        let request = request.clone().map(|body: Bytes| Body::new(Full::new(body)));
-        async { send(channel?, request).await }
-    };
-    let response = proxy.upstream.call_with(Retry::Unsent, call).await;
-    response.unwrap_or_else(Status::into_http)
+/// Forwards a call whose client sends one message. `map` can change it. Repeats it if no member has received it.
+pub async fn server_stream(
+    proxy: &Proxy,
+    lane: Lane,
+    request: Request<Body>,
+    map: impl FnOnce(Bytes) -> Result<Bytes, Status>,
+) -> Result<Response<Body>, Status> {
+    let (mut head, mut body) = request.into_parts();
+    head.headers.remove(http::header::CONTENT_LENGTH);
+    let message = map(unary::receive_request(proxy, &mut body).await?)?;
+    relay(proxy, lane, head, || Body::new(Full::new(message.clone()))).await
 }
 
 /// Forwards a call whose client sends a stream.
-pub async fn streaming(proxy: &Proxy, request: Request<Incoming>) -> Response<Body> {
-    let (parts, body) = request.into_parts();
+pub async fn bidi_stream(proxy: &Proxy, request: Request<Body>) -> Result<Response<Body>, Status> {
+    let (head, body) = request.into_parts();
     let body = SharedBody(Arc::new(Mutex::new(body)));
-    let call = |channel| {
-        let request = Request::from_parts(parts.clone(), Body::new(body.clone()));
-        send(channel, request)
-    };
-    let response = proxy.upstream.call(Retry::Unsent, call).await;
-    response.unwrap_or_else(Status::into_http)
+    relay(proxy, Lane::Relayed, head, || Body::new(body.clone())).await
 }
 
-/// Sends a request. Returns the status as an error if the member cannot serve any request, so that the next one goes to
-/// another member.
-async fn send(channel: Channel, request: Request<Body>) -> Result<Response<Body>, Status> {
-    let response = channel.clone().oneshot(request).await;
-    let response = response.map_err(|error| Status::from_error(Box::new(error)))?;
-    let status = response.headers().get(Status::GRPC_STATUS);
-    if status.is_some_and(|code| Code::from_bytes(code.as_bytes()) == Code::Unavailable)
-        && let Some(status) = Status::from_header_map(response.headers())
-    {
-        return Err(status);
+async fn relay(
+    proxy: &Proxy,
+    lane: Lane,
+    mut head: Parts,
+    body: impl Fn() -> Body,
+) -> Result<Response<Body>, Status> {
+    let memory: Option<Arc<ConnectionMemory>> = std::mem::take(&mut head.extensions).remove();
+    let attempt = |connection: Connection| {
+        let (request, memory) = (Request::from_parts(head.clone(), body()), memory.clone());
+        async move {
+            let pooled = connection.acquire(lane).await?;
+            let response = upstream::send(pooled.channel(), request).await?;
+            Ok(response.map(|body| {
+                Body::new(RelayedBody {
+                    body,
+                    lane,
+                    memory,
+                    unread: None,
+                    _pooled: pooled,
+                })
+            }))
+        }
+    };
+    Box::pin(proxy.upstream.call_with(Retry::Unsent, attempt)).await
+}
+
+/// Responses of a member on their way to a client.
+struct RelayedBody {
+    body: Body,
+    lane: Lane,
+    memory: Option<Arc<ConnectionMemory>>,
+    /// Charge for the window that the member can fill while the client has not accepted the last data.
+    unread: Option<Charge>,
+    _pooled: PooledChannel,
+}
+
+impl http_body::Body for RelayedBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let this = self.get_mut();
+        this.unread = None;
+        let error = match std::task::ready!(Pin::new(&mut this.body).poll_frame(cx)) {
+            Some(Ok(frame)) if frame.is_data() => {
+                let window = this.lane.window() as usize;
+                match this
+                    .memory
+                    .as_ref()
+                    .map(|memory| memory.charge(window))
+                    .transpose()
+                {
+                    Ok(charge) => {
+                        this.unread = charge;
+                        return Poll::Ready(Some(Ok(frame)));
+                    }
+                    // Clients open their stream again after this code.
+                    Err(status) => Status::unavailable(status.message()),
+                }
+            }
+            Some(Err(status)) => connection_failure(status),
+            end => return Poll::Ready(end),
+        };
+        this.body = Body::empty();
+        let mut trailers = HeaderMap::new();
+        Poll::Ready(Some(
+            error
+                .add_header(&mut trailers)
+                .map(|()| Frame::trailers(trailers)),
+        ))
     }
-    // The connection must last until the end of the response.
-    Ok(response.map(|body| {
-        Body::new(body.map_frame(move |frame| {
-            let _ = &channel;
-            frame
-        }))
-    }))
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
 }
 
 /// Stream of a client. Survives an attempt to send it that could not connect.
 #[derive(Clone)]
-struct SharedBody(Arc<Mutex<Incoming>>);
+struct SharedBody(Arc<Mutex<Body>>);
 
-impl hyper::body::Body for SharedBody {
+impl http_body::Body for SharedBody {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = Status;
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         Pin::new(&mut *self.0.lock()).poll_frame(cx)
     }
 }

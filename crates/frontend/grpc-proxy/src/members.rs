@@ -1,8 +1,8 @@
 //! The member list that clients see: the proxies. Each one registers itself in the cluster under `--resolver-prefix`, with
 //! the keys and values of etcd's proxy, so that both kinds find each other.
 
-use crate::kv::with_metadata;
 use crate::proxy::Proxy;
+use crate::unary::Call;
 use crate::upstream::Retry;
 use api::etcdserverpb::cluster_client::ClusterClient;
 use client::{Session, kv};
@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Request, Status};
 use tracing::{info, warn};
 
 /// Pause before a failed registration or watch is repeated, as in etcd.
@@ -42,23 +42,11 @@ pub struct Members {
 }
 
 /// Handles a request for the member list.
-pub async fn list(
-    proxy: Arc<Proxy>,
-    request: Request<MemberListRequest>,
-) -> Result<MemberListResponse, Status> {
+pub async fn list(call: Arc<Call>, request: MemberListRequest) -> Result<MemberListResponse, Status> {
+    let proxy = &*call.proxy;
     let registration = &proxy.registration;
     if registration.advertised.is_empty() {
-        let (metadata, _, request) = request.into_parts();
-        let call = |channel: Channel| {
-            let request = with_metadata(&metadata, request);
-            async {
-                Ok(ClusterClient::new(channel)
-                    .member_list(request)
-                    .await?
-                    .into_inner())
-            }
-        };
-        return proxy.upstream.call(Retry::Idempotent, call).await;
+        return call.send(&request, Retry::Idempotent).await;
     }
     let mut members: Vec<Member> = proxy.members.by_key.lock().values().cloned().collect();
     if members.is_empty() {

@@ -1,108 +1,90 @@
-//! The gRPC methods of the API, and the metrics of their calls, with the names of Go's gRPC middleware.
+//! Metrics of gRPC calls, with the names of Go's gRPC middleware.
 
+use api::methods::Method;
+use api::status::code_name;
+use http::{HeaderMap, Response};
+use http_body_util::BodyExt;
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
-use prost::Message;
-use prost_types::FileDescriptorSet;
-use std::collections::HashMap;
-use std::sync::Arc;
-use tonic::Code;
+use tonic::body::Body;
+use tonic::{Code, Status};
 
-/// The methods, by their path.
+/// Counters of the API's methods. Other methods are not counted, because clients could invent any number of names.
 pub struct Methods {
-    by_path: HashMap<String, Arc<Method>>,
+    /// Indexed by method.
+    started: Vec<IntCounter>,
     handled: IntCounterVec,
-}
-
-/// A method.
-pub struct Method {
-    /// Type, service and name, for metrics.
-    labels: [String; 3],
-    /// Whether clients send a stream of messages.
-    pub client_streaming: bool,
-    /// Whether the cluster responds with a stream of messages.
-    pub server_streaming: bool,
-    started: IntCounter,
 }
 
 impl Methods {
-    /// Reads the methods from the descriptors of the API, and registers their metrics. Other methods are not counted,
-    /// because clients could invent any number of names.
+    /// Registers the metrics.
     pub fn new(registry: &Registry) -> prometheus::Result<Methods> {
-        let labels = ["grpc_type", "grpc_service", "grpc_method"];
-        let opts = |name: &str, help: &str| Opts::new(name, help);
         let started = IntCounterVec::new(
-            opts("grpc_server_started_total", "Number of calls that have begun."),
-            &labels,
+            Opts::new("grpc_server_started_total", "Number of calls that have begun."),
+            &["grpc_type", "grpc_service", "grpc_method"],
         )?;
         let handled = IntCounterVec::new(
-            opts("grpc_server_handled_total", "Number of calls that have ended."),
-            &[labels[0], labels[1], labels[2], "grpc_code"],
+            Opts::new("grpc_server_handled_total", "Number of calls that have ended."),
+            &["grpc_type", "grpc_service", "grpc_method", "grpc_code"],
         )?;
         registry.register(Box::new(started.clone()))?;
         registry.register(Box::new(handled.clone()))?;
-        let descriptors = FileDescriptorSet::decode(client::DESCRIPTORS).unwrap_or_default();
-        let mut by_path = HashMap::new();
-        for file in &descriptors.file {
-            for service in &file.service {
-                for method in &service.method {
-                    let service = format!("{}.{}", file.package(), service.name());
-                    let kind = match (method.client_streaming(), method.server_streaming()) {
-                        (false, false) => "unary",
-                        (false, true) => "server_stream",
-                        (true, false) => "client_stream",
-                        (true, true) => "bidi_stream",
-                    };
-                    let path = format!("/{service}/{}", method.name());
-                    let labels = [kind.to_owned(), service, method.name().to_owned()];
-                    by_path.insert(
-                        path,
-                        Arc::new(Method {
-                            started: started.with_label_values(&labels),
-                            client_streaming: method.client_streaming(),
-                            server_streaming: method.server_streaming(),
-                            labels,
-                        }),
-                    );
-                }
-            }
-        }
-        Ok(Methods { by_path, handled })
-    }
-
-    /// Returns a method; `None` if it is not part of the API.
-    pub fn find(&self, path: &str) -> Option<&Arc<Method>> {
-        self.by_path.get(path)
+        let counter = |method: &Method| started.with_label_values(&labels(*method));
+        Ok(Methods {
+            started: Method::ALL.iter().map(counter).collect(),
+            handled,
+        })
     }
 
     /// Counts a call that begins. Returns the counters for its end, by status code.
-    pub fn begin(&self, path: &str) -> Option<CallEnd> {
-        let method = self.find(path)?;
-        method.started.inc();
-        Some(CallEnd {
-            method: method.clone(),
-            handled: self.handled.clone(),
-        })
+    pub fn begin(&self, method: Method) -> CallEnd {
+        self.started[method as usize].inc();
+        CallEnd {
+            method,
+            handled: Some(self.handled.clone()),
+        }
     }
 }
 
-/// Counts the end of a call.
+fn labels(method: Method) -> [&'static str; 3] {
+    [method.kind().label(), method.service().name(), method.name()]
+}
+
+/// Counts the end of a call, once. A call that is dropped before has been canceled by its client.
 pub struct CallEnd {
-    method: Arc<Method>,
-    handled: IntCounterVec,
+    method: Method,
+    handled: Option<IntCounterVec>,
 }
 
 impl CallEnd {
-    /// Counts the call with this status.
-    pub fn record(self, code: Code) {
-        let [kind, service, method] = &self.method.labels;
-        // The names of Go, except for the two that differ from Rust's.
-        let code = match code {
-            Code::Ok => "OK".to_owned(),
-            Code::Cancelled => "Canceled".to_owned(),
-            code => format!("{code:?}"),
-        };
-        self.handled
-            .with_label_values(&[kind.as_str(), service, method, &code])
-            .inc();
+    fn record(&mut self, code: Code) {
+        if let Some(handled) = self.handled.take() {
+            let [kind, service, method] = labels(self.method);
+            handled
+                .with_label_values(&[kind, service, method, code_name(code)])
+                .inc();
+        }
     }
+}
+
+impl Drop for CallEnd {
+    fn drop(&mut self) {
+        self.record(Code::Cancelled);
+    }
+}
+
+/// Counts the status at the end of the response: in the trailers, or in the headers if there is no message.
+pub fn counted(response: Response<Body>, mut end: CallEnd) -> Response<Body> {
+    let status = |headers: &HeaderMap| Some(Code::from_bytes(headers.get(Status::GRPC_STATUS)?.as_bytes()));
+    if let Some(code) = status(response.headers()) {
+        end.record(code);
+        return response;
+    }
+    response.map(|body| {
+        Body::new(body.map_frame(move |frame| {
+            if let Some(code) = frame.trailers_ref().and_then(status) {
+                end.record(code);
+            }
+            frame
+        }))
+    })
 }

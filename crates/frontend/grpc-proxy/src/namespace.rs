@@ -41,9 +41,14 @@ impl Namespace {
         self.interval(&mut request.key, &mut request.range_end)
     }
 
+    /// Adds the prefix to a key that must not be empty.
+    pub fn key(&self, key: &mut Bytes) -> Result {
+        self.interval(key, &mut Bytes::new())
+    }
+
     /// Adds the prefix to the request for a put.
     pub fn put(&self, request: &mut PutRequest) -> Result {
-        self.interval(&mut request.key, &mut Bytes::new())
+        self.key(&mut request.key)
     }
 
     /// Adds the prefix to the request for a deletion.
@@ -101,7 +106,7 @@ impl Namespace {
             return;
         }
         if let Ok(mut decoded) = KeyValue::decode(kv.clone()) {
-            decoded.key = self.strip_key(&decoded.key).unwrap_or_default();
+            self.strip_name(&mut decoded.key);
             *kv = decoded.encode_to_vec().into();
         }
     }
@@ -118,6 +123,11 @@ impl Namespace {
                 *event = decoded.encode_to_vec().into();
             }
         }
+    }
+
+    /// Removes the prefix from a key, or from the name of a lock or election.
+    pub fn strip_name(&self, name: &mut Bytes) {
+        *name = self.strip_key(name).unwrap_or_default();
     }
 
     /// Returns a key without the prefix; `None` if it is not in the namespace.

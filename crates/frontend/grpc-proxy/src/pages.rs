@@ -2,8 +2,9 @@
 
 use crate::kv;
 use crate::proxy::Proxy;
+use crate::unary::Call;
 use http::header::CONTENT_TYPE;
-use http::{HeaderValue, Method, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
 use http_body_util::Full;
 use model::Rejection;
 use model::pb::etcdserverpb::RangeRequest;
@@ -20,7 +21,8 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 
 /// Handles a request that is not a gRPC call.
-pub async fn respond(proxy: &Arc<Proxy>, method: &Method, path: &str) -> Response<Body> {
+pub async fn respond(proxy: &Arc<Proxy>, method: Method, uri: Uri) -> Response<Body> {
+    let path = uri.path();
     if !matches!(path, "/metrics" | "/health" | "/proxy/metrics" | "/proxy/health") {
         return page(StatusCode::NOT_FOUND, "text/plain", "404 page not found\n");
     }
@@ -90,7 +92,8 @@ async fn check_cluster(proxy: &Arc<Proxy>) -> Result<(), String> {
         count_only: true,
         ..RangeRequest::default()
     };
-    let read = kv::range(proxy.clone(), tonic::Request::new(request));
+    let call = Call::new(proxy.clone(), api::methods::Method::Range, HeaderMap::new(), None);
+    let read = kv::range(Arc::new(call), request);
     let result = tokio::time::timeout(READ_TIMEOUT, read)
         .await
         .unwrap_or_else(|_| Err(Status::deadline_exceeded("context deadline exceeded")));
@@ -119,5 +122,5 @@ async fn check_proxy(proxy: &Arc<Proxy>) -> Result<(), String> {
 
 /// Returns the metrics of the member that the proxy uses.
 async fn cluster_metrics(proxy: &Proxy) -> std::io::Result<String> {
-    client::metrics(&proxy.upstream.connection().address, proxy.upstream.options()).await
+    client::metrics(proxy.upstream.connection().address(), proxy.upstream.options()).await
 }

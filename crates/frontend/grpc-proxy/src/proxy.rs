@@ -4,6 +4,7 @@ use crate::members::{Members, Registration};
 use crate::methods::Methods;
 use crate::namespace::Namespace;
 use crate::range_cache::RangeCache;
+use crate::turns::Turns;
 use crate::upstream::Upstream;
 use crate::watches::Watches;
 use parking_lot::Mutex;
@@ -52,6 +53,7 @@ pub struct Proxy {
     pub(crate) members: Members,
     pub(crate) cache: Mutex<RangeCache>,
     pub(crate) watches: Arc<Watches>,
+    pub(crate) turns: Turns,
     pub(crate) methods: Methods,
     pub(crate) metrics: Metrics,
     pub(crate) connections: Connections,
@@ -88,6 +90,7 @@ impl Proxy {
             registration: options.registration,
             members: Members::default(),
             cache: Mutex::default(),
+            turns: Turns::default(),
             connections: options.connections,
             log_calls: options.log_calls,
             ordered_reads: options.ordered_reads,

@@ -1,6 +1,7 @@
 //! Connections to the members of the cluster.
 
-use client::{Client, Options, is_unprocessed, open_channel};
+use client::{ChannelPool, Client, Options, PooledChannel, is_unprocessed, open_channel};
+use http::{Request, Response};
 use model::pb::etcdserverpb::ResponseHeader;
 use parking_lot::RwLock;
 use rand::seq::SliceRandom;
@@ -8,8 +9,10 @@ use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
+use tonic::body::Body;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
+use tower::ServiceExt;
 
 /// Attempts of one request, as in etcd's client. There is a pause after each round of the endpoints.
 const ATTEMPTS_MAX: usize = 100;
@@ -27,27 +30,88 @@ pub enum Retry {
 /// The cluster. All requests go to one member until that fails, so that a client reads its own writes from it.
 pub struct Upstream {
     options: Options,
-    endpoints: RwLock<Arc<[Endpoint]>>,
+    endpoints: RwLock<Arc<[Arc<Endpoint>]>>,
     /// Number of failures; selects the endpoint.
     current: AtomicUsize,
     /// See [`Upstream::newest_revision`].
     newest: AtomicI64,
 }
 
-#[derive(Clone)]
-struct Endpoint {
-    address: String,
-    channel: Channel,
+/// Kind of a call that stays open. Each kind has connections of its own, so that short calls never wait behind it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Lane {
+    /// Watches and waits for locks. The proxy receives their responses at once.
+    Waiting,
+    /// Streams of small messages that flow as fast as their client reads, such as keep-alives.
+    Relayed,
+    /// The same for large results, such as snapshots.
+    Bulk,
 }
 
-/// The connection to the member that the proxy uses.
+impl Lane {
+    /// Returns the bytes that a member may send for one call before the proxy has read them.
+    pub fn window(self) -> u32 {
+        match self {
+            Lane::Waiting => 2 << 20,
+            Lane::Relayed => 64 << 10,
+            Lane::Bulk => 1 << 20,
+        }
+    }
+
+    /// Returns the number of calls that share a connection, unless the member allows fewer.
+    fn calls_max(self) -> usize {
+        match self {
+            Lane::Waiting => 1000,
+            // The requests of stalled calls, 64 KiB each, must not use up a member's window of 8 MiB for the connection.
+            Lane::Relayed => 100,
+            // A member that needs memory closes a connection with stalled calls, which should affect few others.
+            Lane::Bulk => 8,
+        }
+    }
+}
+
+struct Endpoint {
+    address: String,
+    /// Connection for all short calls.
+    channel: Channel,
+    /// Indexed by [`Lane`].
+    pools: [ChannelPool; 3],
+}
+
+impl Endpoint {
+    fn new(address: &str, options: &Options) -> Result<Endpoint, client::Error> {
+        let pool = |lane: Lane| ChannelPool::new(address, options, lane.calls_max(), lane.window());
+        Ok(Endpoint {
+            address: address.to_owned(),
+            channel: open_channel(address, options)?,
+            pools: [pool(Lane::Waiting)?, pool(Lane::Relayed)?, pool(Lane::Bulk)?],
+        })
+    }
+}
+
+/// The connections to the member that the proxy uses.
+#[derive(Clone)]
 pub struct Connection {
-    /// Address of the member.
-    pub address: String,
-    /// Channel that all requests share.
-    pub channel: Channel,
+    endpoint: Arc<Endpoint>,
     /// Value of [`Upstream::current`], for [`Upstream::skip`].
     turn: usize,
+}
+
+impl Connection {
+    /// Returns the address of the member.
+    pub fn address(&self) -> &str {
+        &self.endpoint.address
+    }
+
+    /// Returns the channel that all short calls share.
+    pub fn channel(&self) -> Channel {
+        self.endpoint.channel.clone()
+    }
+
+    /// Returns a channel with room for a call that stays open.
+    pub async fn acquire(&self, lane: Lane) -> Result<PooledChannel, Status> {
+        self.endpoint.pools[lane as usize].acquire().await
+    }
 }
 
 impl Upstream {
@@ -86,10 +150,7 @@ impl Upstream {
         }
         let endpoints = addresses.iter().map(|address| match known(address) {
             Some(endpoint) => Ok(endpoint.clone()),
-            None => Ok(Endpoint {
-                address: address.clone(),
-                channel: open_channel(address, &self.options)?,
-            }),
+            None => Endpoint::new(address, &self.options).map(Arc::new),
         });
         let endpoints = endpoints.collect::<Result<Arc<[_]>, client::Error>>()?;
         *self.endpoints.write() = endpoints;
@@ -133,10 +194,8 @@ impl Upstream {
     pub fn connection(&self) -> Connection {
         let endpoints = self.endpoints.read();
         let turn = self.current.load(Ordering::Relaxed);
-        let Endpoint { address, channel } = endpoints[turn % endpoints.len()].clone();
         Connection {
-            address,
-            channel,
+            endpoint: Arc::clone(&endpoints[turn % endpoints.len()]),
             turn,
         }
     }
@@ -152,30 +211,24 @@ impl Upstream {
         );
     }
 
-    /// Returns a connection of its own to the same member, for a response that the client may read slowly. Its data would
-    /// use up the flow-control window of the shared connection, and block all other requests.
-    pub fn dedicated(&self, connection: &Connection) -> Result<Channel, Status> {
-        open_channel(&connection.address, &self.options).map_err(|error| Status::internal(error.to_string()))
-    }
-
     /// Sends a request. Repeats it at other endpoints where that is safe.
     pub async fn call<T, F>(&self, retry: Retry, call: impl Fn(Channel) -> F) -> Result<T, Status>
     where
         F: Future<Output = Result<T, Status>>,
     {
-        self.call_with(retry, |connection| call(connection.channel.clone()))
+        self.call_with(retry, |connection| call(connection.channel()))
             .await
     }
 
     /// Like [`Upstream::call`], for calls that choose their channel.
-    pub async fn call_with<T, F>(&self, retry: Retry, call: impl Fn(&Connection) -> F) -> Result<T, Status>
+    pub async fn call_with<T, F>(&self, retry: Retry, call: impl Fn(Connection) -> F) -> Result<T, Status>
     where
         F: Future<Output = Result<T, Status>>,
     {
         let mut attempts = 0;
         loop {
             let connection = self.connection();
-            let (is_unprocessed, status) = match call(&connection).await {
+            let (is_unprocessed, status) = match call(connection.clone()).await {
                 Ok(response) => return Ok(response),
                 Err(status) => (is_unprocessed(&status), connection_failure(status)),
             };
@@ -192,6 +245,17 @@ impl Upstream {
                 tokio::time::sleep(PAUSE).await;
             }
         }
+    }
+}
+
+/// Sends a request. Returns the status as an error if the member cannot serve any request, so that the next one goes to
+/// another member.
+pub async fn send(channel: Channel, request: Request<Body>) -> Result<Response<Body>, Status> {
+    let response = channel.oneshot(request).await;
+    let response = response.map_err(|error| Status::from_error(Box::new(error)))?;
+    match Status::from_header_map(response.headers()) {
+        Some(status) if status.code() == Code::Unavailable => Err(status),
+        _ => Ok(response),
     }
 }
 

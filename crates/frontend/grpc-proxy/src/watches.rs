@@ -1,23 +1,30 @@
 //! Watches: connects the [`WatchHub`] with the streams of clients, and with those to the cluster.
+//!
+//! Each upstream watch has a stream of its own. A server reports progress for a whole stream, and only when all its
+//! watches have caught up: on a shared stream, one watch would delay the reports of all others.
 
 use crate::namespace::Namespace;
-use crate::upstream::{Upstream, connection_failure};
+use crate::upstream::{Connection, Lane, Upstream, connection_failure};
 use crate::watch_hub::{Action, Caller, Limits, NO_WATCH, WatchHub};
-use api::etcdserverpb::watch_client::WatchClient;
+use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use futures::StreamExt;
-use futures::stream::BoxStream;
+use http::HeaderMap;
+use http::uri::PathAndQuery;
 use model::Rejection;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
 use parking_lot::Mutex;
+use prost::Message;
 use std::collections::HashMap;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 use tokio::task::AbortHandle;
-use tokio_stream::wrappers::ReceiverStream;
+use tonic::codec::{BufferSettings, Codec};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Code, Request, Status, Streaming};
+use tonic_prost::{ProstDecoder, ProstEncoder};
 
 /// Pause before a lost watch is opened again.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -33,8 +40,7 @@ pub struct Watches {
 
 struct State {
     hub: WatchHub,
-    /// Wakes the streams of clients.
-    streams: HashMap<u64, Arc<Notify>>,
+    streams: HashMap<u64, StreamState>,
     tasks: HashMap<u64, UpstreamTask>,
 }
 
@@ -45,13 +51,12 @@ struct UpstreamTask {
     progress: Arc<Notify>,
 }
 
-/// Stream of a client. Its watches end when it is dropped.
-struct ClientStream {
-    id: u64,
-    watches: Arc<Watches>,
+/// The part of a client's stream that other tasks use.
+struct StreamState {
     wake: Arc<Notify>,
-    /// `None` when the client has closed its side.
-    requests: Option<Streaming<WatchRequest>>,
+    memory: Option<Arc<ConnectionMemory>>,
+    /// Charge for the queued responses.
+    queued: Option<Charge>,
 }
 
 impl Watches {
@@ -74,72 +79,84 @@ impl Watches {
         (hub.coalesced_watchers(), hub.take_coalesced_events())
     }
 
-    /// Handles the stream of a client.
-    pub async fn serve(
-        self: Arc<Self>,
-        request: Request<Streaming<WatchRequest>>,
-    ) -> Result<Response<BoxStream<'static, Result<WatchResponse, Status>>>, Status> {
-        let stream = self.open(caller(request.metadata()), Some(request.into_inner()));
-        let responses = futures::stream::unfold(stream, |mut stream| async move {
-            let response = stream.next().await;
-            Some((response, stream))
-        });
-        Ok(Response::new(responses.boxed()))
-    }
-
-    /// Returns whether the cluster confirms a watch.
-    pub async fn check(self: &Arc<Self>) -> Result<(), Status> {
-        let mut stream = self.open(Caller::default(), None);
-        let request = WatchCreateRequest {
-            key: "a".into(),
-            ..WatchCreateRequest::default()
-        };
-        self.update(|hub| hub.create(stream.id, &request));
-        stream.next().await.map(drop)
-    }
-
-    fn open(self: &Arc<Self>, caller: Caller, requests: Option<Streaming<WatchRequest>>) -> ClientStream {
+    /// Opens a stream. Returns its ID, and the notification for new responses.
+    pub fn open(&self, caller: Caller, memory: Option<Arc<ConnectionMemory>>) -> (u64, Arc<Notify>) {
         let wake = Arc::new(Notify::new());
+        let stream = StreamState {
+            wake: Arc::clone(&wake),
+            memory,
+            queued: None,
+        };
         let mut state = self.state.lock();
         let id = state.hub.open(caller);
-        state.streams.insert(id, wake.clone());
-        ClientStream {
-            id,
-            watches: self.clone(),
-            wake,
-            requests,
+        state.streams.insert(id, stream);
+        (id, wake)
+    }
+
+    /// Closes a stream with all its watchers.
+    pub fn close(self: &Arc<Self>, id: u64) {
+        self.state.lock().streams.remove(&id);
+        self.update(|hub| hub.close(id));
+    }
+
+    /// Returns the next response of a stream, and whether it can take another request.
+    pub fn pop(self: &Arc<Self>, id: u64) -> (Option<Result<WatchResponse, Status>>, bool) {
+        let mut state = self.state.lock();
+        let response = state.hub.pop(id);
+        // The age of a charge is the time for which its client has made no progress.
+        if let (Some(_), Some(stream)) = (&response, state.streams.get_mut(&id)) {
+            stream.queued = None;
+            state.charge_queue(id);
         }
+        self.act(&mut state);
+        (response, state.hub.is_ready(id))
+    }
+
+    /// Requests progress responses for the watchers of a stream.
+    pub fn request_progress(self: &Arc<Self>, id: u64) {
+        self.update(|hub| hub.request_progress(id, self.upstream.newest_revision()));
     }
 
     /// Changes the state, and carries out the resulting actions.
-    fn update<T>(self: &Arc<Self>, change: impl FnOnce(&mut WatchHub) -> T) -> T {
+    pub fn update<T>(self: &Arc<Self>, change: impl FnOnce(&mut WatchHub) -> T) -> T {
         let mut state = self.state.lock();
         let result = change(&mut state.hub);
-        for action in state.hub.take_actions() {
-            match action {
-                Action::Open(id) => {
-                    let progress = Arc::new(Notify::new());
-                    let task = tokio::spawn(self.clone().follow(id, progress.clone())).abort_handle();
-                    state.tasks.insert(id, UpstreamTask { task, progress });
-                }
-                Action::RequestProgress(id) => {
-                    if let Some(upstream) = state.tasks.get(&id) {
-                        upstream.progress.notify_one();
+        self.act(&mut state);
+        result
+    }
+
+    fn act(self: &Arc<Self>, state: &mut State) {
+        loop {
+            let actions = state.hub.take_actions();
+            if actions.is_empty() {
+                return;
+            }
+            for action in actions {
+                match action {
+                    Action::Open(id) => {
+                        let progress = Arc::new(Notify::new());
+                        let task = tokio::spawn(self.clone().follow(id, progress.clone())).abort_handle();
+                        state.tasks.insert(id, UpstreamTask { task, progress });
                     }
-                }
-                Action::Close(id) => {
-                    if let Some(upstream) = state.tasks.remove(&id) {
-                        upstream.task.abort();
+                    Action::RequestProgress(id) => {
+                        if let Some(upstream) = state.tasks.get(&id) {
+                            upstream.progress.notify_one();
+                        }
                     }
-                }
-                Action::Wake(id) => {
-                    if let Some(wake) = state.streams.get(&id) {
-                        wake.notify_one();
+                    Action::Close(id) => {
+                        if let Some(upstream) = state.tasks.remove(&id) {
+                            upstream.task.abort();
+                        }
+                    }
+                    Action::Wake(id) => {
+                        state.charge_queue(id);
+                        if let Some(stream) = state.streams.get(&id) {
+                            stream.wake.notify_one();
+                        }
                     }
                 }
             }
         }
-        result
     }
 
     /// Receives the responses of an upstream watch. Continues it after a lost connection.
@@ -152,10 +169,8 @@ impl Watches {
             };
             self.namespace.watch(&mut request);
             let connection = self.upstream.connection();
-            let client = WatchClient::new(connection.channel.clone())
-                .max_decoding_message_size(self.upstream.options().response_bytes_max);
             let error = self
-                .receive(id, client, request, &caller, &progress, &mut failures)
+                .receive(id, &connection, request, &caller, &progress, &mut failures)
                 .await;
             failures += 1;
             let error = connection_failure(error);
@@ -173,19 +188,17 @@ impl Watches {
     async fn receive(
         self: &Arc<Self>,
         id: u64,
-        mut client: WatchClient<tonic::transport::Channel>,
+        connection: &Connection,
         request: WatchCreateRequest,
         caller: &Caller,
         progress: &Notify,
         failures: &mut usize,
     ) -> Status {
-        let (requests, receiver) = mpsc::channel(4);
-        // Cannot fail: the channel is new and empty.
-        _ = requests.try_send(wrap(RequestUnion::CreateRequest(request)));
-        let mut request = Request::new(ReceiverStream::new(receiver));
-        set_caller(request.metadata_mut(), caller);
-        let mut responses = match client.watch(request).await {
-            Ok(responses) => responses.into_inner(),
+        let wants_progress = Arc::new(Notify::new());
+        // Boxed, because its state would stay allocated as long as the watch.
+        let opened = Box::pin(self.create(connection, request, caller, Arc::clone(&wants_progress)));
+        let (mut responses, _pooled) = match opened.await {
+            Ok(opened) => opened,
             Err(status) => return status,
         };
         // First fragments of a response.
@@ -200,8 +213,7 @@ impl Watches {
                 () = tokio::time::sleep(PROGRESS_RETRY), if awaits_progress => None,
             };
             let Some(response) = response else {
-                // A full channel already contains such a request.
-                _ = requests.try_send(wrap(RequestUnion::ProgressRequest(WatchProgressRequest {})));
+                wants_progress.notify_one();
                 awaits_progress = true;
                 continue;
             };
@@ -226,53 +238,84 @@ impl Watches {
             }
         }
     }
+
+    /// Opens a stream at a member with one watch. Each notification of `wants_progress` sends a request for progress.
+    async fn create(
+        &self,
+        connection: &Connection,
+        request: WatchCreateRequest,
+        caller: &Caller,
+        wants_progress: Arc<Notify>,
+    ) -> Result<(Streaming<WatchResponse>, client::PooledChannel), Status> {
+        let progress = futures::stream::unfold(wants_progress, |wanted| async {
+            wanted.notified().await;
+            Some((RequestUnion::ProgressRequest(WatchProgressRequest {}), wanted))
+        });
+        let requests = futures::stream::iter([RequestUnion::CreateRequest(request)]).chain(progress);
+        let mut request = Request::new(requests.map(wrap).boxed());
+        set_caller(request.metadata_mut(), caller);
+        let pooled = connection.acquire(Lane::Waiting).await?;
+        let mut client = tonic::client::Grpc::new(pooled.channel())
+            .max_decoding_message_size(self.upstream.options().response_bytes_max);
+        client
+            .ready()
+            .await
+            .map_err(|error| Status::from_error(Box::new(error)))?;
+        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
+        let responses = client.streaming(request, path, SmallBuffers::default()).await?;
+        Ok((responses.into_inner(), pooled))
+    }
 }
 
-impl ClientStream {
-    /// Returns the next response. Reads the client's requests only while no response waits, so that a client that does not
-    /// read responses cannot fill the queue with requests.
-    async fn next(&mut self) -> Result<WatchResponse, Status> {
-        loop {
-            let id = self.id;
-            let (response, is_ready) = self.watches.update(|hub| (hub.pop(id), hub.is_ready(id)));
-            if let Some(response) = response {
-                return response;
+impl State {
+    /// Charges the queue of a stream to its client. Ends the stream if there is no memory for it.
+    fn charge_queue(&mut self, id: u64) {
+        let Some(StreamState {
+            memory: Some(memory),
+            queued,
+            ..
+        }) = self.streams.get_mut(&id)
+        else {
+            return;
+        };
+        let bytes = self.hub.queued_bytes(id);
+        let charged = match queued {
+            _ if bytes < SMALL_BYTES => {
+                *queued = None;
+                Ok(())
             }
-            let requests = self.requests.as_mut().filter(|_| is_ready);
-            let request = async {
-                match requests {
-                    Some(requests) => requests.message().await,
-                    None => std::future::pending().await,
-                }
-            };
-            let request = tokio::select! {
-                () = self.wake.notified() => continue,
-                request = request => request?,
-            };
-            match request {
-                Some(request) => self.handle(request),
-                None => self.requests = None,
-            }
+            Some(charge) => charge.resize(bytes),
+            None => memory.charge(bytes).map(|charge| *queued = Some(charge)),
+        };
+        if let Err(status) = charged {
+            // After this code, clients resume their watches behind the last event that they received.
+            self.hub.abort(id, Status::unavailable(status.message()));
         }
     }
+}
 
-    fn handle(&self, request: WatchRequest) {
-        self.watches.update(|hub| match request.request_union {
-            Some(RequestUnion::CreateRequest(request)) => hub.create(self.id, &request),
-            Some(RequestUnion::CancelRequest(request)) => hub.cancel(self.id, request.watch_id),
-            Some(RequestUnion::ProgressRequest(_)) => {
-                hub.request_progress(self.id, self.watches.upstream.newest_revision());
-            }
-            // Sent by a newer client. Ignored, as it should not end the stream.
-            None => {}
-        });
+/// Codec whose buffers start small. Those of tonic take 16 KiB for each stream, and most watches are idle.
+#[derive(Default)]
+pub struct SmallBuffers<E, D>(PhantomData<(E, D)>);
+
+impl<E, D> SmallBuffers<E, D> {
+    fn settings() -> BufferSettings {
+        BufferSettings::new(256, 32 << 10)
     }
 }
 
-impl Drop for ClientStream {
-    fn drop(&mut self) {
-        self.watches.state.lock().streams.remove(&self.id);
-        self.watches.update(|hub| hub.close(self.id));
+impl<E: Message + 'static, D: Message + Default + 'static> Codec for SmallBuffers<E, D> {
+    type Encode = E;
+    type Decode = D;
+    type Encoder = ProstEncoder<E>;
+    type Decoder = ProstDecoder<D>;
+
+    fn encoder(&mut self) -> ProstEncoder<E> {
+        ProstEncoder::new(Self::settings())
+    }
+
+    fn decoder(&mut self) -> ProstDecoder<D> {
+        ProstDecoder::new(Self::settings())
     }
 }
 
@@ -287,18 +330,11 @@ fn final_error(error: Status, has_no_leader: bool) -> Option<Status> {
     }
 }
 
-fn caller(metadata: &MetadataMap) -> Caller {
-    Caller {
-        token: token(metadata),
-        requires_leader: metadata.get("hasleader").is_some_and(|value| value == "true"),
-    }
-}
-
 /// Returns the caller's authentication token; empty without one.
-pub fn token(metadata: &MetadataMap) -> bytes::Bytes {
+pub fn token(metadata: &HeaderMap) -> bytes::Bytes {
     let token = metadata.get("token").or_else(|| metadata.get("authorization"));
     token.map_or_else(bytes::Bytes::new, |token| {
-        bytes::Bytes::copy_from_slice(token.as_encoded_bytes())
+        bytes::Bytes::copy_from_slice(token.as_bytes())
     })
 }
 

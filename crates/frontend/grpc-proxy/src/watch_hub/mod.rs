@@ -98,6 +98,11 @@ impl WatchHub {
         self.shared.values().map(saved).sum()
     }
 
+    /// Returns the number of upstream watches.
+    pub fn upstream_watches(&self) -> usize {
+        self.shared.len()
+    }
+
     /// Returns the number of responses with events that the cluster did not have to send since the last call.
     pub fn take_coalesced_events(&mut self) -> u64 {
         std::mem::take(&mut self.coalesced_events)

@@ -25,6 +25,22 @@ impl WatchHub {
         self.streams.remove(&stream_id);
     }
 
+    /// Ends a stream with an error, and discards its queue. The client has received all events before some revision,
+    /// and none after it.
+    pub fn abort(&mut self, stream_id: u64, error: Status) {
+        self.remove_watchers(stream_id);
+        if let Some(stream) = self.streams.get_mut(&stream_id) {
+            while stream.pop().is_some() {}
+            stream.error = Some(error);
+            self.actions.push(Action::Wake(stream_id));
+        }
+    }
+
+    /// Returns the size of a stream's queue in bytes.
+    pub fn queued_bytes(&self, stream_id: u64) -> usize {
+        self.streams.get(&stream_id).map_or(0, Stream::bytes)
+    }
+
     /// Returns whether the stream can take another request. Otherwise a created watcher is not confirmed yet.
     pub fn is_ready(&self, stream_id: u64) -> bool {
         self.streams
@@ -58,18 +74,7 @@ impl WatchHub {
         };
         let watch_id = match chosen {
             Ok(watch_id) => watch_id,
-            Err(reason) => {
-                stream.push_control(WatchResponse {
-                    header: Some(ResponseHeader::default()),
-                    watch_id: NO_WATCH,
-                    created: true,
-                    canceled: true,
-                    cancel_reason: reason.to_owned(),
-                    ..WatchResponse::default()
-                });
-                self.actions.push(Action::Wake(stream_id));
-                return;
-            }
+            Err(reason) => return self.reject(stream_id, reason),
         };
         let interest = Arc::new(Interest::new(request, stream.caller.clone()));
         stream.watchers.insert(
@@ -85,6 +90,21 @@ impl WatchHub {
         let watcher_id = (stream_id, watch_id);
         let id = self.subscribe(watcher_id, &interest, start);
         self.confirm(watcher_id, id);
+    }
+
+    /// Answers a request for a watcher with the reason why it is not created.
+    pub fn reject(&mut self, stream_id: u64, reason: &str) {
+        if let Some(stream) = self.streams.get_mut(&stream_id) {
+            stream.push_control(WatchResponse {
+                header: Some(ResponseHeader::default()),
+                watch_id: NO_WATCH,
+                created: true,
+                canceled: true,
+                cancel_reason: reason.to_owned(),
+                ..WatchResponse::default()
+            });
+            self.actions.push(Action::Wake(stream_id));
+        }
     }
 
     /// Cancels a watcher. Does nothing if the ID is unknown, as in etcd.

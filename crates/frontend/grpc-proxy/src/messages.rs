@@ -1,0 +1,84 @@
+//! Bodies of gRPC calls with one message.
+
+use bytes::{BufMut, Bytes};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderValue, Response};
+use http_body::Frame;
+use http_body_util::{BodyExt, StreamBody};
+use prost::Message;
+use tonic::Status;
+use tonic::body::Body;
+
+/// Bytes before a message: the compression flag and the length.
+pub const PREFIX_LEN: usize = 5;
+
+/// A body that has been received to its end.
+pub struct Received {
+    /// The message with its prefix; `None` if it is missing or incomplete.
+    pub message: Option<Bytes>,
+    /// The trailers; empty without any.
+    pub trailers: HeaderMap,
+}
+
+/// Receives a body with at most one message. `admit` gets the length of the message before its content has arrived.
+pub async fn receive(
+    body: &mut Body,
+    mut admit: impl FnMut(usize) -> Result<(), Status>,
+) -> Result<Received, Status> {
+    let (mut bytes, mut expected, mut trailers) = (Vec::<u8>::new(), None, HeaderMap::new());
+    while let Some(frame) = body.frame().await {
+        match frame?.into_data() {
+            Ok(data) => bytes.extend_from_slice(&data),
+            Err(frame) => trailers = frame.into_trailers().unwrap_or_default(),
+        }
+        if let (None, Some([_, len @ ..])) = (expected, bytes.first_chunk::<PREFIX_LEN>()) {
+            let len = u32::from_be_bytes(*len) as usize;
+            admit(len)?;
+            expected = Some(PREFIX_LEN + len);
+        }
+        if expected.is_some_and(|expected| bytes.len() > expected) {
+            return Err(Status::internal("grpc: received more than one message"));
+        }
+    }
+    bytes.shrink_to_fit();
+    Ok(Received {
+        message: (expected == Some(bytes.len())).then(|| bytes.into()),
+        trailers,
+    })
+}
+
+/// Encodes a message with its prefix.
+pub fn encode(message: &impl Message) -> Bytes {
+    let len = message.encoded_len();
+    let mut bytes = Vec::with_capacity(PREFIX_LEN + len);
+    bytes.put_u8(0);
+    bytes.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
+    message.encode_raw(&mut bytes);
+    bytes.into()
+}
+
+/// Decodes a complete message with its prefix.
+pub fn decode<T: Message + Default>(message: &Bytes) -> Result<T, Status> {
+    if message[0] != 0 {
+        return Err(Status::unimplemented(
+            "grpc: compressed messages are not supported",
+        ));
+    }
+    T::decode(message.slice(PREFIX_LEN..))
+        .map_err(|error| Status::internal(format!("grpc: error unmarshalling message: {error}")))
+}
+
+/// Returns the response of a successful call. `message` has its prefix.
+pub fn response(message: Bytes) -> Response<Body> {
+    let trailers = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
+    let frames = [Frame::data(message), Frame::trailers(trailers)].map(Ok::<_, Status>);
+    response_with(Body::new(StreamBody::new(futures::stream::iter(frames))))
+}
+
+/// Returns a gRPC response whose body has its messages and its status.
+pub fn response_with(body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    let content_type = HeaderValue::from_static("application/grpc");
+    response.headers_mut().insert(CONTENT_TYPE, content_type);
+    response
+}

@@ -1,0 +1,139 @@
+//! The way of a gRPC call to its handler. The table of methods decides what a namespace does with it.
+
+use crate::methods::counted;
+use crate::proxy::Proxy;
+use crate::unary::{self, Call, serve_decoded};
+use crate::upstream::Lane;
+use crate::{forward, kv, leases, locks, members};
+use api::methods::{Effect, Kind, Method, Namespace, Service};
+use http::{Request, Response};
+use model::KeyRange;
+use std::sync::Arc;
+use tonic::Status;
+use tonic::body::Body;
+use tracing::info;
+
+/// Handles a gRPC call, counts it, and logs it if the options ask for it.
+pub async fn call(proxy: Arc<Proxy>, request: Request<Body>) -> Response<Body> {
+    if proxy.log_calls {
+        info!(method = request.uri().path(), "received a gRPC call");
+    }
+    match Method::find(request.uri().path()) {
+        Ok(method) => {
+            let end = proxy.methods.begin(method);
+            let ranges = Vec::from_iter(changes_reads(method).then(KeyRange::all));
+            let _written = kv::Written::new(&proxy, ranges);
+            counted(route(Arc::clone(&proxy), method, request).await, end)
+        }
+        // A newer member may know the method, but the proxy cannot know its keys.
+        Err(_) if proxy.namespace.is_empty() => respond(forward::bidi_stream(&proxy, request).await),
+        Err(unknown) => Status::unimplemented(unknown.0).into_http(),
+    }
+}
+
+async fn route(proxy: Arc<Proxy>, method: Method, request: Request<Body>) -> Response<Body> {
+    match method {
+        Method::Range => serve_decoded(proxy, method, request, kv::range).await,
+        Method::Put => serve_decoded(proxy, method, request, kv::put).await,
+        Method::DeleteRange => serve_decoded(proxy, method, request, kv::delete_range).await,
+        Method::Txn => serve_decoded(proxy, method, request, kv::txn).await,
+        Method::Watch => Arc::clone(&proxy.watches).serve(request),
+        Method::MemberList => serve_decoded(proxy, method, request, members::list).await,
+        _ if proxy.namespace.is_empty() => forward(proxy, method, request).await,
+        Method::LeaseTimeToLive => serve_decoded(proxy, method, request, leases::time_to_live).await,
+        Method::LeaseRevoke => serve_decoded(proxy, method, request, leases::revoke).await,
+        Method::Lock => serve_decoded(proxy, method, request, locks::lock).await,
+        Method::Unlock => serve_decoded(proxy, method, request, locks::unlock).await,
+        Method::Campaign => serve_decoded(proxy, method, request, locks::campaign).await,
+        Method::Proclaim => serve_decoded(proxy, method, request, locks::proclaim).await,
+        Method::Resign => serve_decoded(proxy, method, request, locks::resign).await,
+        Method::Leader => serve_decoded(proxy, method, request, locks::leader).await,
+        Method::Observe => respond(Box::pin(locks::observe(&proxy, request)).await),
+        _ => match method.rules().namespace {
+            Namespace::NoKeys | Namespace::FullNames => forward(proxy, method, request).await,
+            // A method that needs the prefix and has no handler above must not pass without it.
+            Namespace::Prefixed | Namespace::Refused => {
+                let name = method.name();
+                Status::unimplemented(format!(
+                    "{name} is not supported by the gRPC proxy with a namespace"
+                ))
+                .into_http()
+            }
+        },
+    }
+}
+
+/// Passes on a call without decoding its messages.
+async fn forward(proxy: Arc<Proxy>, method: Method, request: Request<Body>) -> Response<Body> {
+    let lane = match method.kind() {
+        Kind::Unary => return Box::pin(unary::serve(proxy, method, request, Call::forward)).await,
+        Kind::BidiStream => return respond(forward::bidi_stream(&proxy, request).await),
+        Kind::ServerStream => Lane::Bulk,
+        Kind::Subscription => Lane::Relayed,
+    };
+    respond(forward::server_stream(&proxy, lane, request, Ok).await)
+}
+
+fn respond(result: Result<Response<Body>, Status>) -> Response<Body> {
+    result.unwrap_or_else(Status::into_http)
+}
+
+/// Returns whether a call can change the result of cached reads without naming the keys.
+fn changes_reads(method: Method) -> bool {
+    match method.service() {
+        Service::Auth | Service::Election | Service::Lock => {
+            method.rules().effect != Effect::None && method != Method::Authenticate
+        }
+        // Reads at compacted revisions must fail.
+        _ => matches!(method, Method::LeaseRevoke | Method::Compact),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Connections, Options};
+    use std::time::Duration;
+    use tonic::Code;
+
+    /// Fault: a method shows keys of other namespaces, or one that the table allows has no handler.
+    #[tokio::test]
+    async fn methods_with_keys_have_a_handler_or_are_refused() {
+        let member = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let proxy = Proxy::new(Options {
+            cluster: client::Options {
+                endpoints: vec![member.local_addr().unwrap().to_string()],
+                ..client::Options::default()
+            },
+            sync_interval: Duration::ZERO,
+            namespace: "team/".into(),
+            registration: Default::default(),
+            connections: Connections {
+                streams_max: u32::MAX,
+                ping_interval: Duration::ZERO,
+                ping_timeout: Duration::ZERO,
+            },
+            log_calls: false,
+            ordered_reads: false,
+            registry: Default::default(),
+        })
+        .unwrap();
+        // Without a message, a handler fails before it uses the member.
+        let is_refused = async |path: &str| {
+            let response = call(proxy.clone(), Request::post(path).body(Body::empty()).unwrap()).await;
+            Status::from_header_map(response.headers())
+                .is_some_and(|status| status.code() == Code::Unimplemented)
+        };
+        for method in Method::ALL {
+            let rules = method.rules();
+            match rules.namespace {
+                Namespace::Prefixed => assert!(!is_refused(&method.path()).await, "{method:?}"),
+                Namespace::Refused => assert!(is_refused(&method.path()).await, "{method:?}"),
+                Namespace::NoKeys => assert_eq!(rules.keys, api::methods::Keys::None, "{method:?}"),
+                // Permissions name ranges, but neither read nor write them.
+                Namespace::FullNames => assert_eq!(method.service(), Service::Auth, "{method:?}"),
+            }
+        }
+        assert!(is_refused("/etcdserverpb.KV/Future").await);
+    }
+}
