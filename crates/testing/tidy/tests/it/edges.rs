@@ -165,14 +165,18 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "http2",
             "lease",
             "mvcc",
+            "net",
             "watch",
         ],
     ),
     // lease: the rules of locks and elections.
     ("client", &["api", "lease", "model", "net", "tls"]),
     ("discovery", &["client", "model", "support"]),
-    // Knows a cluster only through its API.
-    ("grpc-proxy", &["api", "client", "model", "tls"]),
+    // Knows a cluster only through its API. gateway: its transport.
+    (
+        "grpc-proxy",
+        &["admission", "api", "client", "gateway", "http2", "model", "tls"],
+    ),
     ("ctl", &["client", "discovery", "model", "support"]),
     // ctl: Go's formats of tables, numbers and command lines. raft-engine and wal: to create the log of a restored
     // member. client: to restore keys into a running cluster.
@@ -257,6 +261,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "proxies",
         &[
+            "net",
             "client",
             "config",
             "discovery",
