@@ -145,6 +145,19 @@ impl Member {
         self.program.env = owned.collect();
     }
 
+    /// Returns a gRPC proxy in front of this member, which is started and observed like a member.
+    pub fn grpc_proxy(&self, flags: &[&str]) -> Member {
+        let mut proxy = Member::new("proxy", &self.dir);
+        proxy.args = vec![
+            "grpc-proxy".to_owned(),
+            "start".to_owned(),
+            format!("--endpoints={}", self.endpoint()),
+            format!("--listen-addr=127.0.0.1:{}", proxy.client_port),
+        ];
+        proxy.args.extend(flags.iter().map(|flag| (*flag).to_owned()));
+        proxy
+    }
+
     pub(crate) fn set_args(&mut self, initial_cluster: &str, state: &str, extra: &[String]) {
         self.args = vec![
             format!("--name={}", self.name),
