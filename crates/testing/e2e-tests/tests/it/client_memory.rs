@@ -1,10 +1,11 @@
-//! Clients that make a member hold memory: other clients must be served all the time, and the member must survive.
+//! Clients that make a server hold memory: other clients must be served all the time, and the server must survive.
 //!
-//! The members may use 64 MiB for clients, so that a few seconds are enough to use it up.
+//! The servers may use 64 MiB for clients, so that a few seconds are enough to use it up.
 
 use crate::hostile::{Attack, PUT, RANGE, TXN, WINDOW, put, range_of_all, store};
+use crate::targets::{Target, for_each_target};
+use e2e_tests::eventually;
 use e2e_tests::wire::{self, RawHttp2Client, kind};
-use e2e_tests::{Setup, eventually};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
@@ -13,15 +14,17 @@ const WIDE: u32 = (1 << 31) - 1;
 /// Reads and writes of a well-behaved client during an attack.
 const ROUNDS: usize = 40;
 
-async fn small_server() -> Attack {
-    Attack::begin(Setup::default().flag("--client-memory-bytes=67108864")).await
+const SMALL: &[&str] = &["--client-memory-bytes=67108864"];
+
+async fn small_server(target: Target) -> Attack {
+    Attack::begin(target, SMALL).await
 }
 
 /// Writes and reads values of 100 kB over new connections. Everything must succeed at once, while `attack` goes on.
 async fn assert_others_are_served(attack: &Attack) {
     let value = vec![b'v'; 100_000];
     for round in 0..ROUNDS {
-        let mut client = attack.cluster.client_of(0).await;
+        let mut client = attack.client().await;
         let key = format!("other/{}", round % 5);
         client
             .put(key.as_str(), value.clone(), None)
@@ -37,16 +40,16 @@ async fn assert_others_are_served(attack: &Attack) {
 
 /// Returns whether a connection has been closed to make room for others.
 fn has_evicted(attack: &Attack) -> bool {
-    attack.cluster.members[0]
+    attack
+        .server()
         .log()
         .contains("it holds memory that other clients need")
 }
 
 /// Catches unread responses that use up the memory for good: every larger response then failed for all clients.
-#[tokio::test(flavor = "multi_thread")]
-async fn unread_responses_do_not_lock_out_others() {
-    let attack = small_server().await;
-    store(&attack.cluster, "large", 10).await;
+async fn unread_responses_do_not_lock_out_others(target: Target) {
+    let attack = small_server(target).await;
+    store(attack.server(), "large", 10).await;
     let mut held = Vec::new();
     for _ in 0..40 {
         let mut wire = RawHttp2Client::open(attack.port(), 0).await.unwrap();
@@ -74,9 +77,8 @@ async fn unread_responses_do_not_lock_out_others() {
 }
 
 /// Catches unfinished requests that use up the memory for good: every larger put then failed for all clients.
-#[tokio::test(flavor = "multi_thread")]
-async fn unfinished_requests_do_not_lock_out_others() {
-    let attack = small_server().await;
+async fn unfinished_requests_do_not_lock_out_others(target: Target) {
+    let attack = small_server(target).await;
     let mut held = Vec::new();
     for _ in 0..60 {
         let mut wire = attack.wire().await;
@@ -100,17 +102,16 @@ async fn unfinished_requests_do_not_lock_out_others() {
         }
         held.push(wire);
     }
-    crate::hostile::put_eventually(&attack.cluster, "other", &vec![b'v'; 100_000]).await;
+    crate::hostile::put_eventually(attack.server(), "other", &vec![b'v'; 100_000]).await;
     assert_others_are_served(&attack).await;
     attack.end(300).await;
 }
 
 /// Catches responses that are collected before their memory is counted: 127 ranges over all keys in one small request
 /// took as many times the memory of the data.
-#[tokio::test(flavor = "multi_thread")]
-async fn ranges_that_multiply_the_data_are_rejected() {
-    let attack = small_server().await;
-    store(&attack.cluster, "large", 20).await;
+async fn ranges_that_multiply_the_data_are_rejected(target: Target) {
+    let attack = Attack::with_flags(target, SMALL, SMALL).await;
+    store(attack.server(), "large", 20).await;
     // `RequestOp.request_range`, in the branch for success.
     let range = wire::field(2, &wire::field(1, &range_of_all()));
     let read = range.repeat(127);
@@ -125,13 +126,7 @@ async fn ranges_that_multiply_the_data_are_rejected() {
             .await,
         "both are answered"
     );
-    let written = attack
-        .cluster
-        .client_of(0)
-        .await
-        .get("written", None)
-        .await
-        .unwrap();
+    let written = attack.client().await.get("written", None).await.unwrap();
     assert_eq!(
         written.kvs()[0].value(),
         b"yes",
@@ -142,10 +137,9 @@ async fn ranges_that_multiply_the_data_are_rejected() {
 }
 
 /// Catches responses that pile up in HTTP/2's buffers because the client opened its windows, but does not read.
-#[tokio::test(flavor = "multi_thread")]
-async fn clients_that_never_read_their_socket_use_bounded_memory() {
-    let attack = small_server().await;
-    crate::hostile::put_eventually(&attack.cluster, "small", &vec![b'v'; 3_000]).await;
+async fn clients_that_never_read_their_socket_use_bounded_memory(target: Target) {
+    let attack = small_server(target).await;
+    crate::hostile::put_eventually(attack.server(), "small", &vec![b'v'; 3_000]).await;
     let ask = wire::field(1, b"small");
     let mut held = Vec::new();
     for _ in 0..20 {
@@ -168,7 +162,14 @@ async fn clients_that_never_read_their_socket_use_bounded_memory() {
         held.push(wire);
     }
     // 540 MB of responses were asked for.
-    crate::hostile::put_eventually(&attack.cluster, "other", &vec![b'v'; 100_000]).await;
+    crate::hostile::put_eventually(attack.server(), "other", &vec![b'v'; 100_000]).await;
     assert_others_are_served(&attack).await;
     attack.end(300).await;
+}
+
+for_each_target! {
+    unread_responses_do_not_lock_out_others,
+    unfinished_requests_do_not_lock_out_others,
+    ranges_that_multiply_the_data_are_rejected,
+    clients_that_never_read_their_socket_use_bounded_memory,
 }

@@ -1,10 +1,11 @@
-//! Malicious and broken clients. The member's memory must stay bounded, other clients must be served, nothing may
+//! Malicious and broken clients. The server's memory must stay bounded, other clients must be served, nothing may
 //! panic, and excessive requests must be rejected.
 //!
-//! The members have one RPC thread, as on a small machine.
+//! The server is a member or a gRPC proxy. The members have one RPC thread, as on a small machine.
 
+use crate::targets::{Target, for_each_target, started};
 use e2e_tests::wire::{self, END_HEADERS, END_STREAM, RawHttp2Client, kind};
-use e2e_tests::{Cluster, HealthyClient, Setup, eventually, get};
+use e2e_tests::{Cluster, HealthyClient, Member, Setup, connect, eventually, get};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -18,28 +19,47 @@ pub const WINDOW: u32 = 65_535;
 /// Timeout for a server under attack on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Member under attack, and a healthy client that must be served.
+/// Server under attack, and a healthy client that must be served.
 pub struct Attack {
-    pub cluster: Cluster,
+    proxy: Option<Member>,
+    cluster: Cluster,
     healthy_client: HealthyClient,
     /// Memory before the attack, in MiB.
     before: u64,
 }
 
 impl Attack {
-    pub async fn begin(setup: Setup) -> Attack {
+    /// Starts the target with `flags`.
+    pub async fn begin(target: Target, flags: &[&str]) -> Attack {
+        let member_flags = if target == Target::Member { flags } else { &[] };
+        Attack::with_flags(target, member_flags, flags).await
+    }
+
+    pub async fn with_flags(target: Target, member_flags: &[&str], proxy_flags: &[&str]) -> Attack {
+        let setup = member_flags
+            .iter()
+            .fold(Setup::default(), |setup, flag| setup.flag(flag));
         let cluster = setup.flag("--rpc-threads=1").start(1).await;
-        let healthy_client = HealthyClient::start(cluster.members[0].endpoint()).await;
-        let [before, _] = cluster.members[0].memory();
+        let proxy = target.proxy(&cluster.members[0], proxy_flags).await;
+        let server = proxy.as_ref().unwrap_or(&cluster.members[0]);
         Attack {
+            healthy_client: HealthyClient::start(server.endpoint()).await,
+            before: server.memory()[0],
+            proxy,
             cluster,
-            healthy_client,
-            before,
         }
     }
 
+    pub fn server(&self) -> &Member {
+        self.proxy.as_ref().unwrap_or(&self.cluster.members[0])
+    }
+
     pub fn port(&self) -> u16 {
-        self.cluster.members[0].client_port
+        self.server().client_port
+    }
+
+    pub async fn client(&self) -> etcd_client::Client {
+        connect(&[self.server().endpoint()]).await
     }
 
     pub async fn wire(&self) -> RawHttp2Client {
@@ -48,11 +68,11 @@ impl Attack {
             .expect("the member listens")
     }
 
-    /// Checks the member after an attack, which may have cost up to `memory` MiB.
+    /// Checks the server after an attack, which may have cost up to `memory` MiB.
     pub async fn end(mut self, memory: u64) {
         let port = self.port();
         let report = self.healthy_client.assert_served().await;
-        let member = &mut self.cluster.members[0];
+        let member = self.proxy.as_mut().unwrap_or(&mut self.cluster.members[0]);
         let [now, most] = member.memory();
         println!(
             "memory: {} MiB before, {most} at most, {now} now; healthy client: {} calls, slowest {:?}",
@@ -65,7 +85,7 @@ impl Attack {
             self.before
         );
         assert!(!member.log().contains("panicked"), "{}", member.log_tail());
-        put_eventually(&self.cluster, "after", b"all").await;
+        put_eventually(member, "after", b"all").await;
         let (status, _) = get(port, "/health").await.expect("HTTP is served");
         assert_eq!(status, 200);
     }
@@ -80,26 +100,25 @@ pub fn put(key: &[u8], value: &[u8]) -> Vec<u8> {
 }
 
 /// Puts values of one megabyte each below a prefix.
-pub async fn store(cluster: &Cluster, prefix: &str, megabytes: usize) {
+pub async fn store(server: &Member, prefix: &str, megabytes: usize) {
     let value = vec![b'v'; 1 << 20];
     for n in 0..megabytes {
-        put_eventually(cluster, &format!("{prefix}/{n:04}"), &value).await;
+        put_eventually(server, &format!("{prefix}/{n:04}"), &value).await;
     }
 }
 
 /// Puts a key over a new connection. Retries until the timeout.
-pub async fn put_eventually(cluster: &Cluster, key: &str, value: &[u8]) {
+pub async fn put_eventually(server: &Member, key: &str, value: &[u8]) {
     eventually(TIMEOUT, async || {
-        cluster.client_of(0).await.put(key, value, None).await?;
+        connect(&[server.endpoint()]).await.put(key, value, None).await?;
         Ok(())
     })
     .await;
 }
 
 /// Catches threads, buffers or timers that idle connections hold, and connections that are never closed.
-#[tokio::test(flavor = "multi_thread")]
-async fn idle_connections_use_little_memory() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn idle_connections_use_little_memory(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let mut held = Vec::new();
     for n in 0..3000 {
         let mut stream = TcpStream::connect(("127.0.0.1", attack.port())).await.unwrap();
@@ -107,6 +126,8 @@ async fn idle_connections_use_little_memory() {
             0 => b"",
             1 => b"PRI * HTTP/2.0\r\n",
             2 => b"GET /version HTTP/1.1\r\nHost: x\r\nX-Slow: ",
+            // The proxy has no JSON gateway, and would answer at once.
+            _ if target == Target::Proxy => b"GET /proxy/health HTTP/1.1\r\n",
             _ => b"POST /v3/kv/range HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n{",
         };
         stream.write_all(word).await.unwrap();
@@ -114,7 +135,7 @@ async fn idle_connections_use_little_memory() {
     }
     let mut served = 0;
     for _ in 0..200 {
-        served = attack.cluster.members[0].open_files();
+        served = attack.server().open_files();
         if served > 3000 {
             break;
         }
@@ -128,7 +149,7 @@ async fn idle_connections_use_little_memory() {
         let _ = stream.write_all(b"y").await;
     }
     drop(held);
-    let member = &attack.cluster.members[0];
+    let member = attack.server();
     for _ in 0..200 {
         if member.open_files() < 300 {
             break;
@@ -144,19 +165,25 @@ async fn idle_connections_use_little_memory() {
 }
 
 /// Catches a member that runs out of file descriptors for its log and store because of client connections. A write
-/// would then fail, and the member stop.
-#[tokio::test(flavor = "multi_thread")]
-async fn connections_leave_file_descriptors_for_log_and_store() {
+/// would then fail, and the member stop. A proxy could not connect to the cluster.
+async fn connections_leave_file_descriptors_for_log_and_store(target: Target) {
     let mut cluster = Setup::default()
         .flag("--rpc-threads=1")
         .flag("--snapshot-count=100")
         .prepare(1);
-    cluster.members[0].set_prefix(&["prlimit", "--nofile=256:256"]);
+    let limit = ["prlimit", "--nofile=256:256"];
+    cluster.members[0].set_prefix(&limit);
     cluster.start_all();
     cluster.wait_ready().await;
-    let endpoint = cluster.members[0].endpoint();
-    let healthy_client = HealthyClient::start(endpoint.clone()).await;
-    let port = cluster.members[0].client_port;
+    let mut proxy = None;
+    if target == Target::Proxy {
+        let mut limited = cluster.members[0].grpc_proxy(&[]);
+        limited.set_prefix(&limit);
+        proxy = Some(started(limited).await);
+    }
+    let server = proxy.as_mut().unwrap_or(&mut cluster.members[0]);
+    let healthy_client = HealthyClient::start(server.endpoint()).await;
+    let port = server.client_port;
     let mut held = Vec::new();
     for _ in 0..1000 {
         // Once the accept backlog is full, connecting times out.
@@ -166,16 +193,12 @@ async fn connections_leave_file_descriptors_for_log_and_store() {
             _ => break,
         }
     }
-    println!(
-        "{} connections, {} files",
-        held.len(),
-        cluster.members[0].open_files()
-    );
+    println!("{} connections, {} files", held.len(), server.open_files());
     // Needs new log segments and new files of the store.
     let value = vec![b'v'; 1 << 20];
-    assert!(cluster.members[0].open_files() < 256);
+    assert!(server.open_files() < 256);
     drop(held);
-    let mut newcomer = cluster.client_of(0).await;
+    let mut newcomer = connect(&[server.endpoint()]).await;
     e2e_tests::eventually(TIMEOUT, async || {
         newcomer.clone().put("newcomer", "served", None).await?;
         Ok(())
@@ -189,14 +212,13 @@ async fn connections_leave_file_descriptors_for_log_and_store() {
     }
     let report = healthy_client.assert_served().await;
     println!("{report:?}");
-    assert!(cluster.members[0].is_running());
-    assert!(!cluster.members[0].log().contains("panicked"));
+    assert!(server.is_running());
+    assert!(!server.log().contains("panicked"));
 }
 
 /// Catches buffers for incomplete requests that are not counted.
-#[tokio::test(flavor = "multi_thread")]
-async fn incomplete_requests_use_bounded_memory() {
-    let attack = Attack::begin(Setup::default().flag("--client-memory-bytes=268435456")).await;
+async fn incomplete_requests_use_bounded_memory(target: Target) {
+    let attack = Attack::begin(target, &["--client-memory-bytes=268435456"]).await;
     let part = wire::with_length(60_000, &vec![0; 16_000]);
     let more = vec![0; 14_000];
     let mut wires = Vec::new();
@@ -236,9 +258,8 @@ async fn incomplete_requests_use_bounded_memory() {
 }
 
 /// Catches memory that is reserved for announced lengths: other clients could not send large requests.
-#[tokio::test(flavor = "multi_thread")]
-async fn announced_lengths_reserve_no_memory() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn announced_lengths_reserve_no_memory(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let mut wire = attack.wire().await;
     for stream in 0..1000u32 {
         let id = stream * 2 + 1;
@@ -248,14 +269,13 @@ async fn announced_lengths_reserve_no_memory() {
             .unwrap();
     }
     wire.flush().await.unwrap();
-    store(&attack.cluster, "large", 5).await;
+    store(attack.server(), "large", 5).await;
     attack.end(150).await;
 }
 
 /// Catches unary calls that accept further messages without end.
-#[tokio::test(flavor = "multi_thread")]
-async fn unary_call_rejects_second_message() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn unary_call_rejects_second_message(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let mut wire = attack.wire().await;
     wire.call(1, PUT, &[]).await.unwrap();
     let message = wire::with_prefix(&put(b"key", &[b'v'; 16_000]));
@@ -271,9 +291,8 @@ async fn unary_call_rejects_second_message() {
 }
 
 /// Catches buffers allocated for an announced length of up to 4 GiB.
-#[tokio::test(flavor = "multi_thread")]
-async fn impossible_lengths_are_rejected_at_once() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn impossible_lengths_are_rejected_at_once(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let mut wire = attack.wire().await;
     for (n, length) in [u32::MAX, 1 << 31, 64 << 20, (2 << 20) + 1]
         .into_iter()
@@ -302,9 +321,8 @@ async fn impossible_lengths_are_rejected_at_once() {
 }
 
 /// Catches recursion without a depth limit.
-#[tokio::test(flavor = "multi_thread")]
-async fn deep_nesting_is_rejected() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn deep_nesting_is_rejected(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let mut wire = attack.wire().await;
     let mut nested = Vec::new();
     // `TxnRequest.success` and `RequestOp.request_txn`, nested some thousand times.
@@ -317,11 +335,13 @@ async fn deep_nesting_is_rejected() {
     wire.request(3, TXN, &[0x0b; 1_000_000], true).await.unwrap();
     assert!(wire.wait(TIMEOUT, |wire| wire.responses() >= 2).await);
 
-    for body in [
+    let bodies = [
         "[".repeat(500_000),
         r#"{"success":["#.repeat(40_000),
         r#"{"success":[{"requestTxn":"#.repeat(30_000),
-    ] {
+    ];
+    // The proxy has no JSON gateway.
+    for body in bodies.iter().filter(|_| target == Target::Member) {
         let mut stream = TcpStream::connect(("127.0.0.1", attack.port())).await.unwrap();
         let head = format!(
             "POST /v3/kv/txn HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
@@ -341,9 +361,8 @@ async fn deep_nesting_is_rejected() {
 }
 
 /// Catches unlimited work for streams that are reset at once (rapid reset, CVE-2023-44487). They do not count as open.
-#[tokio::test(flavor = "multi_thread")]
-async fn rapid_resets_use_bounded_memory() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn rapid_resets_use_bounded_memory(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let mut total = 0u64;
     for _ in 0..20 {
         let mut wire = attack.wire().await;
@@ -368,9 +387,8 @@ async fn rapid_resets_use_bounded_memory() {
 }
 
 /// Catches header blocks that are buffered or decoded without a limit (CVE-2024-27316 and similar).
-#[tokio::test(flavor = "multi_thread")]
-async fn endless_headers_are_rejected() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn endless_headers_are_rejected(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let mut wire = attack.wire().await;
     let block = wire::call(RANGE, &[]);
     wire.frame(kind::HEADERS, 0, 1, &block).await.unwrap();
@@ -422,9 +440,8 @@ async fn endless_headers_are_rejected() {
 }
 
 /// Catches unlimited buffering of PING and SETTINGS acknowledgements for a client that does not read.
-#[tokio::test(flavor = "multi_thread")]
-async fn control_frame_floods_use_bounded_memory() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn control_frame_floods_use_bounded_memory(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let endless: [(u8, &[u8], u32); 4] = [
         (kind::PING, &[7; 8], 0),
         (kind::SETTINGS, &[], 0),
@@ -462,9 +479,8 @@ async fn control_frame_floods_use_bounded_memory() {
 }
 
 /// Catches panics and accepted requests on invalid HTTP/1.
-#[tokio::test(flavor = "multi_thread")]
-async fn invalid_http1_is_rejected() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn invalid_http1_is_rejected(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let long = "x".repeat(1 << 20);
     let many: String = (0..5000).map(|n| format!("X-{n}: v\r\n")).collect();
     let requests = [
@@ -517,4 +533,18 @@ async fn invalid_http1_is_rejected() {
         }
     }
     attack.end(100).await;
+}
+
+for_each_target! {
+    idle_connections_use_little_memory,
+    connections_leave_file_descriptors_for_log_and_store,
+    incomplete_requests_use_bounded_memory,
+    announced_lengths_reserve_no_memory,
+    unary_call_rejects_second_message,
+    impossible_lengths_are_rejected_at_once,
+    deep_nesting_is_rejected,
+    rapid_resets_use_bounded_memory,
+    endless_headers_are_rejected,
+    control_frame_floods_use_bounded_memory,
+    invalid_http1_is_rejected,
 }

@@ -1,7 +1,8 @@
 //! Keep-alives that a member forwards to the leader.
 
+use crate::targets::{Target, for_each_target};
 use e2e_tests::wire::{self, RawHttp2Client, kind};
-use e2e_tests::{Cluster, Setup};
+use e2e_tests::{Cluster, Setup, connect};
 use std::time::Duration;
 
 /// Leases that a client may hold, all renewed at the same moment.
@@ -11,14 +12,14 @@ const WIDE: u32 = (1 << 31) - 1;
 
 /// Catches keep-alives that are forwarded one at a time. They piled up, and the connection was closed with all its
 /// watches and leases.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_burst_through_a_follower_does_not_end_the_connection() {
+async fn a_burst_through_a_follower_does_not_end_the_connection(target: Target) {
     let mut cluster = Cluster::start(3).await;
     let follower = (cluster.leader().await + 1) % 3;
     let mut client = cluster.client_of(follower).await;
     let lease = client.lease_grant(600, None).await.unwrap().id();
 
-    let port = cluster.members[follower].client_port;
+    let proxy = target.proxy(&cluster.members[follower], &[]).await;
+    let port = proxy.as_ref().unwrap_or(&cluster.members[follower]).client_port;
     let mut raw = RawHttp2Client::open(port, WIDE).await.unwrap();
     let window = (1u32 << 30).to_be_bytes();
     raw.frame(kind::WINDOW_UPDATE, 0, 0, &window).await.unwrap();
@@ -45,16 +46,22 @@ async fn a_burst_through_a_follower_does_not_end_the_connection() {
 }
 
 /// Catches a follower that ends the stream with "request timed out" as soon as it has no connection to the leader.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_keep_alive_waits_for_the_next_leader() {
+async fn a_keep_alive_waits_for_the_next_leader(target: Target) {
     // After a split vote, the follower would otherwise send its clients away.
     let mut cluster = Setup::default().flag("--leader-loss-timeout=0").start(3).await;
     let leader = cluster.leader().await;
-    let mut client = cluster.client_of((leader + 1) % 3).await;
+    let follower = &cluster.members[(leader + 1) % 3];
+    let proxy = target.proxy(follower, &[]).await;
+    let mut client = connect(&[proxy.as_ref().unwrap_or(follower).endpoint()]).await;
     let lease = client.lease_grant(600, None).await.unwrap().id();
     let (mut keeper, mut responses) = client.lease_keep_alive(lease).await.unwrap();
 
     cluster.members[leader].kill();
     keeper.keep_alive().await.unwrap();
     assert_eq!(responses.message().await.unwrap().expect("a response").ttl(), 600);
+}
+
+for_each_target! {
+    a_burst_through_a_follower_does_not_end_the_connection,
+    a_keep_alive_waits_for_the_next_leader,
 }

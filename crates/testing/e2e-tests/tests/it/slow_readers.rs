@@ -1,17 +1,17 @@
 //! Clients that send requests but do not read the responses: buffered data must be bounded, and other clients served.
 
 use crate::hostile::{Attack, RANGE, WATCH, WINDOW, put_eventually, store};
+use crate::targets::{Target, for_each_target};
+use e2e_tests::eventually;
 use e2e_tests::wire::{self, END_HEADERS, RawHttp2Client, kind};
-use e2e_tests::{Setup, eventually};
 use std::time::Duration;
 
 /// Largest window size in HTTP/2.
 const WIDE: u32 = (1 << 31) - 1;
 
 /// Catches unlimited queues of watch responses for clients that never read.
-#[tokio::test(flavor = "multi_thread")]
-async fn unread_watch_responses_use_bounded_memory() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn unread_watch_responses_use_bounded_memory(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let create = wire::field(
         1,
         &[wire::field(1, b"w"), wire::field(2, b"x"), wire::number(3, 1)].concat(),
@@ -31,15 +31,14 @@ async fn unread_watch_responses_use_bounded_memory() {
         held.push(wire);
     }
     // The store and the event history need part of this memory.
-    store(&attack.cluster, "w", 150).await;
+    store(attack.server(), "w", 150).await;
     attack.end(700).await;
 }
 
 /// Catches responses in connection buffers that are no longer counted after their call has ended.
-#[tokio::test(flavor = "multi_thread")]
-async fn unread_responses_use_bounded_memory() {
-    let attack = Attack::begin(Setup::default().flag("--client-memory-bytes=536870912")).await;
-    put_eventually(&attack.cluster, "large", &vec![b'v'; 900_000]).await;
+async fn unread_responses_use_bounded_memory(target: Target) {
+    let attack = Attack::begin(target, &["--client-memory-bytes=536870912"]).await;
+    put_eventually(attack.server(), "large", &vec![b'v'; 900_000]).await;
     let ask = wire::field(1, b"large");
     let mut held = Vec::new();
     for _ in 0..4 {
@@ -58,15 +57,15 @@ async fn unread_responses_use_bounded_memory() {
     // The requests ask for 4 GB, and 512 MiB may be held. Clients that read are served nevertheless.
     for _ in 0..5 {
         eventually(Duration::from_secs(30), async || {
-            attack.cluster.client_of(0).await.get("large", None).await?;
+            attack.client().await.get("large", None).await?;
             Ok(())
         })
         .await;
     }
     drop(held);
     eventually(Duration::from_secs(30), async || {
-        attack.cluster.client_of(0).await.get("large", None).await?;
-        let [now, _] = attack.cluster.members[0].memory();
+        attack.client().await.get("large", None).await?;
+        let [now, _] = attack.server().memory();
         anyhow::ensure!(now < 400, "{now} MiB are still in use");
         Ok(())
     })
@@ -75,9 +74,8 @@ async fn unread_responses_use_bounded_memory() {
 }
 
 /// Catches connections that open more streams than the server allows.
-#[tokio::test(flavor = "multi_thread")]
-async fn excess_streams_are_rejected() {
-    let attack = Attack::begin(Setup::default()).await;
+async fn excess_streams_are_rejected(target: Target) {
+    let attack = Attack::begin(target, &[]).await;
     let mut wire = attack.wire().await;
     let block = wire::call(WATCH, &[]);
     for call in 0..50_000u32 {
@@ -99,4 +97,10 @@ async fn excess_streams_are_rejected() {
         wire.resets()
     );
     attack.end(300).await;
+}
+
+for_each_target! {
+    unread_watch_responses_use_bounded_memory,
+    unread_responses_use_bounded_memory,
+    excess_streams_are_rejected,
 }
