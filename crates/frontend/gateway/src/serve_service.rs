@@ -124,8 +124,18 @@ impl Connection {
 
 /// Receives a request, and returns its charge, which the service would otherwise drop with the body.
 async fn read_whole(mut body: LimitedBody<ClientBody>) -> Result<(Body, Option<Charge>), Status> {
-    let bytes = (&mut body).collect().await?.to_bytes();
-    Ok((Body::new(Full::new(bytes)), body.take_charge()))
+    let (mut bytes, mut frames, mut messages) = (Vec::new(), GrpcFrameParser::default(), 0);
+    while let Some(frame) = body.frame().await {
+        let data = frame?.into_data().unwrap_or_default();
+        messages += frames.feed(&data, usize::MAX).map_or(0, |stats| stats.messages);
+        if messages > 1 {
+            return Err(Status::internal(
+                "grpc: received more than one message for a unary call",
+            ));
+        }
+        bytes.extend_from_slice(&data);
+    }
+    Ok((Body::new(Full::new(Bytes::from(bytes))), body.take_charge()))
 }
 
 /// The responses of a call. Charges them until they have been sent.
