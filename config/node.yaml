@@ -1,18 +1,22 @@
 # Every setting of a member, with its default. Start a member with this file: quorate --config-file node.yaml
 #
-# The keys are those of etcd, so a file written for etcd works. An unknown key is an error. A member that has a file ignores
-# other flags and ETCD_* variables.
+# The keys are those of etcd, so a file written for etcd works. An unknown key causes a warning, or an error if it looks like
+# a security setting. A member that has a file ignores other flags and ETCD_* variables.
+# Check a file without a start: quorate check --config-file node.yaml
 #
 # Durations are written as 300ms, 10s or 1h30m. A number without a unit counts nanoseconds, as in etcd.
+# Sizes are written as 1048576, 8GiB, 8Gi or 1.5GB.
 
 # --- Member -----------------------------------------------------------------------------------------------------------
 # Name of this member, as in `initial-cluster`.
 name: default
 # Directory for all data. It is created if it is missing. Empty: <name>.etcd
 data-dir: default.etcd
+# Do not start if a setting causes a warning, such as an unknown or obsolete key.
+strict-config: false
 
 # URLs to listen on: http:// or https://, an IP address or localhost, and a port. Separate several URLs with commas.
-# http://0.0.0.0:2379 means all addresses of the machine.
+# http://0.0.0.0:2379 means all addresses of the machine, with IPv4 and IPv6.
 listen-client-urls: http://localhost:2379
 listen-peer-urls: http://localhost:2380
 # URLs that clients and other members are told to use. They must reach this member from other machines.

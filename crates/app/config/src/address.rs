@@ -41,13 +41,16 @@ impl Address {
     pub fn parse(text: &str) -> Result<Address, SettingsError> {
         let invalid = |reason: String| Err(SettingsError(reason));
         let text = text.trim();
-        let (scheme, rest) = match text.split_once("://") {
-            Some(("http", rest)) => (Scheme::Http, rest),
-            Some(("https", rest)) => (Scheme::Https, rest),
-            Some(("unix", rest)) => (Scheme::Unix, rest),
-            Some(("unixs", rest)) => (Scheme::Unixs, rest),
+        let (name, after_scheme) = text.split_once(':').unwrap_or_default();
+        let name = name.to_ascii_lowercase();
+        let (scheme, rest) = match (&*name, after_scheme.strip_prefix("//")) {
+            ("http", Some(rest)) => (Scheme::Http, rest),
+            ("https", Some(rest)) => (Scheme::Https, rest),
+            ("unix", rest) => (Scheme::Unix, rest.unwrap_or(after_scheme)),
+            ("unixs", rest) => (Scheme::Unixs, rest.unwrap_or(after_scheme)),
             _ => return invalid(format!("URL scheme must be http, https, unix, or unixs: {text}")),
         };
+        let text = &format!("{name}:{after_scheme}");
         if matches!(scheme, Scheme::Unix | Scheme::Unixs) {
             let (host, port) = rest.rsplit_once(':').unwrap_or((rest, "0"));
             let port = port.parse().unwrap_or(0);
@@ -58,6 +61,8 @@ impl Address {
                 text: text.to_owned(),
             });
         }
+        // Go accepts a query, a fragment and a user, and etcd ignores them.
+        let rest = rest.split(['?', '#']).next().unwrap_or(rest);
         let (authority, path) = match rest.split_once('/') {
             Some((authority, path)) => (authority, path),
             None => (rest, ""),
@@ -65,12 +70,13 @@ impl Address {
         if !path.is_empty() {
             return invalid(format!("URL must not contain a path: {text}"));
         }
+        let authority = authority.rsplit('@').next().unwrap_or(authority);
         let Some((host, port)) = authority.rsplit_once(':') else {
             return invalid(format!(
                 "URL address does not have the form \"host:port\": {text}"
             ));
         };
-        let Ok(port) = port.parse() else {
+        let Ok(port) = (if port.is_empty() { "0" } else { port }).parse() else {
             return invalid(format!(
                 "URL address does not have the form \"host:port\": {text}"
             ));
@@ -115,7 +121,8 @@ impl Address {
 
     /// Returns the path of the Unix socket. As in etcd, it consists of host and port, separated by the colon.
     pub fn unix_path(&self) -> &str {
-        self.text.split_once("://").map_or("", |(_, path)| path)
+        let path = self.text.split_once(':').map_or("", |(_, path)| path);
+        path.strip_prefix("//").unwrap_or(path)
     }
 
     /// Returns the address or path to bind, without the scheme.
@@ -164,6 +171,20 @@ mod tests {
             Address::parse("unix://localhost:20000").unwrap().unix_path(),
             "localhost:20000"
         );
+    }
+
+    #[test]
+    fn unusual_urls_that_go_accepts_work() {
+        for (url, target, shown) in [
+            ("HTTP://a:1", "a:1", "http://a:1"),
+            ("http://u:p@a:1?x=/#y", "a:1", "http://u:p@a:1?x=/#y"),
+            ("http://a:", "a:0", "http://a:"),
+            ("unix:/run/a.sock", "/run/a.sock", "unix:/run/a.sock"),
+            ("unix:///run/a.sock", "/run/a.sock", "unix:///run/a.sock"),
+        ] {
+            let address = Address::parse(url).unwrap();
+            assert_eq!((&*address.bind_target(), &*address.to_string()), (target, shown));
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ use crate::flag::FLAGS;
 use crate::help;
 use crate::manual;
 use crate::settings::{Settings, UsageError};
+use crate::sources;
 use crate::suggest;
 use crate::value;
 use std::ffi::OsString;
@@ -110,7 +111,7 @@ pub fn parse(
     args: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Request, CommandLineError> {
-    let (mut settings, stray) = match Settings::from_args(args) {
+    let (settings, stray) = match Settings::from_args(args) {
         Ok(parsed) => parsed,
         Err(UsageError::Help) => return Ok(Request::Print(help::long())),
         Err(UsageError::ShortHelp) => return Ok(Request::Print(help::short())),
@@ -131,33 +132,10 @@ pub fn parse(
         }
         [word, ..] => return refuse(format!("{word:?} is not a valid flag{}", hint(word))),
     }
-    if settings.get("version") == "true" {
+    if settings.values().version {
         return Ok(Request::Print(version()));
     }
-    let variables: Vec<_> = environment
-        .into_iter()
-        .filter(|(name, _)| name != "ETCD_VERSION")
-        .collect();
-    let file = match settings.get("config-file") {
-        "" => variables
-            .iter()
-            .find(|(name, _)| name == "ETCD_CONFIG_FILE")
-            .map(|(_, value)| value.clone()),
-        file => Some(file.to_owned()),
-    };
-    if let Some(file) = file.filter(|file| !file.is_empty()) {
-        let text = match std::fs::read_to_string(&file) {
-            Ok(text) => text,
-            Err(error) => return refuse(format!("cannot read the configuration file {file:?}: {error}")),
-        };
-        settings = match Settings::from_yaml(&text) {
-            Ok(settings) => settings,
-            Err(error) => return refuse(format!("configuration file {file:?}: {error}")),
-        };
-    } else if let Err(error) = settings.add_environment(variables) {
-        return refuse(error.0);
-    }
-    match Config::from_settings(&settings) {
+    match sources::load(settings, environment) {
         Ok(config) => Ok(Request::Run(Box::new(config))),
         Err(error) => refuse(error.0),
     }

@@ -23,6 +23,12 @@ pub const COMMANDS: &[Command] = &[
         help: "Run a throwaway cluster of three, with a prompt",
     },
     Command {
+        name: "check",
+        arguments: "[FLAGS | --pid PID]",
+        words: &["--pid", "--config-file", "--strict-config", "--help"],
+        help: "Check settings and certificates, also of a running etcd",
+    },
+    Command {
         name: "gateway",
         arguments: "start",
         words: &["start"],

@@ -1,110 +1,21 @@
 //! Configuration files: YAML or JSON whose keys are the flags' names, some of them in groups.
+//!
+//! etcd converts the YAML to JSON, and reads that with Go's `encoding/json`. So the case of a key does not matter, null
+//! leaves the default, and a number may be written as a fraction.
 
-use crate::flag::{self, FLAGS, Flag, IGNORED_KEYS, Kind};
+#[cfg(test)]
+mod tests;
+mod unknown;
+mod yaml;
+
+use crate::flag::{self, FLAGS, Flag, Kind, obsolete};
 use crate::settings::{Settings, SettingsError};
-use crate::{suggest, value};
-use serde::Deserialize;
-use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use std::fmt;
+use crate::value;
+use serde::de::DeserializeOwned;
+use serde_yaml::Value;
+use yaml::{Entry, Node};
 
-/// Reads a file's text.
-pub fn parse(text: &str) -> Result<Settings, SettingsError> {
-    // Parses twice, to distinguish syntax errors from invalid settings.
-    serde_yaml::from_str::<serde_yaml::Value>(text)
-        .map_err(|error| SettingsError(format!("not valid YAML: {error}")))?;
-    let mut settings = Settings::default();
-    let group = Group {
-        path: String::new(),
-        settings: &mut settings,
-    };
-    match group.deserialize(serde_yaml::Deserializer::from_str(text)) {
-        Ok(()) => Ok(settings),
-        Err(error) => Err(SettingsError(with_line(&error))),
-    }
-}
-
-/// Moves the line number to the front, where it is expected.
-fn with_line(error: &serde_yaml::Error) -> String {
-    let text = error.to_string();
-    let Some(place) = error.location() else {
-        return text;
-    };
-    let end = format!(" at line {} column {}", place.line(), place.column());
-    format!(
-        "line {}: {}",
-        place.line(),
-        text.strip_suffix(&end).unwrap_or(&text)
-    )
-}
-
-/// A mapping: the file itself, or a group in it.
-struct Group<'a> {
-    /// Keys that lead to it, separated by dots.
-    path: String,
-    settings: &'a mut Settings,
-}
-
-impl<'de> DeserializeSeed<'de> for Group<'_> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        deserializer.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Group<'_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.write_str("a mapping of keys to values")
-    }
-
-    fn visit_unit<E>(self) -> Result<(), E> {
-        Ok(())
-    }
-
-    fn visit_none<E>(self) -> Result<(), E> {
-        Ok(())
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        while let Some(key) = map.next_key_seed(KeyIn(&self.path))? {
-            match key {
-                Key::Group(path) => map.next_value_seed(Group {
-                    path,
-                    settings: self.settings,
-                })?,
-                Key::Flag(flag) => {
-                    let text = map.next_value_seed(ValueOf(flag))?;
-                    if !text.is_empty() {
-                        self.settings.insert(flag, text);
-                    }
-                }
-                Key::Structured(key) => {
-                    let clients = &mut self.settings.listed_clients;
-                    match key {
-                        StructuredKey::AuditRules => self.settings.audit_rules = map.next_value()?,
-                        StructuredKey::Users => clients.users = or_empty(&mut map)?,
-                        StructuredKey::Certificates => clients.certificates = or_empty(&mut map)?,
-                        StructuredKey::Addresses => clients.addresses = or_empty(&mut map)?,
-                    }
-                }
-                Key::Ignored(key) => {
-                    map.next_value::<IgnoredAny>()?;
-                    self.settings.ignored.push(format!("key {key:?}"));
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-enum Key {
-    Group(String),
-    Flag(&'static Flag),
-    Structured(StructuredKey),
-    Ignored(String),
-}
+pub use yaml::decode;
 
 /// A key whose value is not a plain one. No flag can set it.
 #[derive(Clone, Copy)]
@@ -122,194 +33,224 @@ const STRUCTURED_KEYS: &[(&str, StructuredKey)] = &[
     ("limits.addresses", StructuredKey::Addresses),
 ];
 
-/// Reads a map. No value means an empty one.
-fn or_empty<'de, A: MapAccess<'de>, T: Deserialize<'de> + Default>(map: &mut A) -> Result<T, A::Error> {
-    Ok(map.next_value::<Option<T>>()?.unwrap_or_default())
-}
+/// Further keys, and the flags that they set. The names of Go's fields are the only way to give etcd a CRL in a file.
+const ALIASES: &[(&str, &str)] = &[
+    ("clienttlsinfo.crlfile", "client-crl-file"),
+    (
+        "experimental-snapshot-catch-up-entries",
+        "snapshot-catchup-entries",
+    ),
+    ("peertlsinfo.crlfile", "peer-crl-file"),
+];
 
-/// Reads a key of the group with this path.
-struct KeyIn<'a>(&'a str);
+/// Flags for which the empty text does not mean the default in etcd.
+const MAY_BE_EMPTY: &[&str] = &["auth-token", "initial-cluster-token"];
 
-impl<'de> DeserializeSeed<'de> for KeyIn<'_> {
-    type Value = Key;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Key, D::Error> {
-        deserializer.deserialize_str(self)
-    }
-}
-
-impl Visitor<'_> for KeyIn<'_> {
-    type Value = Key;
-
-    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.write_str("a key")
-    }
-
-    fn visit_str<E: Error>(self, key: &str) -> Result<Key, E> {
-        let path = match self.0 {
-            "" => key.to_owned(),
-            group => format!("{group}.{key}"),
-        };
-        if let Some(flag) = flag::find_key(&path) {
-            return Ok(Key::Flag(flag));
+/// Reads a file's text.
+pub fn parse(text: &str) -> Result<Settings, SettingsError> {
+    let mut documents = yaml::documents(text).into_iter();
+    let first = documents.next().unwrap_or(Ok(Node::Null));
+    let first = first.map_err(|error| SettingsError(format!("not valid YAML: {error}{}", pasted(text))))?;
+    let mut reader = Reader::default();
+    match &first {
+        Node::Null => {}
+        Node::Map(entries) => reader.read_group("", entries).map_err(SettingsError)?,
+        _ => {
+            let error = format!(
+                "expected a mapping, with lines such as `name: m1`{}",
+                pasted(text)
+            );
+            return Err(SettingsError(error));
         }
-        if let Some((_, key)) = STRUCTURED_KEYS.iter().find(|(key, _)| *key == path) {
-            return Ok(Key::Structured(*key));
-        }
-        if IGNORED_KEYS.contains(&path.as_str()) {
-            return Ok(Key::Ignored(path));
-        }
-        let inside = format!("{path}.");
-        if FLAGS.iter().any(|flag| flag.key.starts_with(&inside)) {
-            return Ok(Key::Group(path));
-        }
-        let hint = near(self.0, &path).map(|near| format!("; did you mean {near:?}?"));
-        Err(E::custom(format!(
-            "unknown key {key:?}{}",
-            hint.unwrap_or_default()
-        )))
     }
-}
-
-/// Returns the most similar key, relative to the group if it belongs to the same one.
-fn near(group: &str, path: &str) -> Option<&'static str> {
-    let keys = FLAGS.iter().map(|flag| flag.key).filter(|key| !key.is_empty());
-    let keys = keys.chain(STRUCTURED_KEYS.iter().map(|(key, _)| *key));
-    // `cert-file`, which is a flag's name, is `client-transport-security.cert-file` in a file.
-    let named = flag::find(path)
-        .map(|flag| flag.key)
-        .filter(|key| !key.is_empty());
-    let key = named.or_else(|| suggest::closest(path, keys))?;
-    let inside = key.strip_prefix(group).and_then(|rest| rest.strip_prefix('.'));
-    Some(inside.unwrap_or(key))
-}
-
-/// Reads a value in the form of the command line, lists separated by commas. Empty for null.
-struct ValueOf(&'static Flag);
-
-impl<'de> DeserializeSeed<'de> for ValueOf {
-    type Value = String;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<String, D::Error> {
-        deserializer.deserialize_any(self)
+    let Reader {
+        mut settings,
+        mut unknown,
+    } = reader;
+    unknown.sort_by_key(|(_, entry)| entry.line);
+    for (group, entry) in unknown {
+        let warning = unknown::judge(&group, entry, &settings).map_err(SettingsError)?;
+        settings.warnings.extend(warning);
     }
-}
-
-impl ValueOf {
-    fn check<E: Error>(self, text: String) -> Result<String, E> {
-        // An empty text stands for the default.
-        if !text.is_empty()
-            && let Err(reason) = value::check(self.0, &text)
+    for document in documents.filter(|document| *document != Ok(Node::Null)) {
+        let message = "only the first YAML document counts, and the text after `---` is ignored";
+        if let Ok(Node::Map(entries)) = &document
+            && let Some(entry) = (entries.iter()).find(|entry| unknown::loses_security("", entry, &settings))
         {
-            return Err(E::custom(format!("invalid value {text:?}: {reason}")));
+            let error = format!("{message}, but it has the security setting {:?}", entry.key);
+            return Err(SettingsError(entry.message(error)));
         }
-        Ok(text)
+        settings.warnings.push(message.to_owned());
+    }
+    settings.allow_default_advertise_url();
+    Ok(settings)
+}
+
+/// Returns a hint about the traces of text that was copied from a web page, or an empty string.
+fn pasted(text: &str) -> String {
+    let hint = text
+        .lines()
+        .zip(1..)
+        .find_map(|(line, number)| match line.trim_start() {
+            rest if rest.starts_with('#') => None,
+            rest if rest.starts_with("```") => Some(format!("; remove line {number}, which is Markdown")),
+            _ if line.contains('\u{a0}') => Some(format!(
+                "; line {number} has a no-break space in place of a space"
+            )),
+            _ => None,
+        });
+    hint.unwrap_or_default()
+}
+
+#[derive(Default)]
+struct Reader<'a> {
+    settings: Settings,
+    /// With the paths of their groups.
+    unknown: Vec<(String, &'a Entry)>,
+}
+
+impl<'a> Reader<'a> {
+    fn read_group(&mut self, group: &str, entries: &'a [Entry]) -> Result<(), String> {
+        // Of two spellings of one key, etcd takes the later one in the order of bytes. A current name overrides an old one.
+        let mut entries: Vec<&Entry> = entries.iter().collect();
+        entries.sort_by_key(|entry| (!entry.key.starts_with("experimental-"), &entry.key));
+        for entry in entries {
+            let path = join(group, &entry.key.to_lowercase());
+            let invalid = |reason: String| entry.message(format!("{path}: {reason}"));
+            let mut is_repeated = entry.is_repeated;
+            if let Some(flag) = flag_of(&path) {
+                is_repeated |= self.settings.is_set(flag.name);
+                self.read_flag(flag, &entry.value).map_err(invalid)?;
+            } else if let Some((_, key)) = STRUCTURED_KEYS.iter().find(|(key, _)| *key == path) {
+                self.read_structured(*key, &entry.value).map_err(invalid)?;
+            } else if let Some(named) = obsolete::describe_key(&path) {
+                self.settings.ignored.push(named);
+            } else if is_group(&path) {
+                match &entry.value {
+                    Node::Null => {}
+                    Node::Map(entries) => self.read_group(&path, entries)?,
+                    _ => return Err(invalid("expected a mapping of keys to values".into())),
+                }
+            } else {
+                self.unknown.push((group.to_owned(), entry));
+            }
+            if is_repeated {
+                let warning = format!("{path} is given twice; only this value counts");
+                self.settings.warnings.push(entry.message(warning));
+            }
+        }
+        Ok(())
     }
 
-    fn number<E: Error>(self, number: impl fmt::Display) -> Result<String, E> {
+    fn read_flag(&mut self, flag: &'static Flag, node: &Node) -> Result<(), String> {
+        match node {
+            Node::Null => return Ok(()),
+            // etcd checks this value only on the command line.
+            _ if flag.name == "v2-deprecation" => {
+                self.settings.insert(flag, flag.default.to_owned());
+                return Ok(());
+            }
+            Node::List(items) => {
+                let items = items.iter().map(|item| text_of(flag, item));
+                self.settings
+                    .lists
+                    .insert(flag.name, items.collect::<Result<_, _>>()?);
+            }
+            _ => {}
+        }
+        let text = text_of(flag, node)?;
+        if text.is_empty() && !MAY_BE_EMPTY.contains(&flag.name) {
+            return Ok(());
+        }
+        let result = self.settings.set(flag, &text);
+        result.map_err(|reason| format!("invalid value {text:?}: {reason}"))
+    }
+
+    fn read_structured(&mut self, key: StructuredKey, node: &Node) -> Result<(), String> {
+        fn read<T: DeserializeOwned>(node: &Node) -> Result<T, String> {
+            serde_yaml::from_value(to_value(node)).map_err(|error| error.to_string())
+        }
+        let clients = &mut self.settings.listed_clients;
+        match key {
+            StructuredKey::AuditRules => self.settings.audit_rules = read(node)?,
+            StructuredKey::Users => clients.users = read(node)?,
+            StructuredKey::Certificates => clients.certificates = read(node)?,
+            StructuredKey::Addresses => clients.addresses = read(node)?,
+        }
+        Ok(())
+    }
+}
+
+fn join(group: &str, key: &str) -> String {
+    match group {
+        "" => key.to_owned(),
+        group => format!("{group}.{key}"),
+    }
+}
+
+fn flag_of(path: &str) -> Option<&'static Flag> {
+    match ALIASES.iter().find(|(key, _)| *key == path) {
+        Some((_, name)) => flag::find(name),
+        None => flag::find_key(path),
+    }
+}
+
+fn is_group(path: &str) -> bool {
+    let inside = format!("{path}.");
+    let mut keys = (FLAGS.iter().map(|flag| flag.key)).chain(ALIASES.iter().map(|(key, _)| *key));
+    keys.any(|key| key.starts_with(&inside))
+}
+
+/// Returns a value as it is written on the command line. Empty for null.
+fn text_of(flag: &Flag, node: &Node) -> Result<String, String> {
+    let (text, is_quoted) = match node {
+        Node::Null => return Ok(String::new()),
+        Node::Scalar { text, is_quoted } => (text, *is_quoted),
+        Node::List(items) => {
+            let parts = items.iter().map(|item| text_of(flag, item));
+            return Ok(parts.collect::<Result<Vec<_>, _>>()?.join(","));
+        }
+        Node::Map(_) => return Err("expected a plain value or a list of them".into()),
+    };
+    let converted = match flag.kind {
+        Kind::Bool => boolean(text).map(|value| value.to_string()),
+        Kind::Unsigned | Kind::Signed if value::integer(text, false).is_none() => {
+            whole_fraction(text).map(|number| number.to_string())
+        }
         // etcd's files give durations as nanoseconds.
-        let unit = if self.0.kind == Kind::Duration { "ns" } else { "" };
-        self.check(format!("{number}{unit}"))
+        Kind::Duration if !is_quoted => value::integer(text, true)
+            .or_else(|| whole_fraction(text))
+            .map(|number| format!("{number}ns")),
+        _ => None,
+    };
+    Ok(converted.unwrap_or_else(|| text.clone()))
+}
+
+/// Parses a boolean of YAML 1.1 or of a flag.
+fn boolean(text: &str) -> Option<bool> {
+    match &*text.to_ascii_lowercase() {
+        "y" | "yes" | "on" => Some(true),
+        "n" | "no" | "off" => Some(false),
+        text => value::boolean(text),
     }
 }
 
-impl<'de> Visitor<'de> for ValueOf {
-    type Value = String;
+/// Parses a whole number that is written like `8e9` or `100.0`.
+fn whole_fraction(text: &str) -> Option<i128> {
+    let number: f64 = text.replace('_', "").parse().ok()?;
+    // As in etcd, the shortest decimal form counts, not the exact binary value.
+    number.to_string().parse().ok()
+}
 
-    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.write_str("a plain value or a list of them")
-    }
-
-    fn visit_unit<E>(self) -> Result<String, E> {
-        Ok(String::new())
-    }
-
-    fn visit_none<E>(self) -> Result<String, E> {
-        Ok(String::new())
-    }
-
-    fn visit_bool<E: Error>(self, value: bool) -> Result<String, E> {
-        self.check(value.to_string())
-    }
-
-    fn visit_i64<E: Error>(self, value: i64) -> Result<String, E> {
-        self.number(value)
-    }
-
-    fn visit_u64<E: Error>(self, value: u64) -> Result<String, E> {
-        self.number(value)
-    }
-
-    fn visit_f64<E: Error>(self, value: f64) -> Result<String, E> {
-        self.number(value)
-    }
-
-    fn visit_str<E: Error>(self, value: &str) -> Result<String, E> {
-        self.check(value.to_owned())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut values: A) -> Result<String, A::Error> {
-        let mut parts = Vec::new();
-        while let Some(part) = values.next_element_seed(ValueOf(self.0))? {
-            parts.push(part);
+/// Converts a node for serde. All scalars become strings.
+fn to_value(node: &Node) -> Value {
+    match node {
+        Node::Null => Value::Null,
+        Node::Scalar { text, .. } => text.as_str().into(),
+        Node::List(items) => items.iter().map(to_value).collect(),
+        Node::Map(entries) => {
+            let pair = |entry: &Entry| (entry.key.as_str().into(), to_value(&entry.value));
+            Value::Mapping(entries.iter().map(pair).collect())
         }
-        Ok(parts.join(","))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn keys_can_be_grouped_and_values_can_be_lists() {
-        let yaml = "name: n\nlisten-client-urls: [http://a:1, http://b:2]\nstorage:\n  backend: memory\n\
-                    heartbeat-interval: 50\nwarning-apply-duration: 5000000\nsocket-options: {reuse-port: true}\n";
-        let settings = parse(yaml).unwrap();
-        assert_eq!(settings.get("listen-client-urls"), "http://a:1,http://b:2");
-        assert_eq!(settings.get("storage-backend"), "memory");
-        assert_eq!(settings.get("warning-apply-duration"), "5000000ns");
-        assert_eq!(settings.get("socket-reuse-port"), "true");
-        assert_eq!(parse("").unwrap(), Settings::default());
-        assert_eq!(parse("storage:\nname:\n").unwrap(), Settings::default());
-    }
-
-    #[test]
-    fn obsolete_keys_of_etcds_sample_file_are_accepted() {
-        let yaml = "discovery:\ndiscovery-fallback: 'proxy'\nproxy: 'off'\nproxy-read-timeout: 0\nname: n\n";
-        let settings = parse(yaml).unwrap();
-        assert_eq!(settings.get("name"), "n");
-        assert_eq!(settings.get("discovery-fallback"), "exit", "a flag only");
-        let ignored = ["discovery-fallback", "proxy", "proxy-read-timeout"];
-        assert_eq!(settings.ignored, ignored.map(|key| format!("key {key:?}")));
-    }
-
-    #[test]
-    fn errors_contain_the_line_and_the_most_similar_key() {
-        let message = |yaml| parse(yaml).unwrap_err().0;
-        assert_eq!(
-            message("nmae: x"),
-            r#"line 1: unknown key "nmae"; did you mean "name"?"#
-        );
-        assert_eq!(
-            message("name: x\n\nstorage:\n  backed: x"),
-            r#"line 4: storage: unknown key "backed"; did you mean "backend"?"#
-        );
-        assert_eq!(
-            message("name: x\ncert-file: x"),
-            r#"line 2: unknown key "cert-file"; did you mean "client-transport-security.cert-file"?"#
-        );
-        assert_eq!(
-            message("name: x\nstorage: {backend: bdb}"),
-            r#"line 2: storage.backend: invalid value "bdb": must be one of rocksdb, fjall, memory"#
-        );
-        assert_eq!(
-            message("name: x\nmax-learners: many"),
-            r#"line 2: max-learners: invalid value "many": must be a whole number"#
-        );
-        assert!(message("name: {a: b}").contains("expected a plain value"));
-        assert!(message("- a").contains("expected a mapping"));
-        assert!(message("name: x\na: [").contains("not valid YAML"));
-        assert!(message("name: x\nname: y").contains("duplicate"));
     }
 }

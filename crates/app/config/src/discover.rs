@@ -1,9 +1,13 @@
 //! Settings for the discovery of the initial members.
 
+use crate::flag::Values;
 use crate::settings::{Settings, SettingsError};
 use crate::value;
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// Default of `--initial-cluster` in etcd, which its sample files repeat. It counts as not set.
+pub(crate) const DEFAULT_INITIAL_CLUSTER: &str = "default=http://localhost:2380";
 
 /// Source of the initial members.
 #[derive(Clone, PartialEq, Debug)]
@@ -52,11 +56,11 @@ impl Source {
     /// Reads the flags. The errors are etcd's.
     pub fn from_settings(settings: &Settings) -> Result<Source, SettingsError> {
         let invalid = |reason: &str| Err(SettingsError(reason.to_owned()));
-        let text = |name: &str| settings.get(name).to_owned();
-        let endpoints = settings.get("discovery-endpoints");
-        let (url, domain) = (text("discovery"), text("discovery-srv"));
+        let values = settings.values();
+        let endpoints = &values.discovery_endpoints;
+        let (url, domain) = (values.discovery.clone(), values.discovery_srv.clone());
         let sources = [
-            settings.is_set("initial-cluster") && !settings.get("initial-cluster").is_empty(),
+            !["", DEFAULT_INITIAL_CLUSTER].contains(&&*values.initial_cluster),
             !domain.is_empty(),
             !endpoints.is_empty(),
             !url.is_empty(),
@@ -67,23 +71,27 @@ impl Source {
                  \"discovery-endpoints\" or \"discovery-srv\"",
             );
         }
-        if endpoints.is_empty() != settings.get("discovery-token").is_empty() {
+        if endpoints.is_empty() != values.discovery_token.is_empty() {
             return invalid("both --discovery-token and --discovery-endpoints must be set");
         }
         if !url.is_empty() {
             return Ok(Source::Url(url));
         }
         if !domain.is_empty() {
-            let suffix = text("discovery-srv-name");
+            let suffix = values.discovery_srv_name.clone();
             return Ok(Source::Srv { domain, suffix });
         }
         if endpoints.is_empty() {
             return Ok(Source::Flag);
         }
-        if endpoints.split(',').any(|endpoint| endpoint.trim().is_empty()) {
+        let has_empty_part = |list: &str| list.split(',').any(|part| part.trim().is_empty());
+        if settings
+            .iter()
+            .any(|(name, list)| name == "discovery-endpoints" && has_empty_part(list))
+        {
             return invalid("--discovery-endpoints must not contain empty endpoints");
         }
-        RegistryOptions::from_settings(settings).map(|options| Source::Registry(Box::new(options)))
+        RegistryOptions::new(&values).map(|options| Source::Registry(Box::new(options)))
     }
 
     /// Returns whether an external service provides the members.
@@ -93,15 +101,11 @@ impl Source {
 }
 
 impl RegistryOptions {
-    fn from_settings(settings: &Settings) -> Result<RegistryOptions, SettingsError> {
-        let flag = |name: &str| value::boolean(settings.get(name)).unwrap_or_default();
-        let duration = |name: &str| value::duration(settings.get(name)).unwrap_or_default();
-        let file = |name: &str| {
-            Some(settings.get(name))
-                .filter(|file| !file.is_empty())
-                .map(PathBuf::from)
-        };
-        let identity = match (file("discovery-cert"), file("discovery-key")) {
+    fn new(values: &Values) -> Result<RegistryOptions, SettingsError> {
+        let identity = match (
+            value::path(&values.discovery_cert),
+            value::path(&values.discovery_key),
+        ) {
             (None, None) => None,
             (Some(certificate), Some(key)) => Some((certificate, key)),
             _ => {
@@ -110,29 +114,29 @@ impl RegistryOptions {
                 ));
             }
         };
-        let trusted_ca = file("discovery-cacert");
-        let skip_verify = flag("discovery-insecure-skip-tls-verify");
-        let plain = flag("discovery-insecure-transport");
-        let endpoints = value::list(settings.get("discovery-endpoints"));
-        let credentials = match (settings.get("discovery-user"), settings.get("discovery-password")) {
+        let trusted_ca = value::path(&values.discovery_cacert);
+        let skip_verify = values.discovery_insecure_skip_tls_verify;
+        let plain = values.discovery_insecure_transport;
+        let endpoints = values.discovery_endpoints.clone();
+        let credentials = match (&*values.discovery_user, &*values.discovery_password) {
             ("", _) => None,
             (user, "") => user
                 .split_once(':')
                 .map(|(user, password)| (user.to_owned(), password.to_owned())),
             (user, password) => Some((user.to_owned(), password.to_owned())),
         };
-        if credentials.is_none() && !settings.get("discovery-user").is_empty() {
+        if credentials.is_none() && !values.discovery_user.is_empty() {
             return Err(SettingsError(
                 "--discovery-user needs a password: --discovery-password, or user:password".to_owned(),
             ));
         }
         Ok(RegistryOptions {
-            token: settings.get("discovery-token").to_owned(),
-            dial_timeout: duration("discovery-dial-timeout"),
-            request_timeout: duration("discovery-request-timeout"),
+            token: values.discovery_token.clone(),
+            dial_timeout: values.discovery_dial_timeout,
+            request_timeout: values.discovery_request_timeout,
             keepalive: (
-                duration("discovery-keepalive-time"),
-                duration("discovery-keepalive-timeout"),
+                values.discovery_keepalive_time,
+                values.discovery_keepalive_timeout,
             ),
             credentials,
             tls: trusted_ca.is_some() || identity.is_some() || skip_verify || !plain,

@@ -1,10 +1,13 @@
 //! Command-line flags: their names, value types and keys in a configuration file.
 
+#[doc(hidden)]
+pub mod define;
 pub(crate) mod experimental;
+pub(crate) mod obsolete;
 mod table;
 
 use std::borrow::Cow;
-pub use table::FLAGS;
+pub use table::{FLAGS, Values};
 
 /// The form of a flag's value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -15,9 +18,9 @@ pub enum Kind {
     Text,
     /// Texts separated by commas; a YAML list in a file.
     List,
-    /// A decimal number without a sign.
+    /// A whole number without a sign.
     Unsigned,
-    /// A decimal number.
+    /// A whole number.
     Signed,
     /// Go's duration form (`1h2m`, `300ms`); a bare number in a file counts nanoseconds.
     Duration,

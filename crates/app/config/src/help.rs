@@ -47,7 +47,8 @@ pub fn long() -> String {
     let mut text = start();
     text.push_str(
         "\nWrite --flag VALUE or --flag=VALUE; --flag=false switches a flag off. Defaults are in brackets.\n\
-         TIME is 300ms, 10s or 1h30m. Variables set flags too: ETCD_DATA_DIR is --data-dir.\n",
+         TIME is 300ms, 10s or 1h30m. BYTES is 1048576, 8GiB, 8Gi or 1.5GB.\n\
+         Variables set flags too: ETCD_DATA_DIR is --data-dir.\n",
     );
     for group in groups() {
         write_group(&mut text, group);

@@ -1,7 +1,9 @@
 //! Lists of clients in the section `limits` of a configuration file.
 
+use crate::value;
 use gateway::client_limits::{Limits, Options};
-use serde::Deserialize;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -20,10 +22,38 @@ pub struct ListedClients {
 #[derive(Clone, Copy, Default, PartialEq, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub struct OwnLimits {
+    #[serde(deserialize_with = "number")]
     requests_per_second: Option<u64>,
+    #[serde(deserialize_with = "number")]
     burst: Option<u64>,
+    #[serde(deserialize_with = "size")]
     bytes_per_second: Option<u64>,
+    #[serde(deserialize_with = "number")]
     watches: Option<u64>,
+}
+
+fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    read(deserializer, whole_number, "a whole number")
+}
+
+fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    let parse = |text: &str| whole_number(text).or_else(|| value::size(text));
+    read(deserializer, parse, "a size such as 10MiB")
+}
+
+fn whole_number(text: &str) -> Option<u64> {
+    value::integer(text.trim(), false)?.try_into().ok()
+}
+
+fn read<'de, D: Deserializer<'de>>(
+    deserializer: D,
+    parse: fn(&str) -> Option<u64>,
+    expected: &str,
+) -> Result<Option<u64>, D::Error> {
+    let parse = |text: String| {
+        parse(&text).ok_or_else(|| D::Error::custom(format!("invalid value {text:?}: must be {expected}")))
+    };
+    Option::deserialize(deserializer)?.map(parse).transpose()
 }
 
 impl ListedClients {
@@ -72,7 +102,7 @@ mod tests {
     #[test]
     fn listed_clients_change_only_their_own_limits() {
         let yaml = "limits:\n  requests-per-second: 100\n  burst: 500\n  watches: 10\n  users:\n    root: {requests-per-second: 0}\n    \
-                    ada: {watches: 20}\n  addresses:\n    10.0.0.1: {bytes-per-second: 5}\n";
+                    ada: {watches: 20}\n  addresses:\n    10.0.0.1: {bytes-per-second: 5KiB}\n";
         let settings = Settings::from_yaml(yaml).unwrap();
         let options = Config::from_settings(&settings).unwrap().limits;
         let default = Limits {
@@ -98,7 +128,7 @@ mod tests {
         assert_eq!(
             options.addresses[&address],
             Limits {
-                bytes_per_second: 5,
+                bytes_per_second: 5 << 10,
                 ..default
             }
         );

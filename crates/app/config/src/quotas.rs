@@ -5,15 +5,6 @@ use crate::value;
 use node::{Quota, QuotaScope};
 use std::collections::BTreeMap;
 
-/// Units of a size, and their factors.
-const UNITS: [(&str, u64); 5] = [
-    ("KiB", 1 << 10),
-    ("MiB", 1 << 20),
-    ("GiB", 1 << 30),
-    ("TiB", 1 << 40),
-    ("", 1),
-];
-
 enum Limit {
     Keys(u64),
     Bytes(u64),
@@ -34,6 +25,7 @@ pub fn parse(prefixes: &str, users: &str) -> Result<Vec<Quota>, SettingsError> {
             ))
         };
         let (name, limit) = text.rsplit_once('=').ok_or_else(invalid)?;
+        let name = name.trim_end();
         let limit = parse_limit(limit.trim()).ok_or_else(invalid)?;
         let scope = match flag {
             "quota-users" if name.is_empty() => return Err(invalid()),
@@ -59,14 +51,14 @@ pub fn parse(prefixes: &str, users: &str) -> Result<Vec<Quota>, SettingsError> {
 }
 
 fn parse_limit(text: &str) -> Option<Limit> {
-    if let Some(keys) = text.strip_suffix("keys") {
-        return keys.trim().parse().ok().map(Limit::Keys);
+    let lower = text.to_ascii_lowercase();
+    match lower.strip_suffix("keys").or_else(|| lower.strip_suffix("key")) {
+        Some(keys) => value::integer(keys.trim_end(), false)?
+            .try_into()
+            .ok()
+            .map(Limit::Keys),
+        None => value::size(text).map(Limit::Bytes),
     }
-    let (number, factor) = UNITS
-        .iter()
-        .find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)))?;
-    let number: u64 = number.trim().parse().ok()?;
-    number.checked_mul(*factor).map(Limit::Bytes)
 }
 
 #[cfg(test)]
@@ -94,8 +86,15 @@ mod tests {
     }
 
     #[test]
+    fn spaces_and_spellings_of_units_do_not_matter() {
+        let typed = parse(" /a/ = 1_000 Keys , /a/ = 1.5 GB,/b/=8Gi", "alice = 1key");
+        let plain = parse("/a/=1000keys,/a/=1500000000,/b/=8GiB", "alice=1keys");
+        assert_eq!(typed.unwrap(), plain.unwrap());
+    }
+
+    #[test]
     fn errors_say_how_to_write_a_quota() {
-        for wrong in ["/a/", "/a/=", "/a/=x", "/a/=-1", "/a/=5GB", "/a/=99999999TiB"] {
+        for wrong in ["/a/", "/a/=", "/a/=x", "/a/=-1", "/a/=5XB", "/a/=99999999TiB"] {
             let SettingsError(error) = parse(wrong, "").unwrap_err();
             assert!(error.contains("write /apps/=2GiB or /apps/=1000keys"), "{error}");
         }

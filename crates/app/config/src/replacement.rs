@@ -1,16 +1,15 @@
 //! Settings of automatic member replacement.
 
-use crate::settings::{Settings, SettingsError};
-use crate::value;
+use crate::flag::Values;
+use crate::settings::SettingsError;
 use membership::{HEALTH_INTERVAL, ReplacementPolicy};
 
 /// Reads the settings. Returns `None` if automatic replacement is off.
-pub fn policy(settings: &Settings) -> Result<Option<ReplacementPolicy>, SettingsError> {
-    let number = |name: &str| settings.get(name).parse().unwrap_or_default();
+pub fn policy(values: &Values) -> Result<Option<ReplacementPolicy>, SettingsError> {
     let policy = ReplacementPolicy {
-        target_voters: number("target-voters"),
-        replace_after: value::duration(settings.get("replace-after")).unwrap_or_default(),
-        learners_max: number("max-learners"),
+        target_voters: values.target_voters as usize,
+        replace_after: values.replace_after,
+        learners_max: values.max_learners.max(0) as usize,
     };
     let invalid = |reason: &str| Err(SettingsError(reason.to_owned()));
     match policy.target_voters {
@@ -29,6 +28,7 @@ pub fn policy(settings: &Settings) -> Result<Option<ReplacementPolicy>, Settings
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::settings::Settings;
 
     #[test]
     fn settings_that_cannot_work_are_rejected() {
@@ -36,7 +36,8 @@ mod tests {
             policy(
                 &Settings::from_args(line.split_whitespace().map(str::to_owned))
                     .unwrap()
-                    .0,
+                    .0
+                    .values(),
             )
         };
         assert_eq!(parse(""), Ok(None));

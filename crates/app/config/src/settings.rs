@@ -1,8 +1,9 @@
 //! Settings from the command line and the environment, or from a configuration file.
 
+use crate::arguments::{self, Syntax};
 use crate::audit_settings::RuleSettings;
 use crate::config_file;
-use crate::flag::{self, Flag, IGNORED, Kind};
+use crate::flag::{self, Flag, Kind, Values, obsolete};
 use crate::limit_settings::ListedClients;
 use crate::value;
 use std::collections::BTreeMap;
@@ -11,7 +12,14 @@ use thiserror::Error;
 /// The values of all flags that are set.
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct Settings {
+    /// Normalized values by the current name of their flag.
     values: BTreeMap<&'static str, String>,
+    /// The items of values that a file gives as lists. An item may contain commas.
+    pub(crate) lists: BTreeMap<&'static str, Vec<String>>,
+    /// Names on the command line, which may be old ones.
+    arguments: Vec<String>,
+    /// Findings that do not prevent the start.
+    pub(crate) warnings: Vec<String>,
     /// Variables with the prefix `ETCD_` that belong to no flag.
     pub unknown_environment: Vec<String>,
     /// Obsolete flags and keys that are set, as a message names them.
@@ -54,45 +62,32 @@ pub use support::SettingsError;
 impl Settings {
     /// Reads the command line as Go's flag package does. Also returns the arguments after the flags.
     pub fn from_args(args: impl IntoIterator<Item = String>) -> Result<(Settings, Vec<String>), UsageError> {
+        let kind_of = |name: &str| {
+            flag::find(name)
+                .map(|flag| flag.kind)
+                .or_else(|| obsolete::find(name))
+        };
+        let arguments = arguments::split(args, Syntax::Go, kind_of)?;
         let mut settings = Settings::default();
-        let mut args = args.into_iter();
-        while let Some(arg) = args.next() {
-            let Some(text) = arg
-                .strip_prefix("--")
-                .or_else(|| arg.strip_prefix('-'))
-                .filter(|text| !text.is_empty())
-            else {
-                let stray = if arg == "--" {
-                    args.collect()
-                } else {
-                    std::iter::once(arg).chain(args).collect()
-                };
-                return Ok((settings, stray));
+        for (name, value) in arguments.flags {
+            let result = match flag::find(&name) {
+                Some(flag) => settings.set(flag, &value),
+                // Only etcd 3.5 has the flag, and it then runs no member.
+                None if name == "proxy" && value != "off" => Err(
+                    "Quorate has no proxy for the v2 API; use quorate grpc-proxy or quorate gateway".into(),
+                ),
+                None => {
+                    settings.ignored.push(format!("flag --{name}"));
+                    Ok(())
+                }
             };
-            let (name, inline) = match text.split_once('=') {
-                Some((name, value)) => (name, Some(value.to_owned())),
-                None => (text, None),
-            };
-            match name {
-                "help" => return Err(UsageError::Help),
-                "h" => return Err(UsageError::ShortHelp),
-                _ => {}
+            if let Err(reason) = result {
+                let flag = name;
+                return Err(UsageError::InvalidValue { flag, value, reason });
             }
-            if IGNORED.contains(&name) {
-                settings.ignored.push(format!("flag --{name}"));
-                continue;
-            }
-            let flag = flag::find(name).ok_or_else(|| UsageError::UnknownFlag(name.to_owned()))?;
-            let value = match inline {
-                Some(value) => value,
-                None if flag.kind == Kind::Bool => "true".to_owned(),
-                None => args
-                    .next()
-                    .ok_or_else(|| UsageError::MissingValue(name.to_owned()))?,
-            };
-            settings.set(flag, value)?;
+            settings.arguments.push(name);
         }
-        Ok((settings, Vec::new()))
+        Ok((settings, arguments.words))
     }
 
     /// Adds `ETCD_…` variables. A flag that the command line sets must not be set again here.
@@ -100,26 +95,43 @@ impl Settings {
         &mut self,
         variables: impl IntoIterator<Item = (String, String)>,
     ) -> Result<(), SettingsError> {
+        let mut variables: Vec<_> = variables.into_iter().collect();
+        // The first value counts, and a current name overrides an old one.
+        variables.sort_by_key(|(variable, _)| variable.starts_with("ETCD_EXPERIMENTAL_"));
         for (variable, value) in variables {
-            let Some(name) = variable.strip_prefix("ETCD_") else {
-                continue;
-            };
-            if value.is_empty() || name == "UNSUPPORTED_ARCH" {
+            if !variable.starts_with("ETCD_") || value.is_empty() || variable == "ETCD_UNSUPPORTED_ARCH" {
                 continue;
             }
-            let name = name.to_lowercase().replace('_', "-");
+            let name = flag_name(&variable).unwrap_or_default();
             let Some(flag) = flag::find(&name).filter(|flag| flag.name != "version") else {
-                self.unknown_environment.push(variable);
+                match obsolete::find(&name) {
+                    Some(_) => self.ignored.push(format!("environment variable {variable}")),
+                    None => self.unknown_environment.push(variable),
+                }
                 continue;
             };
-            if self.values.contains_key(flag.name) {
+            if self.arguments.contains(&name) {
                 return Err(SettingsError(format!(
                     "conflicting environment variable {variable:?} is shadowed by corresponding command-line flag \
                      (either unset environment variable or disable flag)"
                 )));
             }
-            self.set(flag, value)
-                .map_err(|error| SettingsError(format!("environment variable {variable}: {error}")))?;
+            // Most versions of etcd know only one of the two names.
+            if self.is_set(flag.name) {
+                self.warnings.push(format!(
+                    "environment variable {variable} is ignored: --{} is also set under another name",
+                    flag.name
+                ));
+            } else if flag.name == "v2-deprecation" {
+                self.insert(flag, flag.default.to_owned());
+            } else if let Err(reason) = self.set(flag, &value) {
+                let error = UsageError::InvalidValue {
+                    flag: name,
+                    value,
+                    reason,
+                };
+                return Err(SettingsError(format!("environment variable {variable}: {error}")));
+            }
         }
         Ok(())
     }
@@ -129,16 +141,48 @@ impl Settings {
         config_file::parse(text)
     }
 
-    fn set(&mut self, flag: &'static Flag, value: String) -> Result<(), UsageError> {
-        if let Err(reason) = value::check(flag, &value) {
-            return Err(UsageError::InvalidValue {
-                flag: flag.name.to_owned(),
-                value,
-                reason,
-            });
+    /// Reads the bytes of a configuration file: UTF-8, or UTF-16 with a byte order mark.
+    pub fn from_file(bytes: &[u8]) -> Result<Settings, SettingsError> {
+        config_file::parse(&config_file::decode(bytes).map_err(SettingsError)?)
+    }
+
+    /// Checks and sets a value. The error is the reason.
+    pub(crate) fn set(&mut self, flag: &'static Flag, given: &str) -> Result<(), String> {
+        let name = flag.name;
+        let mut value = value::normalize(flag, given)?;
+        let is_number = matches!(flag.kind, Kind::Unsigned | Kind::Signed);
+        if is_number && value::integer(given, false).is_some_and(|decimal| decimal.to_string() != value) {
+            self.warnings.push(format!(
+                "{name}: as in etcd, the leading zero makes {given} an octal number, which is {value}"
+            ));
+        }
+        if name == "metrics" && !given.is_empty() && given != value {
+            self.warnings.push(format!(
+                "metrics: {given:?} is neither basic nor extensive; using {value}"
+            ));
+        }
+        // In etcd, an empty list of URLs changes nothing.
+        if value.is_empty() && name.ends_with("-urls") {
+            value = self.text(flag).to_owned();
+        }
+        // etcd adds the gates to those of an earlier flag.
+        if let Some(earlier) = self.values.get(name).filter(|_| name == "feature-gates") {
+            value = format!("{earlier},{value}");
         }
         self.insert(flag, value);
         Ok(())
+    }
+
+    /// Lets a file set `listen-client-urls` alone. etcd demands the advertised URLs only with flags and variables.
+    pub(crate) fn allow_default_advertise_url(&mut self) {
+        let advertise = "advertise-client-urls";
+        if self.is_set("listen-client-urls") && !self.is_set(advertise) {
+            let default = self.values().advertise_client_urls.join(",");
+            self.warnings.push(format!(
+                "{advertise} is missing although listen-client-urls is set; using its default"
+            ));
+            self.values.insert(advertise, default);
+        }
     }
 
     /// Sets a value that has been checked.
@@ -146,8 +190,33 @@ impl Settings {
         self.values.insert(flag.name, value);
     }
 
-    /// Returns the value of a flag, or its default. Panics if the flag does not exist, because names are literals in
-    /// our code.
+    /// Returns the values of all flags, with their types.
+    pub fn values(&self) -> Values {
+        let mut values = Values::new(|name| self.values.get(name).map(String::as_str));
+        for (name, field) in [
+            ("client-cert-allowed-cn", &mut values.client_cert_allowed_cn),
+            ("peer-cert-allowed-cn", &mut values.peer_cert_allowed_cn),
+        ] {
+            // Split at its comma, a common name would admit two others.
+            if let Some(items) = self.lists.get(name) {
+                *field = items.iter().filter(|item| !item.is_empty()).cloned().collect();
+            }
+        }
+        values
+    }
+
+    /// Returns the value of a flag, or its default.
+    pub(crate) fn text(&self, flag: &Flag) -> &str {
+        self.values.get(flag.name).map_or(flag.default, String::as_str)
+    }
+
+    /// Returns the names of the flags on the command line.
+    pub(crate) fn arguments(&self) -> &[String] {
+        &self.arguments
+    }
+
+    /// Returns the value of a flag, or its default. Panics if the flag does not exist; with [`Settings::values`], the
+    /// compiler checks the name.
     pub fn get(&self, name: &str) -> &str {
         match self.values.get(name) {
             Some(value) => value,
@@ -174,6 +243,13 @@ impl Settings {
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.values.iter().map(|(name, value)| (*name, value.as_str()))
     }
+}
+
+/// Returns the name of the flag that a variable stands for. As in etcd, the variable must be in capitals.
+pub(crate) fn flag_name(variable: &str) -> Option<String> {
+    let name = variable.strip_prefix("ETCD_")?;
+    let is_exact = !name.contains(|letter: char| letter.is_lowercase() || letter == '-');
+    is_exact.then(|| name.to_lowercase().replace('_', "-"))
 }
 
 #[cfg(test)]
@@ -207,10 +283,9 @@ mod tests {
             message("--snapshot-count=many"),
             r#"invalid value "many" for flag -snapshot-count: must be a whole number"#
         );
-        assert_eq!(
-            message("--v2-deprecation not-yet"),
-            r#"invalid value "not-yet" for flag -v2-deprecation: invalid value "not-yet""#
-        );
+        let start = r#"invalid value "not-yet" for flag -v2-deprecation: invalid value "not-yet""#;
+        assert!(message("--v2-deprecation not-yet").starts_with(start));
+        assert!(message("--proxy on").contains("no proxy for the v2 API"));
         assert_eq!(
             args("--pre-vote false").unwrap().1,
             ["false"],
@@ -234,5 +309,32 @@ mod tests {
                 .0
                 .contains("shadowed")
         );
+    }
+
+    #[test]
+    fn flags_and_variables_of_etcd_3_5_are_accepted() {
+        let line = "--enable-v2 --proxy off --proxy-read-timeout 0 -v=2 --experimental-max-learners 3";
+        let (mut settings, stray) = args(line).unwrap();
+        let variables = [
+            ("ETCD_ENABLE_V2", "true"),
+            ("ETCD_MAX_LEARNERS", "4"),
+            ("ETCD_name", "x"),
+        ];
+        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        settings.add_environment(variables).unwrap();
+        assert_eq!((stray.len(), settings.ignored.len()), (0, 5));
+        assert_eq!(settings.unknown_environment, ["ETCD_name"]);
+        assert!(settings.warnings[0].contains("ETCD_MAX_LEARNERS is ignored"));
+        let values = settings.values();
+        assert_eq!((values.max_learners, &*values.name), (3, "default"));
+    }
+
+    #[test]
+    fn repeated_flags_combine_as_in_etcd() {
+        let line =
+            "--feature-gates A=true --feature-gates B=true --listen-peer-urls http://a:1 --listen-peer-urls=";
+        let values = args(line).unwrap().0.values();
+        assert_eq!(values.feature_gates, "A=true,B=true");
+        assert_eq!(values.listen_peer_urls, ["http://a:1"]);
     }
 }

@@ -1,5 +1,7 @@
 //! TLS settings: certificate files of each listener, and checks for contradictions.
 
+use crate::address::Address;
+use crate::flag::Values;
 use crate::settings::{Settings, SettingsError};
 use crate::value;
 use std::path::PathBuf;
@@ -27,62 +29,100 @@ pub struct TlsEndpointConfig {
     pub skip_san_verification: bool,
 }
 
-/// Names of the flags for one [`TlsEndpointConfig`].
-struct FlagNames {
-    certificate: &'static str,
-    key: &'static str,
-    client_certificate: &'static str,
-    client_key: &'static str,
-    trusted_ca: &'static str,
-    client_auth: &'static str,
-    crl: &'static str,
-    common_names: &'static str,
-    hostnames: &'static str,
-    auto: &'static str,
+/// The flags for one [`TlsEndpointConfig`].
+struct EndpointFlags<'a> {
+    certificate: (&'a str, &'a str),
+    client_certificate: (&'a str, &'a str),
+    trusted_ca: &'a str,
+    client_auth: bool,
+    crl: &'a str,
+    common_names: &'a [String],
+    hostnames: &'a [String],
+    auto: bool,
+    skip_san_verification: bool,
 }
 
-const CLIENT: FlagNames = FlagNames {
-    certificate: "cert-file",
-    key: "key-file",
-    client_certificate: "client-cert-file",
-    client_key: "client-key-file",
-    trusted_ca: "trusted-ca-file",
-    client_auth: "client-cert-auth",
-    crl: "client-crl-file",
-    common_names: "client-cert-allowed-cn",
-    hostnames: "client-cert-allowed-hostname",
-    auto: "auto-tls",
-};
+impl EndpointFlags<'_> {
+    fn client(values: &Values) -> EndpointFlags<'_> {
+        EndpointFlags {
+            certificate: (&values.cert_file, &values.key_file),
+            client_certificate: (&values.client_cert_file, &values.client_key_file),
+            trusted_ca: &values.trusted_ca_file,
+            client_auth: values.client_cert_auth,
+            crl: &values.client_crl_file,
+            common_names: &values.client_cert_allowed_cn,
+            hostnames: &values.client_cert_allowed_hostname,
+            auto: values.auto_tls,
+            skip_san_verification: false,
+        }
+    }
 
-const PEER: FlagNames = FlagNames {
-    certificate: "peer-cert-file",
-    key: "peer-key-file",
-    client_certificate: "peer-client-cert-file",
-    client_key: "peer-client-key-file",
-    trusted_ca: "peer-trusted-ca-file",
-    client_auth: "peer-client-cert-auth",
-    crl: "peer-crl-file",
-    common_names: "peer-cert-allowed-cn",
-    hostnames: "peer-cert-allowed-hostname",
-    auto: "peer-auto-tls",
-};
+    fn peer(values: &Values) -> EndpointFlags<'_> {
+        EndpointFlags {
+            certificate: (&values.peer_cert_file, &values.peer_key_file),
+            client_certificate: (&values.peer_client_cert_file, &values.peer_client_key_file),
+            trusted_ca: &values.peer_trusted_ca_file,
+            client_auth: values.peer_client_cert_auth,
+            crl: &values.peer_crl_file,
+            common_names: &values.peer_cert_allowed_cn,
+            hostnames: &values.peer_cert_allowed_hostname,
+            auto: values.peer_auto_tls,
+            skip_san_verification: values.peer_skip_client_san_verification,
+        }
+    }
+}
 
 impl Security {
     /// Reads the flags. The errors are etcd's.
     pub fn new(settings: &Settings) -> Result<Security, SettingsError> {
+        Security::read(&settings.values(), |_, error| Err(error))
+    }
+
+    /// Reads the flags. As in etcd, a contradiction is an error only if these connections use TLS.
+    pub(crate) fn of_member(values: &Values, warnings: &mut Vec<String>) -> Result<Security, SettingsError> {
+        let any_tls = |lists: &[&Vec<String>]| {
+            let mut urls = lists.iter().copied().flatten();
+            urls.any(|url| Address::parse(url).is_ok_and(|url| url.scheme.is_tls()))
+        };
+        let client_urls = [
+            &values.listen_client_urls,
+            &values.listen_client_http_urls,
+            &values.listen_metrics_urls,
+        ];
+        let clients_use_tls = any_tls(&client_urls);
+        // A certificate is also for outgoing connections.
+        let peers_use_tls = any_tls(&[&values.listen_peer_urls, &values.initial_advertise_peer_urls])
+            || !(values.peer_cert_file.is_empty() && values.peer_key_file.is_empty())
+            || !values.peer_trusted_ca_file.is_empty();
+        Security::read(values, |is_peer, error| {
+            let uses_tls = if is_peer { peers_use_tls } else { clients_use_tls };
+            if uses_tls {
+                return Err(error);
+            }
+            warnings.push(format!("ignoring TLS settings that no URL uses: {error}"));
+            Ok(TlsEndpointConfig::default())
+        })
+    }
+
+    /// Calls `recover` with an error in the settings for peers (`true`) or for clients.
+    fn read(
+        values: &Values,
+        mut recover: impl FnMut(bool, SettingsError) -> Result<TlsEndpointConfig, SettingsError>,
+    ) -> Result<Security, SettingsError> {
         let protocol = Protocol::new(
-            settings.get("tls-min-version"),
-            settings.get("tls-max-version"),
-            &value::list(settings.get("cipher-suites")),
+            &values.tls_min_version,
+            &values.tls_max_version,
+            &values.cipher_suites,
         )
         .map_err(|error| SettingsError(error.to_string()))?;
-        let mut peer = endpoint(settings, &PEER, &protocol)?;
-        peer.skip_san_verification =
-            value::boolean(settings.get("peer-skip-client-san-verification")).unwrap_or_default();
         Ok(Security {
-            client: endpoint(settings, &CLIENT, &protocol)?,
-            peer,
-            self_signed_years: settings.get("self-signed-cert-validity").parse().unwrap_or(1),
+            peer: endpoint(&EndpointFlags::peer(values), &protocol).or_else(|error| recover(true, error))?,
+            client: endpoint(&EndpointFlags::client(values), &protocol)
+                .or_else(|error| recover(false, error))?,
+            self_signed_years: match values.self_signed_cert_validity.try_into() {
+                Ok(0) | Err(_) => 1,
+                Ok(years) => years,
+            },
         })
     }
 }
@@ -117,32 +157,24 @@ impl TlsEndpointConfig {
     }
 }
 
-fn endpoint(
-    settings: &Settings,
-    names: &FlagNames,
-    protocol: &Protocol,
-) -> Result<TlsEndpointConfig, SettingsError> {
-    let flag = |name| value::boolean(settings.get(name)).unwrap_or_default();
-    let file = |name| {
-        Some(settings.get(name))
-            .filter(|path| !path.is_empty())
-            .map(PathBuf::from)
-    };
-    let texts = |name| value::list(settings.get(name));
-    let pair = |certificate, key, wrong: fn(&str, &str) -> String| match (file(certificate), file(key)) {
+fn endpoint(flags: &EndpointFlags, protocol: &Protocol) -> Result<TlsEndpointConfig, SettingsError> {
+    let pair = |(certificate, key), wrong: fn(&str, &str) -> String| match (
+        value::path(certificate),
+        value::path(key),
+    ) {
         (None, None) => Ok(None),
         (Some(certificate), Some(key)) => Ok(Some(KeyPairPaths { certificate, key })),
-        _ => Err(SettingsError(wrong(settings.get(certificate), settings.get(key)))),
+        _ => Err(SettingsError(wrong(certificate, key))),
     };
-    let certificate = pair(names.certificate, names.key, |certificate, key| {
+    let certificate = pair(flags.certificate, |certificate, key| {
         format!("KeyFile and CertFile must both be present[key: {key}, cert: {certificate}]")
     })?;
-    let client_certificate = pair(names.client_certificate, names.client_key, |certificate, key| {
+    let client_certificate = pair(flags.client_certificate, |certificate, key| {
         format!(
             "ClientKeyFile and ClientCertFile must both be present or both absent: key: {key}, cert: {certificate}]"
         )
     })?;
-    let allowed = match (texts(names.common_names), texts(names.hostnames)) {
+    let allowed = match (flags.common_names.to_vec(), flags.hostnames.to_vec()) {
         (common_names, hostnames) if !common_names.is_empty() && !hostnames.is_empty() => {
             return Err(SettingsError(format!(
                 "AllowedCNs and AllowedHostnames are mutually exclusive (cns={common_names:?}, hostnames={hostnames:?})"
@@ -156,15 +188,15 @@ fn endpoint(
         tls: Options {
             certificate,
             client_certificate,
-            trusted_ca: file(names.trusted_ca),
-            require_certificate: flag(names.client_auth),
-            crl: file(names.crl),
+            trusted_ca: value::path(flags.trusted_ca),
+            require_certificate: flags.client_auth,
+            crl: value::path(flags.crl),
             allowed,
             insecure_skip_verify: false,
             protocol: protocol.clone(),
         },
-        auto: flag(names.auto),
-        skip_san_verification: false,
+        auto: flags.auto,
+        skip_san_verification: flags.skip_san_verification,
     })
 }
 

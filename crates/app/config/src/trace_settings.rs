@@ -1,7 +1,6 @@
 //! Settings of distributed tracing.
 
 use crate::settings::{Settings, SettingsError};
-use crate::value;
 
 /// Every request is traced.
 const SAMPLING_RATE_MAX: u32 = 1_000_000;
@@ -22,16 +21,16 @@ pub struct Tracing {
 impl Tracing {
     /// Returns `None` if tracing is disabled. Like etcd, does not check the other settings then.
     pub fn from_settings(settings: &Settings) -> Result<Option<Tracing>, SettingsError> {
-        let text = |name: &str| settings.get(name).to_owned();
-        if value::boolean(settings.get("enable-distributed-tracing")) != Some(true) {
+        let values = settings.values();
+        if !values.enable_distributed_tracing {
             return Ok(None);
         }
-        let rate = settings.get("distributed-tracing-sampling-rate");
-        let rate = rate.parse().ok().filter(|rate| *rate <= SAMPLING_RATE_MAX);
+        let rate = u32::try_from(values.distributed_tracing_sampling_rate).ok();
+        let rate = rate.filter(|rate| *rate <= SAMPLING_RATE_MAX);
         Ok(Some(Tracing {
-            address: text("distributed-tracing-address"),
-            service_name: text("distributed-tracing-service-name"),
-            instance_id: Some(text("distributed-tracing-instance-id")).filter(|id| !id.is_empty()),
+            address: values.distributed_tracing_address.clone(),
+            service_name: values.distributed_tracing_service_name.clone(),
+            instance_id: Some(values.distributed_tracing_instance_id.clone()).filter(|id| !id.is_empty()),
             sampling_rate: rate.ok_or_else(|| {
                 SettingsError(format!(
                     "--distributed-tracing-sampling-rate must be between 0 and {SAMPLING_RATE_MAX}"

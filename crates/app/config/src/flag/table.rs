@@ -1,32 +1,7 @@
 //! The table of flags, most important first. Names, defaults and file keys are etcd's (etcd server/embed/config.go), so
 //! that a unit file written for etcd starts Quorate; groups and descriptions are ours.
 
-use super::Kind::{Bool, Duration, List, Signed, Text, Unsigned, Word};
-use super::{Flag, Support};
-
-macro_rules! flags {
-    ($($group:literal {
-        $($name:literal $kind:expr, $value:literal, $default:literal $(at $key:literal)? => $support:ident, $help:literal;)*
-    })*) => {
-        /// All flags, group by group, in the order in which help prints them.
-        pub const FLAGS: &[Flag] = &[
-            $($(Flag {
-                name: $name,
-                group: $group,
-                kind: $kind,
-                value: $value,
-                default: $default,
-                key: flags!(@key $name $($key)?),
-                support: Support::$support,
-                help: $help,
-            },)*)*
-        ];
-    };
-    (@key $name:literal) => { $name };
-    (@key $name:literal $key:literal) => { $key };
-}
-
-flags! {
+crate::flags! {
     "Member" {
         "name" Text, "NAME", "default" => Full,
             "Name of this member, also in --initial-cluster";
@@ -42,6 +17,8 @@ flags! {
             "URLs that members should use";
         "config-file" Text, "FILE", "" at "" => Full,
             "Read settings from this YAML file instead of flags";
+        "strict-config" Bool, "", "false" => Full,
+            "Do not start if a setting causes a warning";
         "version" Bool, "", "false" at "" => Full,
             "Print the version and exit";
     }
@@ -55,7 +32,7 @@ flags! {
             "Text that keeps two clusters apart";
         "strict-reconfig-check" Bool, "", "true" => Full,
             "Reject member changes that risk the quorum";
-        "max-learners" Unsigned, "N", "1" => Full,
+        "max-learners" Signed, "N", "1" => Full,
             "Most learners at the same time";
         "target-voters" Unsigned, "N", "0" => Full,
             "Replace lost members to keep N voters; 0: never";
@@ -220,7 +197,7 @@ flags! {
             "Send spans of requests to an OpenTelemetry collector";
         "distributed-tracing-address" Text, "HOST:PORT", "localhost:4317" => Full,
             "Collector, which must accept OTLP over gRPC";
-        "distributed-tracing-sampling-rate" Unsigned, "N", "0" => Full,
+        "distributed-tracing-sampling-rate" Signed, "N", "0" => Full,
             "Requests to trace per million [as clients decide]";
         "distributed-tracing-service-name" Text, "NAME", "etcd" => Full,
             "Service name, the same for all members";
@@ -282,7 +259,7 @@ flags! {
             "History to keep: 8 (hours), 30m, or revisions [all]";
         "auto-compaction-mode" Word(&["periodic", "revision"]), "", "periodic" => Full,
             "Keep a time, or a number of revisions";
-        "compaction-batch-limit" Unsigned, "N", "0" => Full,
+        "compaction-batch-limit" Signed, "N", "0" => Full,
             "Revisions to delete between pauses [1000]";
         "compaction-sleep-interval" Duration, "TIME", "0s" => Full,
             "Length of a pause [10ms]";

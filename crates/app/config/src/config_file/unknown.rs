@@ -1,0 +1,159 @@
+//! Keys that set nothing. etcd ignores them. Here they cause a warning, or an error if a security setting would be lost.
+
+use super::yaml::{Entry, Node};
+use super::{STRUCTURED_KEYS, join, text_of};
+use crate::flag::{self, FLAGS, Flag};
+use crate::settings::Settings;
+use crate::{suggest, value};
+
+/// Starts of the keys and groups that protect a member or its data.
+const SECURITY_KEYS: &[&str] = &[
+    "audit",
+    "auth-token",
+    "backup.encryption-key-file",
+    "bcrypt-cost",
+    "cipher-suites",
+    "client-transport-security",
+    "cors",
+    "discovery-config.client.auth",
+    "discovery-config.client.secure",
+    "host-whitelist",
+    "peer-transport-security",
+    "tls-",
+];
+
+/// Words that mark a key as a security setting, however far it is from every known one.
+const SECURITY_WORDS: &[&str] = &[
+    "audit",
+    "auth",
+    "authentication",
+    "ca",
+    "cacert",
+    "cert",
+    "certificate",
+    "certs",
+    "cipher",
+    "ciphers",
+    "cors",
+    "crl",
+    "encryption",
+    "jwt",
+    "security",
+    "ssl",
+    "tls",
+    "whitelist",
+];
+
+/// Returns the warning about an unknown entry of a group, or the error. `settings` has all known keys of the file.
+pub fn judge(group: &str, entry: &Entry, settings: &Settings) -> Result<Option<String>, String> {
+    let meant = meant(group, &entry.key);
+    if entry.is_template && meant.is_none() && group.is_empty() {
+        return Ok(None);
+    }
+    let hint = match (meant, flag::find(&entry.key)) {
+        (_, Some(flag)) if flag.key.is_empty() => format!("; --{} works only as a flag", flag.name),
+        (Some(key), _) => hint(group, key),
+        (None, _) => {
+            let near = suggest::closest(&join(group, &entry.key), keys());
+            near.map(|key| hint(group, key)).unwrap_or_default()
+        }
+    };
+    let place = if group.is_empty() { "" } else { ": " };
+    let message = entry.message(format!("{group}{place}unknown key {:?}{hint}", entry.key));
+    match loses_security(group, entry, settings) {
+        false => Ok(Some(format!("{message} (it is ignored)"))),
+        true => Err(format!(
+            "{message} (it looks like a security setting, and the member would run without it; correct or remove it)"
+        )),
+    }
+}
+
+fn hint(group: &str, key: &str) -> String {
+    match key.strip_prefix(group).and_then(|rest| rest.strip_prefix('.')) {
+        Some(inside) => format!("; did you mean {inside:?}?"),
+        None if group.is_empty() || key.contains('.') => format!("; did you mean {key:?}?"),
+        None => format!("; did you mean {key:?}, without indentation?"),
+    }
+}
+
+/// Returns whether the member is less protected if it ignores this entry.
+pub fn loses_security(group: &str, entry: &Entry, settings: &Settings) -> bool {
+    let meant = meant(group, &entry.key);
+    let is_security = match meant {
+        Some(key) => is_security_key(key),
+        None => is_security_key(group) || words(&entry.key).any(|word| SECURITY_WORDS.contains(&&*word)),
+    };
+    match (&entry.value, meant.and_then(flag::find_key)) {
+        (Node::Map(entries), _) => {
+            // An unknown group with the word `tls` makes its unknown keys security settings.
+            let fallback = if is_security { SECURITY_KEYS[0] } else { "" };
+            let group = meant.unwrap_or(fallback);
+            entries.iter().any(|entry| loses_security(group, entry, settings))
+        }
+        (value, Some(flag)) => is_security && !is_empty(value) && !has_value(flag, value, settings),
+        (value, None) => is_security && !is_empty(value) && !is_false(value),
+    }
+}
+
+fn is_security_key(key: &str) -> bool {
+    SECURITY_KEYS.iter().any(|start| key.starts_with(start))
+}
+
+fn is_empty(value: &Node) -> bool {
+    match value {
+        Node::Null => true,
+        Node::Scalar { text, .. } => text.is_empty(),
+        Node::List(items) => items.is_empty(),
+        Node::Map(entries) => entries.is_empty(),
+    }
+}
+
+fn is_false(value: &Node) -> bool {
+    matches!(value, Node::Scalar { text, .. } if super::boolean(text) == Some(false))
+}
+
+fn has_value(flag: &'static Flag, value: &Node, settings: &Settings) -> bool {
+    let current = settings.text(flag);
+    text_of(flag, value).is_ok_and(|text| {
+        text == current || value::boolean(&text).is_some_and(|given| value::boolean(current) == Some(given))
+    })
+}
+
+/// Returns all keys and groups.
+fn keys() -> impl Iterator<Item = &'static str> {
+    let keys = FLAGS.iter().map(|flag| flag.key).filter(|key| !key.is_empty());
+    keys.chain(STRUCTURED_KEYS.iter().map(|(key, _)| *key))
+        .flat_map(|key| key.match_indices('.').map(|(end, _)| &key[..end]).chain([key]))
+}
+
+/// Returns the key or group that is almost certainly meant: one with other separators, a typo, or another place.
+fn meant(group: &str, given: &str) -> Option<&'static str> {
+    let given = letters(given);
+    let given = given.strip_prefix("etcd").unwrap_or(&given);
+    let typos_max = (given.len() / 4).min(2);
+    let leaves = keys().map(|key| (key.rsplit('.').next().unwrap_or(key), key));
+    let names = FLAGS.iter().map(|flag| (flag.name, flag.key));
+    let whole = keys().map(|key| (key, key));
+    let candidates = leaves.chain(names).chain(whole).filter_map(|(spelling, key)| {
+        let typos = strsim::damerau_levenshtein(given, &letters(spelling));
+        let is_elsewhere = key.rsplit_once('.').map_or("", |(parent, _)| parent) != group;
+        // Short words such as `key` and `users` say little outside their group.
+        let is_vague = is_elsewhere && spelling != key && !spelling.contains(['-', '.']);
+        (typos <= typos_max && !is_vague && !key.is_empty()).then_some(((typos, is_elsewhere), key))
+    });
+    candidates.min_by_key(|(rank, _)| *rank).map(|(_, key)| key)
+}
+
+/// Returns the letters and digits in lower case.
+fn letters(key: &str) -> String {
+    words(key).collect()
+}
+
+/// Splits at separators and where a capital follows a small letter.
+fn words(key: &str) -> impl Iterator<Item = String> {
+    let parts = key.split(|letter: char| !letter.is_ascii_alphanumeric());
+    let same_word = |a: &u8, b: &u8| !(a.is_ascii_lowercase() && b.is_ascii_uppercase());
+    parts
+        .flat_map(move |part| part.as_bytes().chunk_by(same_word))
+        .map(|word| String::from_utf8_lossy(word).to_ascii_lowercase())
+}

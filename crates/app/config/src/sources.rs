@@ -1,0 +1,179 @@
+//! Combines the command line, the environment and the configuration file, as etcd does.
+
+use crate::address::Address;
+use crate::config::Config;
+use crate::default_host;
+use crate::discover::DEFAULT_INITIAL_CLUSTER;
+use crate::flag;
+use crate::settings::{Settings, SettingsError, flag_name};
+use std::net::{IpAddr, SocketAddr};
+
+/// Returns the configuration of a member with these flags and variables. Reads the file that they name.
+pub fn load(
+    mut flags: Settings,
+    environment: impl IntoIterator<Item = (String, String)>,
+) -> Result<Config, SettingsError> {
+    let variables = environment.into_iter();
+    let variables: Vec<_> = variables.filter(|(name, _)| name != "ETCD_VERSION").collect();
+    let file = match flags.values().config_file {
+        file if file.is_empty() => (variables.iter())
+            .find(|(name, _)| name == "ETCD_CONFIG_FILE")
+            .map_or(file, |(_, value)| value.clone()),
+        file => file,
+    };
+    let mut settings = match &*file {
+        "" => flags.add_environment(variables).map(|()| flags)?,
+        file => from_file(file, flags, variables)?,
+    };
+    advertise_default_host(&mut settings, default_host::find);
+    Config::from_settings(&settings)
+}
+
+/// Reads a file. It replaces all flags and variables, except the request for the strict mode.
+fn from_file(
+    file: &str,
+    mut flags: Settings,
+    variables: Vec<(String, String)>,
+) -> Result<Settings, SettingsError> {
+    let bytes = std::fs::read(file)
+        .map_err(|error| SettingsError(format!("cannot read the configuration file {file:?}: {error}")))?;
+    let place = format!("configuration file {file:?}");
+    let mut settings =
+        Settings::from_file(&bytes).map_err(|error| SettingsError(format!("{place}: {error}")))?;
+    for warning in &mut settings.warnings {
+        *warning = format!("{place}: {warning}");
+    }
+    let is_ignored =
+        |name: &str| flag::find(name).is_some() && !["config-file", "strict-config"].contains(&name);
+    // The values are left out, because one of them may be a password.
+    let arguments = flags.arguments().iter().filter(|name| is_ignored(name));
+    let mut ignored: Vec<String> = arguments.map(|name| format!("--{name}")).collect();
+    for (variable, value) in variables.into_iter().filter(|(_, value)| !value.is_empty()) {
+        match flag_name(&variable) {
+            Some(name) if is_ignored(&name) => ignored.push(variable),
+            Some(name) if name == "strict-config" => flags.add_environment([(variable, value)])?,
+            _ => {}
+        }
+    }
+    if !ignored.is_empty() {
+        settings.warnings.push(format!(
+            "the {place} overrides all flags and environment variables; ignoring {}",
+            ignored.join(", ")
+        ));
+    }
+    if let Some(strict) = flag::find("strict-config").filter(|_| flags.values().strict_config) {
+        settings.insert(strict, "true".to_owned());
+    }
+    Ok(settings)
+}
+
+/// Replaces `localhost` in the default of an advertised URL by the machine's address, if the member listens on `0.0.0.0`
+/// (etcd server/embed/config.go).
+fn advertise_default_host(settings: &mut Settings, find_host: impl Fn() -> Option<IpAddr>) {
+    let values = settings.values();
+    let has_listed_peers = !["", DEFAULT_INITIAL_CLUSTER].contains(&&*values.initial_cluster);
+    for (name, listen) in [
+        ("initial-advertise-peer-urls", &values.listen_peer_urls),
+        ("advertise-client-urls", &values.listen_client_urls),
+    ] {
+        let Some(flag) = flag::find(name) else { continue };
+        let must_stay = match name {
+            // Another URL would contradict the list.
+            "initial-advertise-peer-urls" => {
+                has_listed_peers && values.initial_cluster.contains(flag.default)
+            }
+            // The missing flag is an error.
+            _ => !settings.is_set(name),
+        };
+        let first = listen.iter().min().and_then(|url| Address::parse(url).ok());
+        if let Some(first) = first.filter(|url| url.host == "0.0.0.0")
+            && settings.text(flag) == flag.default
+            && !must_stay
+            && let Some(host) = find_host()
+        {
+            settings.insert(flag, format!("http://{}", SocketAddr::new(host, first.port)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn flags(line: &str) -> Settings {
+        Settings::from_args(line.split_whitespace().map(str::to_owned))
+            .unwrap()
+            .0
+    }
+
+    fn with_file(text: &str, line: &str, variables: &[(&str, &str)]) -> Result<Config, SettingsError> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let variables = variables
+            .iter()
+            .map(|(name, value)| (name.to_string(), value.to_string()));
+        load(
+            flags(&format!("--config-file {} {line}", file.path().display())),
+            variables,
+        )
+    }
+
+    #[test]
+    fn flags_and_variables_that_a_file_overrides_are_named() {
+        let variables = [
+            ("ETCD_DISCOVERY_PASSWORD", "secret"),
+            ("ETCD_PORT", "1"),
+            ("ETCD_CORS", ""),
+        ];
+        let config = with_file("name: a", "--name b --pre-vote=false", &variables).unwrap();
+        assert_eq!((&*config.name, config.pre_vote), ("a", true));
+        let end = "ignoring --name, --pre-vote, ETCD_DISCOVERY_PASSWORD";
+        assert!(
+            matches!(&config.warnings[..], [only] if only.ends_with(end)),
+            "{:?}",
+            config.warnings
+        );
+    }
+
+    #[test]
+    fn the_strict_mode_applies_to_a_file_from_every_source() {
+        assert_eq!(with_file("nmae: a", "", &[]).unwrap().warnings.len(), 1);
+        assert!(with_file("name: a", "--strict-config", &[]).is_ok());
+        for result in [
+            with_file("nmae: a", "--strict-config", &[]),
+            with_file("nmae: a", "", &[("ETCD_STRICT_CONFIG", "true")]),
+            with_file("nmae: a\nstrict-config: true", "", &[]),
+        ] {
+            let error = result.unwrap_err().0;
+            assert!(
+                error.contains(r#"line 1: unknown key "nmae"; did you mean "name"?"#),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_member_on_all_addresses_advertises_that_of_the_machine() {
+        let advertised = |line: &str| {
+            let mut settings = flags(line);
+            advertise_default_host(&mut settings, || Some([192, 0, 2, 7].into()));
+            let values = settings.values();
+            [values.initial_advertise_peer_urls, values.advertise_client_urls].concat()
+        };
+        let line = "--listen-peer-urls http://0.0.0.0:1 --listen-client-urls http://0.0.0.0:2";
+        assert_eq!(
+            advertised(&format!("{line} --advertise-client-urls http://localhost:2379")),
+            ["http://192.0.2.7:1", "http://192.0.2.7:2"]
+        );
+        assert_eq!(
+            advertised(&format!(
+                "{line} --advertise-client-urls http://a:2 --initial-cluster a=http://localhost:2380"
+            )),
+            ["http://localhost:2380", "http://a:2"]
+        );
+        assert_eq!(
+            advertised("--listen-peer-urls http://127.0.0.1:1")[0],
+            "http://localhost:2380"
+        );
+    }
+}
