@@ -125,9 +125,11 @@ pub(super) fn has_key(build: &Build, key: &str) -> Result<bool> {
             .fold(empty, |value, name| json!({ name: value }))
             .to_string();
         // JSON is YAML. Written as text, because the order of the keys matters.
-        std::fs::write(&file, format!("{},\"{END}\":1}}", &setting[..setting.len() - 1]))?;
+        // The releases stop at the first unknown key. Later versions stop in the strict mode, and name all of them.
+        let start = &setting[..setting.len() - 1];
+        std::fs::write(&file, format!("{start},\"{END}\":1,\"strict-config\":true}}"))?;
         let (_, output) = build.run("quorate", &["--config-file".as_ref(), file.path().as_os_str()])?;
-        if output.contains(END) {
+        if output.contains(END) && output.matches("unknown key").count() <= 1 {
             return Ok(true);
         }
     }

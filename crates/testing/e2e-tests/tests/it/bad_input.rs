@@ -53,12 +53,12 @@ fn invalid_flags_are_reported() {
 }
 
 #[test]
-fn unknown_config_key_is_rejected() {
+fn unknown_config_key_is_rejected_in_strict_mode() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("node.yaml");
     std::fs::write(&file, "nmae: x\n").unwrap();
     refused(
-        &["--config-file", file.to_str().unwrap()],
+        &["--strict-config", "--config-file", file.to_str().unwrap()],
         1,
         r#"line 1: unknown key \"nmae\"; did you mean \"name\""#,
     );

@@ -133,8 +133,8 @@ async fn unknown_token_and_invalid_size_are_rejected() {
     let service = service().await;
     let port = service.members[0].client_port;
     let endpoint = service.members[0].endpoint();
-    let refused = |flag: String, message: &'static str| async move {
-        let mut cluster = prepare(1, &[flag]);
+    let refused = |flags: String, message: &'static str| async move {
+        let mut cluster = prepare(1, &flags.split(' ').map(str::to_owned).collect::<Vec<_>>());
         cluster.start_all();
         let status = cluster.members[0].wait(Duration::from_secs(20)).await;
         assert_eq!(status.code(), Some(1));
@@ -157,7 +157,7 @@ async fn unknown_token_and_invalid_size_are_rejected() {
     )
     .await;
     refused(
-        "--discovery-proxy=http://127.0.0.1:1".to_owned(),
+        format!("--discovery={endpoint}/discovery/token --discovery-proxy=http://127.0.0.1:1"),
         "--discovery-proxy is not available",
     )
     .await;
