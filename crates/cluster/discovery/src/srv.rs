@@ -153,8 +153,8 @@ impl Resolver {
     }
 
     async fn lookup(&self, service: &str, scheme: &'static str, domain: &str) -> Result<Vec<Record>> {
-        // The trailing dot disables the system's search list, which is not meant for services.
-        let name = format!("_{service}._tcp.{}.", domain.trim_end_matches('.'));
+        // As in Go, the system's search list applies unless the domain ends with a dot.
+        let name = format!("_{service}._tcp.{domain}");
         let answer = self
             .0
             .srv_lookup(name.as_str())

@@ -23,7 +23,10 @@ async fn resolver(table: Table) -> Resolver {
     let mut connection = ConnectionConfig::udp();
     connection.port = port;
     let server = NameServerConfig::new("127.0.0.1".parse().unwrap(), true, vec![connection]);
-    let config = ResolverConfig::from_name_servers(vec![server]);
+    let mut config = ResolverConfig::from_name_servers(vec![server]);
+    for domain in ["other.test", "svc.test"] {
+        config.add_search(domain.parse().unwrap());
+    }
     let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
     Resolver::from_resolver(builder.build().unwrap())
 }
@@ -133,4 +136,14 @@ async fn errors_contain_the_dns_name() {
         .unwrap_err()
         .to_string();
     assert!(error.contains("_etcd-client._tcp.example.com"), "{error}");
+}
+
+#[tokio::test]
+async fn a_domain_without_a_final_dot_is_completed_from_the_search_list() {
+    let resolver = resolver(&[("_etcd-client._tcp.blue.svc.test", &[(0, 0, 2379)])]).await;
+    for domain in ["blue", "blue.svc.test", "blue.svc.test."] {
+        let found = resolver.client_endpoints(domain, "").await.unwrap();
+        assert_eq!(found[0].url(), "http://localhost:2379");
+    }
+    assert!(resolver.client_endpoints("blue.", "").await.is_err());
 }
