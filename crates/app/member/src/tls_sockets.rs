@@ -85,7 +85,7 @@ pub fn accept_peers(
         Accept::Tcp(listener) => {
             futures::stream::unfold((listener, tls_acceptor), |(listener, tls_acceptor)| async move {
                 let accepted = listener.accept().await.map(|(stream, from)| IncomingConnection {
-                    remote_addr: from.to_string(),
+                    remote_addr: SocketAddr::new(from.ip().to_canonical(), from.port()).to_string(),
                     handshake: Box::pin(tcp_peer(stream, from, tls_acceptor.clone())),
                 });
                 Some((accepted, (listener, tls_acceptor)))

@@ -119,7 +119,9 @@ impl Accept {
     pub(crate) async fn accept(&self) -> io::Result<Accepted> {
         match self {
             Accept::Tcp(listener) => {
-                let (stream, from) = listener.accept().await?;
+                let (stream, mut from) = listener.accept().await?;
+                // A socket for both families reports an IPv4 client as `::ffff:a.b.c.d`.
+                from.set_ip(from.ip().to_canonical());
                 // Requests and responses are written in one piece, so Nagle's algorithm would only add latency.
                 stream.set_nodelay(true)?;
                 stream.into_std().map(|stream| Accepted::Tcp(stream, from))
