@@ -1,10 +1,10 @@
 //! Determines the identity of this member: read from the data directory, computed for a new cluster, or assigned by a
 //! running one.
 
+use crate::peer_urls::Resolved;
 use crate::{auto_join, discover, foundings, identity};
 use anyhow::{Context, bail};
 use config::Config;
-use config::address::Address;
 use config::command_line::ETCD_VERSION;
 use founding::{Record, Start};
 use futures::StreamExt;
@@ -14,7 +14,6 @@ use model::{ClusterId, MemberId};
 use node::Bootstrap;
 use peer::{ClusterMembers, Connector, HeardClusters, IncomingConnection, members_of, version_of};
 use std::io;
-use std::net::ToSocketAddrs;
 use std::time::Duration;
 use tracing::info;
 
@@ -191,7 +190,8 @@ async fn join(
                 check_version(url, connector).await?;
                 let members = running.members.iter().map(to_member).collect();
                 let theirs = Cluster::from_members(running.cluster, members);
-                let joined = membership::match_member_ids(local, &theirs, resolve)
+                let resolved = Resolved::differences(&peer_urls(local), &peer_urls(&theirs)).await;
+                let joined = membership::match_member_ids(local, &theirs, |url| resolved.canonical(url))
                     .with_context(|| format!("error validating peerURLs of the cluster at {url}"))?;
                 let own = joined
                     .member_by_name(name)
@@ -209,6 +209,13 @@ async fn join(
         }
         None => bail!("cannot fetch cluster info from peer urls: --initial-cluster names no other member"),
     }
+}
+
+fn peer_urls(cluster: &Cluster) -> Vec<String> {
+    cluster
+        .members()
+        .flat_map(|member| member.peer_urls.clone())
+        .collect()
 }
 
 /// Converts a member of a running cluster.
@@ -234,19 +241,6 @@ pub async fn check_version(url: &str, connector: &dyn Connector) -> anyhow::Resu
         bail!("incompatible with current running cluster: cluster version {cluster}, server version {ours}");
     }
     Ok(())
-}
-
-/// Replaces the host name in a URL by its IP address, if it can be resolved.
-fn resolve(url: &str) -> String {
-    let resolved = Address::parse(url)
-        .ok()
-        .filter(|address| !address.is_unix())
-        .and_then(|address| {
-            let found = address.socket().to_socket_addrs().ok()?.next()?;
-            let scheme = if address.scheme.is_tls() { "https" } else { "http" };
-            Some(format!("{scheme}://{found}"))
-        });
-    resolved.unwrap_or_else(|| url.to_owned())
 }
 
 #[cfg(test)]

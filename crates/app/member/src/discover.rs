@@ -1,5 +1,6 @@
 //! Discovery of the initial members: in DNS, in a running cluster, or at a discovery URL.
 
+use crate::peer_urls;
 use anyhow::{Context, bail};
 use client::{Client, Tls};
 use config::Config;
@@ -57,10 +58,16 @@ pub async fn first_members(config: &Config) -> anyhow::Result<InitialMembers> {
     let advertised = texts(&config.advertise_peer);
     let (found, token) = match &config.discovery {
         Source::Flag => {
+            let members = InitialCluster::parse(&config.initial_cluster)?;
+            let advertised = match members.members.get(&config.name) {
+                _ if config.join => None,
+                Some(listed) => Some(peer_urls::spell_as(advertised, listed).await),
+                None => Some(advertised),
+            };
             return Ok(InitialMembers {
-                members: InitialCluster::parse(&config.initial_cluster)?,
+                members,
                 token: config.initial_cluster_token.clone(),
-                advertised: (!config.join).then_some(advertised),
+                advertised,
             });
         }
         service if service.is_service() && config.join => {

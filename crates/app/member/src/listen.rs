@@ -6,9 +6,10 @@ use config::address::Address;
 use gateway::Accept;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use std::io::ErrorKind;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::os::unix::fs::FileTypeExt;
 use tokio::net::{TcpListener, UnixListener};
+use tracing::warn;
 
 /// Options for binding.
 #[derive(Clone, Copy, Debug)]
@@ -24,25 +25,13 @@ pub fn bind(address: &Address, options: Options) -> anyhow::Result<Accept> {
     if address.is_unix() {
         return Ok(Accept::Unix(bind_unix(address)?));
     }
-    let target = address.socket();
-    let found = target
-        .to_socket_addrs()
-        .with_context(|| format!("cannot resolve {address}"))?;
-    // `localhost` resolves to ::1 first on some machines, but clients of `localhost` try 127.0.0.1 as well.
-    let Some(target) = found.min_by_key(|address| address.is_ipv6()) else {
-        bail!("{address} has no IP address");
-    };
+    let target = resolve(address)?;
     match bind_tcp(target, options) {
         Ok(listener) => Ok(Accept::Tcp(listener)),
         Err(error) => {
             let reason = match error.kind() {
                 ErrorKind::AddrInUse => occupied(address.port),
-                ErrorKind::AddrNotAvailable => {
-                    format!(
-                        "{} is not an address of this machine; `ip address` lists them",
-                        target.ip()
-                    )
-                }
+                ErrorKind::AddrNotAvailable => foreign(target.ip()),
                 ErrorKind::PermissionDenied => {
                     format!("only root may use port {}; choose one above 1023", address.port)
                 }
@@ -51,6 +40,43 @@ pub fn bind(address: &Address, options: Options) -> anyhow::Result<Accept> {
             bail!("cannot listen on {address}: {reason}")
         }
     }
+}
+
+/// Binds `HOST:PORT` as Go does. An empty host, `0.0.0.0` and `[::]` all mean every address, with IPv4 and IPv6.
+pub fn bind_host_port(address: &str) -> std::io::Result<TcpListener> {
+    let host = if address.starts_with(':') { "0.0.0.0" } else { "" };
+    bind_tcp(
+        lookup(&format!("{host}{address}"))?,
+        Options { reuse_port: false },
+    )
+}
+
+/// Returns the address that a TCP URL binds.
+pub(crate) fn resolve(address: &Address) -> anyhow::Result<SocketAddr> {
+    lookup(&address.socket()).with_context(|| format!("cannot resolve {address}"))
+}
+
+fn lookup(address: &str) -> std::io::Result<SocketAddr> {
+    // `localhost` resolves to ::1 first on some machines, but clients of `localhost` try 127.0.0.1 as well.
+    let found = address.to_socket_addrs()?.min_by_key(SocketAddr::is_ipv6);
+    let mut found = found.ok_or(ErrorKind::AddrNotAvailable)?;
+    found.set_ip(found.ip().to_canonical());
+    Ok(found)
+}
+
+/// Checks that this machine has the address of a URL. Neither listens nor uses the URL's port.
+pub(crate) fn check_local(address: &Address) -> anyhow::Result<()> {
+    let mut target = resolve(address)?;
+    target.set_port(0);
+    let bind = || Socket::new(Domain::for_address(target), Type::STREAM, None)?.bind(&target.into());
+    if !target.ip().is_unspecified() && bind().is_err() {
+        bail!("cannot listen on {address}: {}", foreign(target.ip()));
+    }
+    Ok(())
+}
+
+fn foreign(address: IpAddr) -> String {
+    format!("{address} is not an address of this machine; `ip address` lists them")
 }
 
 /// Describes the process that occupies the port, or how to find it.
@@ -67,12 +93,27 @@ fn occupied(port: u16) -> String {
 }
 
 fn bind_tcp(target: SocketAddr, options: Options) -> std::io::Result<TcpListener> {
-    let domain = if target.is_ipv4() {
-        Domain::IPV4
-    } else {
-        Domain::IPV6
-    };
-    let socket = Socket::new(domain, Type::STREAM, Some(Protocol::TCP))?;
+    if !target.ip().is_unspecified() {
+        return bind_socket(target, options);
+    }
+    let port = target.port();
+    match bind_socket((Ipv6Addr::UNSPECIFIED, port).into(), options) {
+        Err(error) if target.is_ipv4() || error.kind() != ErrorKind::AddrInUse => {
+            // The kernel may have no IPv6, or another socket may have the port on an IPv6 address.
+            let listener = bind_socket((Ipv4Addr::UNSPECIFIED, port).into(), options)?;
+            warn!(port, %error, "cannot listen on all IPv6 addresses; listening on those of IPv4");
+            Ok(listener)
+        }
+        bound => bound,
+    }
+}
+
+fn bind_socket(target: SocketAddr, options: Options) -> std::io::Result<TcpListener> {
+    let socket = Socket::new(Domain::for_address(target), Type::STREAM, Some(Protocol::TCP))?;
+    if target.is_ipv6() {
+        // The default depends on net.ipv6.bindv6only.
+        socket.set_only_v6(false)?;
+    }
     // Without this option, a restart fails for a minute, while old connections linger on the port.
     socket.set_reuse_address(true)?;
     if options.reuse_port {

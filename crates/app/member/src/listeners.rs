@@ -2,7 +2,7 @@
 
 use crate::listen::{self, bind};
 use crate::tls_sockets::{ClientTlsAcceptor, PeerConnector, PeerTlsAcceptor, accept_peers};
-use anyhow::Context;
+use anyhow::{Context, bail};
 use config::Config;
 use config::address::Address;
 use config::tls_config::TlsEndpointConfig;
@@ -32,9 +32,11 @@ impl Listeners {
         let options = listen::Options {
             reuse_port: config.reuse_port,
         };
-        let sockets = config
-            .listen_peer
-            .iter()
+        check_overlaps(config)?;
+        let mut peer_urls: Vec<_> = config.listen_peer.iter().collect();
+        peer_urls.sort_by_key(|address| is_wildcard(address));
+        let sockets = peer_urls
+            .into_iter()
             .map(|address| Ok((address, bind(address, options)?)))
             .collect::<anyhow::Result<Vec<_>>>()
             .context("--listen-peer-urls")?;
@@ -50,7 +52,9 @@ impl Listeners {
             list.iter().for_each(|address| addresses.add(address, protocols));
         }
         let mut bound = addresses.bind(options).context("--listen-client-urls")?;
-        for address in &config.listen_metrics {
+        let mut metrics_urls: Vec<_> = config.listen_metrics.iter().collect();
+        metrics_urls.sort_by_key(|address| is_wildcard(address));
+        for address in metrics_urls {
             let socket = bind(address, options).context("--listen-metrics-urls")?;
             bound.push((BindAddress::new(address, AllowedProtocols::Metrics), socket));
         }
@@ -95,6 +99,52 @@ impl Listeners {
     }
 }
 
+/// Checks the URLs without listening. With `is_local`, also checks that this machine has their addresses.
+pub fn check(config: &Config, is_local: bool) -> anyhow::Result<()> {
+    check_overlaps(config)?;
+    let mut urls = tcp_urls(config).filter(|_| is_local);
+    urls.try_for_each(|(flag, url)| listen::check_local(url).context(flag))
+}
+
+/// Returns all URLs with a TCP port, and their flags.
+fn tcp_urls(config: &Config) -> impl Iterator<Item = (&'static str, &Address)> {
+    let lists = [
+        ("--listen-peer-urls", &config.listen_peer),
+        ("--listen-client-urls", &config.listen_client),
+        ("--listen-client-http-urls", &config.listen_client_http),
+        ("--listen-metrics-urls", &config.listen_metrics),
+    ];
+    let urls = (lists.into_iter()).flat_map(|(flag, urls)| urls.iter().map(move |url| (flag, url)));
+    urls.filter(|(_, url)| !url.is_unix())
+}
+
+/// Rejects two URLs that need the same port. The kernel's error would blame this process as if it were another one.
+fn check_overlaps(config: &Config) -> anyhow::Result<()> {
+    let mut earlier: Vec<(&str, &Address, IpAddr)> = Vec::new();
+    for (flag, url) in tcp_urls(config).filter(|(_, url)| url.port != 0 && !config.reuse_port) {
+        let ip = listen::resolve(url).context(flag)?.ip();
+        // 0.0.0.0 gives up IPv6 if another socket needs it.
+        let covers = |a: IpAddr, b: IpAddr| a == b || (a.is_unspecified() && (a.is_ipv6() || b.is_ipv4()));
+        for &(other_flag, other, other_ip) in earlier.iter().filter(|(_, other, _)| other.port == url.port) {
+            let shares_socket =
+                flag == other_flag && flag.contains("client") && url.socket() == other.socket();
+            if !shares_socket && (covers(ip, other_ip) || covers(other_ip, ip)) {
+                bail!(
+                    "{other_flag} {other} and {flag} {url} need the same port on the same address; remove one of them, or \
+                     choose another port"
+                );
+            }
+        }
+        earlier.push((flag, url, ip));
+    }
+    Ok(())
+}
+
+/// Returns whether a URL means all addresses. Such a URL is bound last, so that `[::1]` can have the same port.
+fn is_wildcard(address: &Address) -> bool {
+    ["", "0.0.0.0"].contains(&&*address.host)
+}
+
 /// Addresses to bind. An `http` and an `https` URL with the same port share one socket.
 #[derive(Default)]
 struct BindAddresses(BTreeMap<String, (Address, BindAddress)>);
@@ -128,8 +178,10 @@ impl BindAddresses {
     }
 
     fn bind(self, options: listen::Options) -> anyhow::Result<Vec<(BindAddress, gateway::Accept)>> {
-        self.0
-            .into_values()
+        let mut addresses: Vec<_> = self.0.into_values().collect();
+        addresses.sort_by_key(|(address, _)| is_wildcard(address));
+        addresses
+            .into_iter()
             .map(|(address, bind_address)| Ok((bind_address, bind(&address, options)?)))
             .collect()
     }
@@ -254,4 +306,36 @@ fn local_address(config: &Config) -> Option<IpAddr> {
         None => warn!("unable to set a member local address due to lack of suitable local addresses"),
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_that_need_the_same_port_are_named() {
+        for (urls, overlap) in [
+            ("http://127.0.0.1:7,http://localhost:7", true),
+            ("http://0.0.0.0:7,http://127.0.0.1:7", true),
+            ("http://0.0.0.0:7,http://[::]:7", true),
+            ("http://127.0.0.1:2380", true),
+            ("http://0.0.0.0:7,http://[::1]:7", false),
+            ("http://127.0.0.1:7,http://127.0.0.2:7", false),
+            ("http://127.0.0.1:7,https://127.0.0.1:7", false),
+            ("http://127.0.0.1:0,http://localhost:0", false),
+        ] {
+            let flags = [
+                "--auto-tls",
+                "--advertise-client-urls=http://a:1",
+                "--listen-client-urls",
+                urls,
+            ];
+            let result = check_overlaps(&crate::configure(flags).unwrap());
+            assert_eq!(
+                result.is_err_and(|error| error.to_string().contains("same port")),
+                overlap,
+                "{urls}"
+            );
+        }
+    }
 }

@@ -1,0 +1,162 @@
+//! `quorate check`: tries a member's settings, files and certificates without a start.
+//!
+//! The check can run beside the etcd that the member will replace. So it writes no file, takes no lock, listens on no
+//! port, and connects to no member.
+
+mod certificates;
+mod directories;
+mod process;
+
+use crate::{discover, listeners, options, store};
+use anyhow::{Context, bail};
+use config::Config;
+use config::command_line::{self, CommandLineError};
+use config::settings::{Settings, UsageError};
+use std::process::ExitCode;
+
+const HELP: &str = "\
+Check the settings, files and certificates of a member without starting it. Changes nothing, and works while
+etcd or Quorate runs on the same directory and ports.
+
+Usage:
+  quorate check FLAGS        Check these flags of a member, and the ETCD_* variables
+  quorate check --pid PID    Check the flags, variables and files of a running etcd, also in a container
+
+Examples:
+  quorate check --config-file /etc/quorate/node.yaml
+  sudo quorate check --pid \"$(pidof etcd)\"
+
+The exit status is 1 if a check fails. With --strict-config, a warning counts as a failure.
+";
+
+/// The results of the checks, in their order.
+#[derive(Default)]
+struct Report {
+    text: String,
+    has_warning: bool,
+    has_failure: bool,
+}
+
+impl Report {
+    fn line(&mut self, word: &str, text: &str) {
+        self.text += &format!("{word:<8} {text}\n");
+    }
+
+    fn ok(&mut self, text: impl AsRef<str>) {
+        self.line("ok", text.as_ref());
+    }
+
+    fn warn(&mut self, text: impl AsRef<str>) {
+        self.has_warning = true;
+        self.line("warning", text.as_ref());
+    }
+
+    /// Adds a failure if there is one. Returns the value otherwise.
+    fn require<T>(&mut self, result: anyhow::Result<T>) -> Option<T> {
+        let failed = |error: &anyhow::Error| {
+            self.has_failure = true;
+            self.line("FAIL", &format!("{error:#}"));
+        };
+        result.inspect_err(failed).ok()
+    }
+}
+
+/// Runs the command; `args` are the arguments after `check`.
+pub fn run(args: &[String]) -> ExitCode {
+    let mut report = Report::default();
+    let mut is_strict = false;
+    match load(args, &mut report) {
+        Err(error)
+            if matches!(
+                error.downcast_ref(),
+                Some(UsageError::Help | UsageError::ShortHelp)
+            ) =>
+        {
+            return command_line::print(HELP);
+        }
+        loaded => {
+            if let Some((config, shares_network, wants_strict)) = report.require(loaded) {
+                is_strict = config.strict || wants_strict;
+                check(&config, shares_network, &mut report);
+            }
+        }
+    }
+    let has_failed = report.has_failure || (is_strict && report.has_warning);
+    report.text += match has_failed {
+        true => "The check failed. Correct the settings before you start Quorate with them.\n",
+        false => "Quorate can start with these settings.\n",
+    };
+    let printed = command_line::print(&report.text);
+    if has_failed { ExitCode::FAILURE } else { printed }
+}
+
+/// Returns the configuration, whether the member has the network of this process, and whether `--pid` is strict.
+fn load(args: &[String], report: &mut Report) -> anyhow::Result<(Config, bool, bool)> {
+    let (args, environment, shares_network, is_strict) = match process::requested(args)? {
+        Some((pid, is_strict)) => {
+            let process = process::enter(pid, report)?;
+            (
+                process.args,
+                process.environment,
+                process.shares_network,
+                is_strict,
+            )
+        }
+        None => (args.to_vec(), std::env::vars_os().collect(), true, false),
+    };
+    let environment = match command_line::environment(environment) {
+        Ok(environment) => environment,
+        Err(CommandLineError::Settings(error)) => bail!(error),
+        Err(CommandLineError::Usage(error)) => return Err(error.into()),
+    };
+    let (flags, words) = Settings::from_args(args)?;
+    if let Some(word) = words.first() {
+        bail!("{word:?} is not a flag of a member");
+    }
+    Ok((
+        config::sources::load(flags, environment)?,
+        shares_network,
+        is_strict,
+    ))
+}
+
+fn check(config: &Config, shares_network: bool, report: &mut Report) {
+    report.ok(format!("settings of member {:?}", config.name));
+    config.warnings.iter().for_each(|warning| report.warn(warning));
+    report.require(store::opener(config.storage, 1));
+    if report.require(listeners::check(config, shares_network)).is_some() {
+        report.ok(match shares_network {
+            true => "URLs to listen on",
+            false => "URLs to listen on, except whether the network of the process has their addresses",
+        });
+    }
+    let has_member = directories::check(config, report);
+    // A member with data ignores the list, and one that replaces another need not be in it.
+    if !has_member && config.discovery == discover::Source::Flag && config.replacement.is_none() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let members = runtime.map_err(anyhow::Error::from).and_then(|runtime| {
+            runtime
+                .block_on(discover::first_members(config))?
+                .cluster(&config.name)
+        });
+        if let Some((cluster, _)) = report.require(members) {
+            report.ok(format!(
+                "--initial-cluster has this member, of {}",
+                cluster.members().len()
+            ));
+        }
+    }
+    certificates::check(config, report);
+    let tokens = auth::Tokens::open(&config.auth_token, config.auth_token_ttl);
+    if report.require(tokens.context("--auth-token")).is_some() && config.auth_token.starts_with("jwt") {
+        report.ok("keys of --auth-token");
+    }
+    report.require(options::read_descriptors(config));
+    if let Some(file) = config
+        .backup
+        .as_ref()
+        .and_then(|backup| backup.key_file.as_deref())
+    {
+        report.require(archive::Key::read(file).context("--backup-encryption-key-file"));
+    }
+}
