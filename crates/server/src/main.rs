@@ -31,6 +31,7 @@ fn run_command() -> ExitCode {
     let inherited = umask(Mode::from_raw_mode(0o077));
     umask(inherited | Mode::from_raw_mode(0o077));
     match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
+        Some(("check", args)) => return member::check::run(args),
         Some(("gateway", args)) => return gateway_command::run(args.iter().cloned()),
         Some(("grpc-proxy", args)) => return grpc_proxy_command::run(args.iter().cloned()),
         _ => {}

@@ -13,6 +13,7 @@
 mod auto_join;
 mod bootstrap;
 mod certificate_metrics;
+pub mod check;
 mod continuous_backup;
 mod data_dir;
 pub mod discover;
@@ -31,6 +32,7 @@ pub mod notify;
 pub mod occupancy;
 mod options;
 mod peer_bridge;
+mod peer_urls;
 mod port;
 mod replacement;
 mod restore_on_start;
