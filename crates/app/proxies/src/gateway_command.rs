@@ -2,8 +2,9 @@
 
 use crate::tcp_proxy::TcpProxy;
 use client::{Tls, tls_config};
+use config::arguments::start_command;
 use config::command_line;
-use config::suggest;
+use config::flag::Flag;
 use config::value;
 use discovery::{Record, Resolver};
 use member::notify::ServiceManager;
@@ -14,7 +15,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tracing::{info, warn};
 
 const HELP: &str = "\
@@ -26,25 +27,19 @@ Usage:
 Example:
   quorate gateway start --endpoints http://10.0.0.1:2379,http://10.0.0.2:2379
 
-Flags, with defaults in brackets:
-  --listen-addr HOST:PORT     Address to listen on [127.0.0.1:23790]
-  --endpoints URLS            Client URLs of the members [127.0.0.1:2379]
-  --retry-delay TIME          Time until a failed member is tried again [1m0s]
-  --discovery-srv DOMAIN      Find the members in DNS SRV records of this domain instead
-  --discovery-srv-name TEXT   Suffix of the service: _etcd-client-TEXT._tcp
-  --trusted-ca-file FILE      CA certificates that must have signed those of found members
-  --insecure-discovery        Accept found members without TLS or with an unknown certificate
 ";
 
-const FLAGS: &[&str] = &[
-    "listen-addr",
-    "endpoints",
-    "retry-delay",
-    "discovery-srv",
-    "discovery-srv-name",
-    "trusted-ca-file",
-    "insecure-discovery",
-];
+config::flags! {
+    "Flags, with defaults in brackets" {
+        "listen-addr" Text, "HOST:PORT", "127.0.0.1:23790" => Full, "Address to listen on";
+        "endpoints" List, "URLS", "127.0.0.1:2379" => Full, "Client URLs of the members";
+        "retry-delay" Duration, "TIME", "1m0s" => Full, "Time until a failed member is tried again";
+        "discovery-srv" Text, "DOMAIN", "" => Full, "Find the members in DNS SRV records of this domain instead";
+        "discovery-srv-name" Text, "TEXT", "" => Full, "Suffix of the service: _etcd-client-TEXT._tcp";
+        "trusted-ca-file" Text, "FILE", "" => Full, "CA certificates that must have signed those of found members";
+        "insecure-discovery" Bool, "", "false" => Full, "Accept found members without TLS or with an unknown certificate";
+    }
+}
 
 /// Parsed command line.
 #[derive(Clone, PartialEq, Debug)]
@@ -72,7 +67,7 @@ pub(crate) struct Search {
 pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     let options = match parse(args) {
         Ok(Some(options)) => options,
-        Ok(None) => return command_line::print(HELP),
+        Ok(None) => return command_line::print(&help()),
         Err(error) => {
             eprintln!("Error: {error}\nAll flags: quorate gateway --help");
             return ExitCode::FAILURE;
@@ -96,69 +91,44 @@ fn fail(error: impl Display) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Parses the arguments; returns `None` if help is requested. The word `start` may have any position, as with cobra.
-fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Options>, String> {
-    let mut options = Options {
-        listen: "127.0.0.1:23790".to_owned(),
-        endpoints: vec!["127.0.0.1:2379".to_owned()],
-        search: Search::default(),
-        retry_delay: Duration::from_secs(60),
+fn help() -> String {
+    let line = |flag: &Flag| {
+        format!(
+            "  {:<27} {}\n",
+            format!("--{} {}", flag.name, flag.value),
+            flag.description()
+        )
     };
-    let mut words = Vec::new();
-    let mut args = args.into_iter();
-    while let Some(arg) = args.next() {
-        let Some(flag) = arg.strip_prefix("--") else {
-            match arg.as_str() {
-                "-h" => return Ok(None),
-                _ if arg.starts_with('-') => return Err(format!("unknown shorthand flag: {arg}")),
-                _ => words.push(arg),
-            }
-            continue;
-        };
-        let (name, inline) = match flag.split_once('=') {
-            Some((name, value)) => (name, Some(value.to_owned())),
-            None => (flag, None),
-        };
-        match (name, &inline) {
-            ("help", _) => return Ok(None),
-            ("insecure-discovery", None) => {
-                options.search.insecure = true;
-                continue;
-            }
-            _ => {}
-        }
-        if !FLAGS.contains(&name) {
-            let hint = suggest::closest(name, FLAGS.iter().copied());
-            let hint = hint.map(|meant| format!("; did you mean --{meant}?"));
-            return Err(format!("unknown flag: --{name}{}", hint.unwrap_or_default()));
-        }
-        let value = inline.or_else(|| args.next());
-        let value = value.ok_or_else(|| format!("flag needs an argument: --{name}"))?;
-        let invalid = || format!("invalid argument {value:?} for \"--{name}\" flag");
-        match name {
-            "listen-addr" => options.listen = value,
-            "endpoints" => options.endpoints = value::list(&value),
-            "discovery-srv" => options.search.domain = value,
-            "discovery-srv-name" => options.search.suffix = value,
-            "insecure-discovery" => options.search.insecure = value::boolean(&value).ok_or_else(invalid)?,
-            "trusted-ca-file" => {
-                options.search.trusted_ca = Some(value).filter(|file| !file.is_empty()).map(Into::into)
-            }
-            _ => options.retry_delay = value::duration(&value).ok_or_else(invalid)?,
-        }
-    }
-    match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["start"] => Ok(Some(options)),
-        [] => Ok(None),
-        [other, ..] => Err(format!("unknown command {other:?} for \"quorate gateway\"")),
-    }
+    format!(
+        "{HELP}{}:\n{}",
+        FLAGS[0].group,
+        FLAGS.iter().map(line).collect::<String>()
+    )
+}
+
+/// Parses the arguments; returns `None` if help is requested.
+fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Options>, String> {
+    let Some(given) = start_command("gateway", FLAGS, args)? else {
+        return Ok(None);
+    };
+    let values = Values::new(|name| given.get(name).map(String::as_str));
+    Ok(Some(Options {
+        listen: values.listen_addr,
+        endpoints: values.endpoints,
+        search: Search {
+            domain: values.discovery_srv,
+            suffix: values.discovery_srv_name,
+            insecure: values.insecure_discovery,
+            trusted_ca: value::path(&values.trusted_ca_file),
+        },
+        retry_delay: values.retry_delay,
+    }))
 }
 
 async fn serve(options: Options) -> Result<(), String> {
     let endpoints = endpoints(&options).await?;
     reject_own_address(&options.listen, &endpoints).await?;
-    let listener = TcpListener::bind(&options.listen)
-        .await
+    let listener = member::listen::bind_host_port(&options.listen)
         .map_err(|error| format!("listen tcp {}: {error}", options.listen))?;
     let delay = match options.retry_delay.is_zero() {
         true => Duration::from_secs(300),

@@ -12,8 +12,7 @@ use member::fd_budget::FdBudget;
 use member::metrics;
 use member::notify::ServiceManager;
 use std::fmt::Display;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +33,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let level = if values.is_set("debug") { "debug" } else { "info" };
+    let level = if values.debug { "debug" } else { "info" };
     if let Ok(log) = logging::Options::new(level, "json", vec!["default".into()]) {
         let _ = logging::init(&log);
     }
@@ -58,27 +57,24 @@ async fn start(values: &Values) -> Result<(), String> {
     let tls = listener_tls(values)?;
     let options = grpc_proxy::Options {
         cluster: cluster(values).await?,
-        sync_interval: values.duration("endpoints-auto-sync-interval"),
-        namespace: values.text("namespace").to_owned(),
+        sync_interval: values.endpoints_auto_sync_interval,
+        namespace: values.namespace.clone(),
         registration,
         connections: Connections {
-            streams_max: values
-                .number("max-concurrent-streams")
-                .try_into()
-                .unwrap_or(u32::MAX),
-            ping_interval: values.duration("grpc-keepalive-interval"),
-            ping_timeout: ping_timeout(values, "grpc-keepalive-timeout"),
+            streams_max: values.max_concurrent_streams.try_into().unwrap_or(u32::MAX),
+            ping_interval: values.grpc_keepalive_interval,
+            ping_timeout: ping_timeout(values.grpc_keepalive_timeout),
         },
-        log_calls: values.is_set("experimental-enable-grpc-logging"),
-        ordered_reads: values.is_set("experimental-serializable-ordering"),
+        log_calls: values.experimental_enable_grpc_logging,
+        ordered_reads: values.experimental_serializable_ordering,
         registry: metrics::process_registry().map_err(text)?,
     };
-    let address = values.text("listen-addr");
+    let address = &values.listen_addr;
     let resources = resources(values)?;
     let mut listeners = vec![Listener::new(bind(address).await?, tls.clone(), Content::All)];
     let proxy = Proxy::new(options)?;
     proxy.start();
-    let metrics_address = values.text("metrics-addr");
+    let metrics_address = &values.metrics_addr;
     if !metrics_address.is_empty() {
         let (scheme, address) = metrics_address
             .split_once("://")
@@ -113,30 +109,15 @@ fn resources(values: &Values) -> Result<Resources, String> {
 }
 
 async fn bind(address: &str) -> Result<TcpListener, String> {
-    // Go listens on all interfaces if the host is missing.
-    let full = match address.starts_with(':') {
-        true => format!("[::]{address}"),
-        false => address.to_owned(),
-    };
-    let found = tokio::net::lookup_host(full)
-        .await
-        .map(Iterator::collect::<Vec<SocketAddr>>);
-    // `localhost` resolves to ::1 first on some machines, but its clients try 127.0.0.1 as well.
-    let target = found.map(|found| found.into_iter().min_by_key(SocketAddr::is_ipv6));
-    match target {
-        Ok(Some(target)) => TcpListener::bind(target).await,
-        Ok(None) => Err(std::io::ErrorKind::AddrNotAvailable.into()),
-        Err(error) => Err(error),
-    }
-    .map_err(|error| format!("listen tcp {address}: {error}"))
+    member::listen::bind_host_port(address).map_err(|error| format!("listen tcp {address}: {error}"))
 }
 
 /// Reads the flags for the member list. The errors are etcd's.
 fn registration(values: &Values) -> Result<Registration, String> {
     let registration = Registration {
-        advertised: values.text("advertise-client-url").to_owned(),
-        prefix: values.text("resolver-prefix").to_owned(),
-        ttl: values.text("resolver-ttl").parse().unwrap_or_default(),
+        advertised: values.advertise_client_url.clone(),
+        prefix: values.resolver_prefix.clone(),
+        ttl: values.resolver_ttl,
     };
     let Registration {
         advertised,
@@ -157,53 +138,52 @@ fn registration(values: &Values) -> Result<Registration, String> {
 
 /// Reads the flags for connections to the cluster, and finds the members if a domain is given.
 async fn cluster(values: &Values) -> Result<client::Options, String> {
-    let file = |name| file(values, name);
     let search = Search {
-        domain: values.text("discovery-srv").to_owned(),
-        suffix: values.text("discovery-srv-name").to_owned(),
-        insecure: values.is_set("insecure-discovery"),
-        trusted_ca: file("cacert"),
+        domain: values.discovery_srv.clone(),
+        suffix: values.discovery_srv_name.clone(),
+        insecure: values.insecure_discovery,
+        trusted_ca: value::path(&values.cacert),
     };
     let found = match search.domain.is_empty() {
         true => Vec::new(),
         false => gateway_command::discover(&search).await?,
     };
     let endpoints = match found.is_empty() {
-        true => value::list(values.text("endpoints")),
+        true => values.endpoints.clone(),
         false => found.iter().map(discovery::Record::url).collect(),
     };
     if endpoints.is_empty() {
         return Err("no endpoints found; set --endpoints".to_owned());
     }
-    let identity = pair(values, "cert", "key")?;
+    let identity = pair(&values.cert, &values.key, "--cert and --key")?;
     if let Some(identity) = &identity {
         check_common_name(&identity.certificate)?;
     }
-    let insecure_skip_verify = values.is_set("insecure-skip-tls-verify");
+    let insecure_skip_verify = values.insecure_skip_tls_verify;
     if insecure_skip_verify {
         warn!("--insecure-skip-tls-verify: accepting any certificate of a member; use this only for tests");
     }
     let tls = client::Tls {
-        trusted_ca: file("cacert"),
+        trusted_ca: value::path(&values.cacert),
         identity: identity.map(|pair| (pair.certificate, pair.key)),
         server_name: None,
         insecure_skip_verify,
     };
     let has_tls = tls.trusted_ca.is_some() || tls.identity.is_some() || insecure_skip_verify;
-    let bytes = |name, default: usize| match usize::try_from(values.number(name)) {
+    let bytes = |given: i64, default: usize| match usize::try_from(given) {
         Ok(0) | Err(_) => default,
         Ok(bytes) => bytes,
     };
     let defaults = client::Options::default();
-    let ping_interval = values.duration("dial-keepalive-time");
+    let ping_interval = values.dial_keepalive_time;
     Ok(client::Options {
         endpoints,
         dial_timeout: DIAL_TIMEOUT,
         keep_alive: (!ping_interval.is_zero())
-            .then(|| (ping_interval, ping_timeout(values, "dial-keepalive-timeout"))),
-        keep_alive_while_idle: values.is_set("permit-without-stream"),
-        request_bytes_max: bytes("max-send-bytes", defaults.request_bytes_max),
-        response_bytes_max: bytes("max-recv-bytes", defaults.response_bytes_max),
+            .then(|| (ping_interval, ping_timeout(values.dial_keepalive_timeout))),
+        keep_alive_while_idle: values.permit_without_stream,
+        request_bytes_max: bytes(values.max_send_bytes, defaults.request_bytes_max),
+        response_bytes_max: bytes(values.max_recv_bytes, defaults.response_bytes_max),
         tls: has_tls.then_some(tls),
         ..defaults
     })
@@ -223,46 +203,38 @@ fn check_common_name(path: &Path) -> Result<(), String> {
 
 /// Reads the flags for TLS with clients. `None` without TLS.
 fn listener_tls(values: &Values) -> Result<Option<Arc<tls::Server>>, String> {
-    let file = |name| file(values, name);
-    let suites = value::list(values.text("listen-cipher-suites"));
-    let protocol = Protocol::new(
-        values.text("tls-min-version"),
-        values.text("tls-max-version"),
-        &suites,
-    );
+    let suites = values.listen_cipher_suites.clone();
+    let protocol = Protocol::new(&values.tls_min_version, &values.tls_max_version, &suites);
     let protocol = protocol.map_err(text)?;
-    let certificate = pair(values, "cert-file", "key-file")?;
-    let trusted_ca = file("trusted-ca-file");
+    let certificate = pair(&values.cert_file, &values.key_file, "--cert-file and --key-file")?;
+    let trusted_ca = value::path(&values.trusted_ca_file);
     let mut options = match certificate.is_none() && trusted_ca.is_none() {
         false => tls::Options {
             certificate,
             trusted_ca,
             ..tls::Options::default()
         },
-        true if values.is_set("auto-tls") => {
-            let years = values
-                .number("self-signed-cert-validity")
-                .try_into()
-                .unwrap_or(u32::MAX);
+        true if values.auto_tls => {
+            let years = values.self_signed_cert_validity.try_into().unwrap_or(u32::MAX);
             if years == 0 {
                 return Err("--self-signed-cert-validity must be at least 1 year".to_owned());
             }
-            let dir = Path::new(values.text("data-dir")).join("fixtures/proxy");
-            let address = values.text("listen-addr");
+            let dir = Path::new(&values.data_dir).join("fixtures/proxy");
+            let address = values.listen_addr.as_str();
             let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
             let host = host.trim_matches(['[', ']']).to_owned();
             tls::self_signed(&dir, &[host], years, now()).map_err(text)?
         }
         true => return Ok(None),
     };
-    options.crl = file("client-crl-file");
+    options.crl = value::path(&values.client_crl_file);
     options.protocol = protocol;
     Ok(Some(Arc::new(tls::Server::new(options).map_err(text)?)))
 }
 
 /// Reads the timeout of a ping. 0 stands for the default, as in Go.
-fn ping_timeout(values: &Values, name: &str) -> Duration {
-    Some(values.duration(name))
+fn ping_timeout(given: Duration) -> Duration {
+    Some(given)
         .filter(|timeout| !timeout.is_zero())
         .unwrap_or(Duration::from_secs(20))
 }
@@ -275,16 +247,10 @@ fn now() -> std::time::SystemTime {
     std::time::SystemTime::now()
 }
 
-fn file(values: &Values, name: &str) -> Option<PathBuf> {
-    Some(values.text(name))
-        .filter(|path| !path.is_empty())
-        .map(PathBuf::from)
-}
-
-fn pair(values: &Values, certificate: &str, key: &str) -> Result<Option<KeyPairPaths>, String> {
-    match (file(values, certificate), file(values, key)) {
+fn pair(certificate: &str, key: &str, flags: &str) -> Result<Option<KeyPairPaths>, String> {
+    match (value::path(certificate), value::path(key)) {
         (None, None) => Ok(None),
         (Some(certificate), Some(key)) => Ok(Some(KeyPairPaths { certificate, key })),
-        _ => Err(format!("--{certificate} and --{key} must both be set")),
+        _ => Err(format!("{flags} must both be set")),
     }
 }

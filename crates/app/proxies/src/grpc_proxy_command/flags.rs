@@ -1,33 +1,9 @@
 //! Flags of `quorate grpc-proxy start`. Names and defaults are etcd's (etcd server/etcdmain/grpc_proxy.go).
 
-use config::flag::Kind::{Bool, Duration, List, Signed, Text, Unsigned, Word};
-use config::flag::{Flag, Support};
-use config::suggest;
-use config::value;
-use std::collections::HashMap;
+use config::arguments::start_command;
 use std::fmt::Write;
 
-macro_rules! flags {
-    ($($group:literal {
-        $($name:literal $kind:expr, $value:literal, $default:literal => $support:ident, $help:literal;)*
-    })*) => {
-        /// All flags, group by group, in the order in which help prints them.
-        pub const FLAGS: &[Flag] = &[
-            $($(Flag {
-                name: $name,
-                group: $group,
-                kind: $kind,
-                value: $value,
-                default: $default,
-                key: "",
-                support: Support::$support,
-                help: $help,
-            },)*)*
-        ];
-    };
-}
-
-flags! {
+config::flags! {
     "Addresses" {
         "endpoints" List, "URLS", "127.0.0.1:2379" => Full, "Client URLs of the members";
         "listen-addr" Text, "HOST:PORT", "127.0.0.1:23790" => Full, "Address to listen on";
@@ -88,82 +64,10 @@ flags! {
     }
 }
 
-/// Values of the flags on the command line.
-#[derive(Debug, Default)]
-pub struct Values(HashMap<&'static str, String>);
-
-/// Parses the arguments; returns `None` if help is requested. The word `start` may have any position, as with cobra.
+/// Parses the arguments; returns `None` if help is requested.
 pub fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Values>, String> {
-    let mut values = HashMap::new();
-    let mut words = Vec::new();
-    let mut args = args.into_iter();
-    while let Some(arg) = args.next() {
-        let Some(given) = arg.strip_prefix("--") else {
-            match arg.as_str() {
-                "-h" => return Ok(None),
-                _ if arg.starts_with('-') => return Err(format!("unknown shorthand flag: {arg}")),
-                _ => words.push(arg),
-            }
-            continue;
-        };
-        let (name, inline) = match given.split_once('=') {
-            Some((name, value)) => (name, Some(value.to_owned())),
-            None => (given, None),
-        };
-        if name == "help" {
-            return Ok(None);
-        }
-        let Some(flag) = FLAGS.iter().find(|flag| flag.name == name) else {
-            let hint = suggest::closest(name, FLAGS.iter().map(|flag| flag.name));
-            let hint = hint.map(|meant| format!("; did you mean --{meant}?"));
-            return Err(format!("unknown flag: --{name}{}", hint.unwrap_or_default()));
-        };
-        let value = match inline {
-            None if flag.kind == Bool => Some("true".to_owned()),
-            None => args.next(),
-            inline => inline,
-        };
-        let value = value.ok_or_else(|| format!("flag needs an argument: --{name}"))?;
-        value::check(flag, &value)
-            .map_err(|reason| format!("invalid argument {value:?} for \"--{name}\" flag: {reason}"))?;
-        if flag.support == Support::Missing && !value.is_empty() {
-            return Err(format!("--{name} is not available in Quorate; remove it"));
-        }
-        values.insert(flag.name, value);
-    }
-    match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["start"] => Ok(Some(Values(values))),
-        [] => Ok(None),
-        [other, ..] => Err(format!("unknown command {other:?} for \"quorate grpc-proxy\"")),
-    }
-}
-
-impl Values {
-    /// Returns the value of a flag, or its default.
-    pub fn text(&self, name: &str) -> &str {
-        let default = || {
-            FLAGS
-                .iter()
-                .find(|flag| flag.name == name)
-                .map_or("", |flag| flag.default)
-        };
-        self.0.get(name).map_or_else(default, String::as_str)
-    }
-
-    /// Returns the value of a flag with a boolean.
-    pub fn is_set(&self, name: &str) -> bool {
-        value::boolean(self.text(name)).unwrap_or_default()
-    }
-
-    /// Returns the value of a flag with a duration.
-    pub fn duration(&self, name: &str) -> std::time::Duration {
-        value::duration(self.text(name)).unwrap_or_default()
-    }
-
-    /// Returns the value of a flag with a number. Negative numbers become 0.
-    pub fn number(&self, name: &str) -> u64 {
-        self.text(name).parse().unwrap_or_default()
-    }
+    let given = start_command("grpc-proxy", FLAGS, args)?;
+    Ok(given.map(|given| Values::new(|name| given.get(name).map(String::as_str))))
 }
 
 /// Returns the help text.
@@ -206,11 +110,11 @@ mod tests {
         let values = parsed("--endpoints=a:1,b:2 start --listen-addr c:3 --auto-tls --debug=false")
             .unwrap()
             .unwrap();
-        assert_eq!(values.text("endpoints"), "a:1,b:2");
-        assert_eq!(values.text("listen-addr"), "c:3");
-        assert!(values.is_set("auto-tls") && !values.is_set("debug"));
-        assert_eq!(values.duration("dial-keepalive-timeout").as_secs(), 20);
-        assert_eq!(values.number("max-send-bytes"), 1_572_864);
+        assert_eq!(values.endpoints, ["a:1", "b:2"]);
+        assert_eq!(values.listen_addr, "c:3");
+        assert!(values.auto_tls && !values.debug);
+        assert_eq!(values.dial_keepalive_timeout.as_secs(), 20);
+        assert_eq!(values.max_send_bytes, 1_572_864);
         assert!(parsed("start --help").unwrap().is_none());
     }
 
@@ -232,7 +136,7 @@ mod tests {
     #[test]
     fn every_default_is_a_valid_value_of_its_flag() {
         for flag in FLAGS {
-            value::check(flag, flag.default).unwrap_or_else(|error| panic!("{}: {error}", flag.name));
+            config::value::check(flag, flag.default).unwrap_or_else(|error| panic!("{}: {error}", flag.name));
         }
     }
 }
