@@ -1,12 +1,13 @@
 //! Differential test of the start: gives the same files and flags to etcd and to Quorate, and compares whether they start
 //! and which connections succeed.
 //!
-//! A generator is a module that returns [`Case`]s, such as [`certificates`]. The probes use a TLS implementation that
-//! checks nothing, so each result is the decision of the program under test.
+//! [`certificates`] generates [`Case`]s. Their probes use a TLS implementation that checks nothing, so each result is the
+//! decision of the program under test. [`settings`] generates YAML files, flags, variables and URLs.
 
 pub mod certificates;
 mod member;
 mod probe;
+pub mod settings;
 
 pub use member::{Product, observe};
 pub use probe::Identity;

@@ -20,17 +20,31 @@ pub struct Product {
 }
 
 /// A process that is killed when this value is dropped.
-struct Process {
-    child: Child,
-    log: PathBuf,
+pub(crate) struct Process {
+    pub child: Child,
+    pub log: PathBuf,
 }
 
 impl Process {
     fn spawn(program: &Path, dir: &Path, log: &str, args: impl Iterator<Item = String>) -> Process {
+        Process::spawn_with(program, dir, log, args, &[])
+    }
+
+    pub fn spawn_with(
+        program: &Path,
+        dir: &Path,
+        log: &str,
+        args: impl Iterator<Item = String>,
+        variables: &[(String, String)],
+    ) -> Process {
         let log = dir.join(log);
         let file = File::create(&log).expect("a log file");
         let mut command = Command::new(program);
-        command.env_clear().current_dir(dir).args(args);
+        command
+            .env_clear()
+            .envs(variables.iter().cloned())
+            .current_dir(dir)
+            .args(args);
         command
             .stdout(file.try_clone().expect("a descriptor"))
             .stderr(file);
@@ -42,7 +56,7 @@ impl Process {
 
     /// Waits for a result. Returns `None` if the process ends first. A timeout is never a result.
     #[expect(clippy::disallowed_methods, reason = "another process cannot notify this one")]
-    fn wait_for<T>(&mut self, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
+    pub fn wait_for<T>(&mut self, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
         for _ in 0..POLLS_MAX {
             let has_ended = self.child.try_wait().expect("a child").is_some();
             let result = poll();

@@ -1,5 +1,8 @@
 //! Compares Quorate with the etcd in `ETCD_BIN`. `START_DIFF_SEEDS=0..500` selects a longer run.
 
+mod check;
+mod settings;
+
 use start_diff::{Case, Product, certificates, observe};
 use std::path::PathBuf;
 use std::process::Command;
@@ -38,15 +41,19 @@ fn has_current_go(etcd: &Product) -> bool {
     minor.unwrap().parse::<u32>().unwrap() >= 25
 }
 
-fn cases() -> Vec<Case> {
+fn seeds(default: &str) -> std::ops::Range<u64> {
     let given = std::env::var("START_DIFF_SEEDS").ok();
     let (first, end) = given
         .as_deref()
-        .unwrap_or("0..20")
+        .unwrap_or(default)
         .split_once("..")
         .expect("FIRST..END");
+    first.parse().unwrap()..end.parse().unwrap()
+}
+
+fn cases() -> Vec<Case> {
     let mut cases = certificates::single();
-    cases.extend((first.parse().unwrap()..end.parse().unwrap()).map(certificates::random));
+    cases.extend(seeds("0..20").map(certificates::random));
     cases
 }
 

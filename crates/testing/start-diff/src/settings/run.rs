@@ -1,0 +1,146 @@
+//! Runs one input with both products.
+
+use super::view::{self, Ports, View};
+use super::{Expect, Input, Medium};
+use crate::member::Process;
+use rustix::process::{Pid, Signal, kill_process};
+use socket2::{Domain, Socket, Type};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
+use tempfile::TempDir;
+
+/// Compares the effects of an input, and the verdict of `quorate check`. Returns a description of the difference.
+pub fn compare(input: &Input, (etcd, etcd_minor): (&Path, u32), quorate: &Path) -> Result<(), String> {
+    // The same ports for both, because the IDs of the members depend on them.
+    let reserved = [reserve(), reserve(), reserve()];
+    let [client, peer, other] = [0, 1, 2].map(|index| reserved[index].1);
+    let ports = Ports { client, peer, other };
+    let start = Start::new(input, ports);
+    let mut verdict = None;
+    let (theirs, their_log) = start.observe(etcd, ports, |pid| {
+        verdict = Some(start.check(quorate, vec![format!("--pid={pid}")], &[]));
+    });
+    // A failed start of etcd may have left files.
+    let start = Start::new(input, ports);
+    let (passes, report) =
+        verdict.unwrap_or_else(|| start.check(quorate, start.args.clone(), &start.variables));
+    let (ours, our_log) = start.observe(quorate, ports, |_| ());
+    let is_right = match input.expect {
+        Expect::WorksIn(minors) if !minors.contains(&etcd_minor) => ours.is_some(),
+        Expect::Works | Expect::WorksIn(_) => ours.is_some() && ours == theirs,
+        Expect::Invalid => ours.is_none() && theirs.is_none(),
+        Expect::Same => ours == theirs,
+        Expect::Lenient(_) => ours.is_some() && theirs.is_none(),
+        Expect::Refused(minors, _) => ours.is_none() && theirs.is_some() == minors.contains(&etcd_minor),
+    };
+    let describe = |view: &Option<View>, log: &str| match view {
+        Some(view) => format!("{view:?}"),
+        None => format!("no start: {:.400}", log.lines().last().unwrap_or_default()),
+    };
+    match (is_right, passes == ours.is_some()) {
+        (true, true) => Ok(()),
+        _ => Err(format!(
+            "{}: expected {:?}\n  etcd: {}\n  Quorate: {}\n  check: {report:?}",
+            input.name,
+            input.expect,
+            describe(&theirs, &their_log),
+            describe(&ours, &our_log),
+        )),
+    }
+}
+
+/// Binds a port on all addresses without listening. A server can still bind it, but no other test gets it.
+fn reserve() -> (Socket, u16) {
+    let bind = |address: SocketAddr| {
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+        socket.set_reuse_address(true)?;
+        socket.bind(&address.into()).map(|()| socket)
+    };
+    let socket = bind((Ipv6Addr::UNSPECIFIED, 0).into()).or_else(|_| bind((Ipv4Addr::UNSPECIFIED, 0).into()));
+    let socket = socket.expect("a free port");
+    let address = socket.local_addr().expect("it is bound").as_socket();
+    (socket, address.expect("an IP address").port())
+}
+
+/// An input in a directory of its own.
+struct Start {
+    dir: TempDir,
+    args: Vec<String>,
+    variables: Vec<(String, String)>,
+}
+
+impl Start {
+    fn new(input: &Input, ports: Ports) -> Start {
+        let fill = |text: &str| {
+            let ports = [
+                ("{client}", ports.client),
+                ("{peer}", ports.peer),
+                ("{other}", ports.other),
+            ];
+            (ports.iter()).fold(text.to_owned(), |text, (name, port)| {
+                text.replace(name, &port.to_string())
+            })
+        };
+        let dir = tempfile::tempdir().expect("a directory");
+        let (mut args, mut variables, mut yaml) = (Vec::new(), Vec::new(), String::new());
+        for (name, value) in input.settings.iter().map(|(name, value)| (name, fill(value))) {
+            match input.medium {
+                Medium::Flags => args.push(format!("--{name}={value}")),
+                Medium::Variables => {
+                    variables.push((format!("ETCD_{}", name.to_uppercase().replace('-', "_")), value))
+                }
+                Medium::File if value == "true" || value.parse::<u64>().is_ok() => {
+                    yaml += &format!("{name}: {value}\n")
+                }
+                Medium::File => yaml += &format!("{name}: '{value}'\n"),
+            }
+        }
+        if input.medium == Medium::File {
+            std::fs::write(
+                dir.path().join("member.yaml"),
+                (input.form)(&(yaml + &input.yaml)),
+            )
+            .expect("a file");
+            args.push("--config-file=member.yaml".to_owned());
+        }
+        args.extend(input.arguments.iter().map(|arg| fill(arg)));
+        variables.extend(
+            input
+                .variables
+                .iter()
+                .map(|(name, value)| (name.to_string(), fill(value))),
+        );
+        Start { dir, args, variables }
+    }
+
+    /// Returns the view of a member, or `None` if it does not start, and its output. Calls `meanwhile` with its ID.
+    fn observe(&self, program: &Path, ports: Ports, meanwhile: impl FnOnce(u32)) -> (Option<View>, String) {
+        let args = self.args.iter().cloned();
+        let mut member = Process::spawn_with(program, self.dir.path(), "output", args, &self.variables);
+        let view = member
+            .wait_for(|| view::is_healthy(ports).then_some(()))
+            .map(|()| {
+                let mut view = view::of_clients(ports, self.dir.path());
+                meanwhile(member.child.id());
+                // Unlike a kill, this lets the member write its whole log.
+                kill_process(Pid::from_child(&member.child), Signal::TERM).expect("a running member");
+                member.wait_for(|| None::<()>);
+                view.extend(view::of_files(self.dir.path()));
+                view
+            });
+        (view, std::fs::read_to_string(&member.log).unwrap_or_default())
+    }
+
+    /// Returns whether `quorate check` passes, and its output.
+    fn check(&self, quorate: &Path, args: Vec<String>, variables: &[(String, String)]) -> (bool, String) {
+        let mut command = std::process::Command::new(quorate);
+        command.env_clear().envs(variables.iter().cloned());
+        // With --pid, the check must find the working directory by itself.
+        if args == self.args {
+            command.current_dir(&self.dir);
+        }
+        let output = command.arg("check").args(args).output().expect("quorate");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        (output.status.success(), text)
+    }
+}

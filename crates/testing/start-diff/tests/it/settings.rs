@@ -1,0 +1,38 @@
+//! Files, flags, variables and URLs. With `START_DIFF_SEEDS`, every variation also runs in every medium.
+
+use crate::{quorate, seeds, variable};
+use start_diff::settings::{compare, random, single};
+use std::process::Command;
+use std::sync::Mutex;
+
+/// Fault: a setting has another effect than in etcd, or `quorate check` misjudges it.
+#[prerequisites::needs(etcd)]
+#[test]
+fn settings_have_the_same_effect_as_in_etcd() {
+    let (etcd, quorate) = (
+        variable("ETCD_BIN").expect("ETCD_BIN names an etcd"),
+        quorate().server,
+    );
+    let version = Command::new(&etcd).arg("--version").output().unwrap().stdout;
+    let minor = String::from_utf8(version)
+        .unwrap()
+        .split('.')
+        .nth(1)
+        .unwrap()
+        .parse()
+        .unwrap();
+    let mut inputs = single(variable("START_DIFF_SEEDS").is_some());
+    inputs.extend(seeds("0..6").map(random));
+    println!("{} cases", inputs.len());
+    let (queue, differences) = (Mutex::new(inputs.iter()), Mutex::new(Vec::new()));
+    let next = || queue.lock().unwrap().next();
+    let work = || {
+        while let Some(input) = next() {
+            let difference = compare(input, (&etcd, minor), &quorate).err();
+            differences.lock().unwrap().extend(difference);
+        }
+    };
+    std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(work))));
+    let differences = differences.into_inner().unwrap();
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
