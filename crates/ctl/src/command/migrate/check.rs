@@ -28,6 +28,11 @@ pub fn report(cluster: &ClusterState) -> Result {
         };
         print_line(format!("{word:<8} {text}"))?;
     }
+    // The API does not show a member's flags and files.
+    print_line(format!(
+        "{:<8} on each member's machine, check its flags, files and certificates: quorate check --pid \"$(pidof etcd)\"",
+        "next"
+    ))?;
     match findings.iter().any(|(outcome, _)| *outcome == Outcome::Blocked) {
         true => Err(Failure::error("the cluster is not ready for a migration")),
         false => print_line("The cluster is ready for a migration."),
