@@ -15,7 +15,7 @@ use crate::format::{LogRow, Row, log_revision};
 use crate::hash;
 use crate::kv::Fields;
 use crate::meta::{COMPACTION_PROGRESS_KEY, CompactionJob, CompactionProgress};
-use crate::{HashKv, Result, Sizes, Store, View, version_key};
+use crate::{HashKv, Result, Sizes, Store, UsageChanges, View, version_key};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
 use parking_lot::Mutex;
@@ -66,7 +66,7 @@ impl Store {
         {
             hash::hash_compaction(&self.shared.hashes, &task.view, task.finished, task.job.target)?;
         }
-        let garbage = GarbageBatch::find(&*task.view.snapshot, task.finished, task.job, max.max(1))?;
+        let garbage = GarbageBatch::find(&task.view, task.finished, task.job, max.max(1))?;
         self.remove(task, garbage)
     }
 
@@ -125,6 +125,7 @@ impl Store {
             next,
             removed,
             bytes,
+            usage,
         } = garbage;
         let mut state = self.shared.state.lock();
         failpoint::point!("compactAfterAcquiredBatchTxLock");
@@ -132,6 +133,16 @@ impl Store {
             return Ok(Progress::More { removed: 0 });
         }
         let view = self.shared.view.load();
+        let usage = match (&view.usage, usage) {
+            (None, _) => None,
+            (Some(current), Some(counted)) if current.is_same_count(&counted) => {
+                let mut usage = UsageChanges::clone(current);
+                usage.history_removed = counted.history_removed;
+                Some(Arc::new(usage))
+            }
+            // Another count has begun during this step, which is repeated for it.
+            _ => return Ok(Progress::More { removed: 0 }),
+        };
         for (key, at) in tombstones {
             if view.revision == task.view.revision || is_tombstone(&*view.snapshot, &key, at)? {
                 batch.delete(ColumnFamily::Current, key);
@@ -157,7 +168,7 @@ impl Store {
             snapshot: state.backend.snapshot()?,
             counts: view.counts.clone(),
             page_counts: view.page_counts.clone(),
-            usage: view.usage.clone(),
+            usage,
             ..**view
         }));
         if next.is_some() {
@@ -217,21 +228,20 @@ struct GarbageBatch {
     removed: u64,
     /// Size of these versions, as accounted in [`Sizes`].
     bytes: u64,
+    /// The count of the step's view, with these versions.
+    usage: Option<UsageChanges>,
 }
 
 impl GarbageBatch {
-    fn find(
-        snapshot: &dyn Snapshot,
-        finished: Revision,
-        job: CompactionJob,
-        max: usize,
-    ) -> Result<GarbageBatch> {
+    fn find(view: &View, finished: Revision, job: CompactionJob, max: usize) -> Result<GarbageBatch> {
+        let snapshot = &*view.snapshot;
         let mut garbage = GarbageBatch {
             batch: Batch::new(),
             tombstones: Vec::new(),
             next: None,
             removed: 0,
             bytes: 0,
+            usage: view.usage.as_deref().cloned(),
         };
         let (start, end) = (
             job.next.encode(),
@@ -257,7 +267,7 @@ impl GarbageBatch {
             let key = Fields::parse(row.kv)?.key;
             // The last compaction already removed the versions that the records at `finished` replaced.
             if let Some(replaced) = replaced.filter(|_| at.main > finished) {
-                garbage.remove_log_row(replaced.at, replaced.kv_len);
+                garbage.remove_log_row(key, replaced.at, replaced.kv_len);
                 garbage
                     .batch
                     .delete(ColumnFamily::Versions, version_key::encode(key, replaced.at));
@@ -274,7 +284,7 @@ impl GarbageBatch {
             let old =
                 at.main < job.target || SeededBug::CompactionDropsTombstone.is_on() && at.main == job.target;
             if row.kind == EventKind::Delete && old {
-                garbage.remove_log_row(at, row.kv.len() as u64);
+                garbage.remove_log_row(key, at, row.kv.len() as u64);
                 if is_tombstone(snapshot, key, at)? {
                     garbage.tombstones.push((Bytes::copy_from_slice(key), at));
                 } else {
@@ -287,10 +297,14 @@ impl GarbageBatch {
         Ok(garbage)
     }
 
-    fn remove_log_row(&mut self, at: RevisionKey, kv_len: u64) {
+    fn remove_log_row(&mut self, key: &[u8], at: RevisionKey, kv_len: u64) {
         self.batch.delete(ColumnFamily::Log, at.encode().to_vec());
         self.removed += 1;
         self.bytes += Sizes::of_version(kv_len);
+        if let Some(usage) = &mut self.usage {
+            let part = usage.part_of(key);
+            usage.history_removed[part] += Sizes::of_version(kv_len);
+        }
     }
 }
 

@@ -110,6 +110,7 @@ mod compaction;
 mod export;
 mod hash;
 mod history;
+mod history_size;
 mod import;
 mod verify;
 

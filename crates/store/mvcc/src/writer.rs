@@ -181,6 +181,13 @@ impl Writer {
                 self.usage = Some((UsageChanges::new(starts), starts.clone()));
             }
         }
+        // Compaction counts in the published view.
+        if let Some((usage, _)) = &mut self.usage
+            && let Some(published) = &self.shared.view.load().usage
+            && published.is_same_count(usage)
+        {
+            usage.history_removed.clone_from(&published.history_removed);
+        }
         let view = Arc::new(View {
             snapshot: state.backend.snapshot()?,
             counts: self.counts.clone(),
@@ -283,7 +290,7 @@ impl Writer {
                 Some(ReplacedRow::Version(version)) => Some(version.kv_len),
                 _ => None,
             };
-            usage.record(&encoded.key, before, is_live.then_some(encoded.kv.len() as u64));
+            usage.record(&encoded.key, before, encoded.kv.len() as u64, is_live);
         }
         self.batch.put(ColumnFamily::Log, encoded.log_key, encoded.log);
         match superseded {
