@@ -101,7 +101,7 @@ async fn start(values: &Values) -> Result<(), String> {
 fn resources(values: &Values) -> Result<Resources, String> {
     let mut resources = Resources::default();
     resources.connections_max = FdBudget::allocate(1).map_err(text)?.clients;
-    resources.memory_max = match values.number("client-memory-bytes") {
+    resources.memory_max = match values.client_memory_bytes {
         0 => member::system_memory::share_of_clients(1),
         bytes => usize::try_from(bytes).unwrap_or(usize::MAX),
     };

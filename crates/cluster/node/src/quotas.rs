@@ -7,7 +7,16 @@
 //! The usage of a user is that of all keys that it may write, including those that other users wrote. It follows from the
 //! replicated state, so no owner is stored with a key.
 
-use crate::{Error, Result};
+mod limits;
+mod measurement;
+#[cfg(test)]
+mod simulation;
+
+pub(crate) use limits::StoreSpace;
+pub(crate) use measurement::{Measurement, Step};
+
+use crate::Result;
+use crate::space::SpaceBug;
 use arc_swap::ArcSwap;
 use auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
@@ -21,7 +30,7 @@ use std::sync::Arc;
 /// Approximate size of a new key apart from its key and value: revisions, version and lease.
 const KEY_OVERHEAD: usize = 16;
 
-/// Limits for the live keys of a scope. Their history does not count.
+/// Limits for the live keys of a scope. The limit of their history follows from `bytes_max` and the quota of the store.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Quota {
     /// The keys that count.
@@ -127,6 +136,17 @@ fn ends(range: &KeyRange) -> Vec<Bytes> {
     }
 }
 
+
+/// Usage of one quota.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct ScopeUsage {
+    pub live: Usage,
+    /// Bytes of the versions that a compaction can remove.
+    pub history: i64,
+    /// Bytes of the live keys when counting began.
+    pub initial_bytes: i64,
+}
+
 /// Usage of all quotas of this member.
 #[derive(Default)]
 pub(crate) struct QuotaUsage(ArcSwap<Measured>);
@@ -138,13 +158,14 @@ pub(crate) enum Measured {
     #[default]
     Unknown,
     /// Last known usage of each quota, while it is being measured for other ranges.
-    Last(Vec<Usage>),
+    Last(Vec<ScopeUsage>),
     /// Usage of each part of the key space, without what has changed since counting began.
     Counted {
         parts: Parts,
         /// Identifies the count.
         count: Arc<UsageChanges>,
         base: Vec<Usage>,
+        history_base: Vec<i64>,
     },
 }
 
@@ -154,26 +175,33 @@ impl QuotaUsage {
     }
 
     /// Returns the usage of a quota, by its position in the options; `None` if it is not known yet.
-    pub fn get(&self, quota: usize, view: &View) -> Option<Usage> {
+    pub fn get(&self, quota: usize, view: &View) -> Option<ScopeUsage> {
         match &**self.0.load() {
             Measured::Unknown => None,
             Measured::Last(usage) => usage.get(quota).copied(),
-            Measured::Counted { parts, count, base } => {
+            Measured::Counted {
+                parts,
+                count,
+                base,
+                history_base,
+            } => {
                 let changes = view
                     .usage_changes()
                     .filter(|changes| changes.is_same_count(count))?;
-                let mut usage = Usage::default();
+                let mut usage = ScopeUsage::default();
                 for &part in parts.of_quotas.get(quota)? {
-                    usage += *base.get(part)?;
-                    usage += *changes.changes().get(part)?;
+                    usage.initial_bytes += base.get(part)?.bytes;
+                    usage.live += *base.get(part)?;
+                    usage.live += *changes.changes().get(part)?;
+                    usage.history += history_base.get(part)? + changes.history_change(part)?;
                 }
                 Some(usage)
             }
         }
     }
 
-    /// Rejects a write that would exceed a quota. Writes that do not add to the usage are always allowed. Puts that the
-    /// user has no permission for are left out: they are rejected later, and an error here would reveal which keys exist.
+    /// Rejects a write that would exceed a quota. Deletes are always allowed. Puts that the user has no permission for are
+    /// left out: they are rejected later, and an error here would reveal which keys exist.
     pub fn check(
         &self,
         quotas: &[Quota],
@@ -181,6 +209,7 @@ impl QuotaUsage {
         principal: Principal<'_>,
         auth: &AuthSnapshot,
         view: &View,
+        store: StoreSpace,
     ) -> Result<()> {
         let user = if auth.is_enabled() { principal.user } else { "" };
         for (number, quota) in quotas.iter().enumerate() {
@@ -200,7 +229,8 @@ impl QuotaUsage {
             let Some(usage) = self.get(number, view) else {
                 continue;
             };
-            if quota.allows(usage, most).is_ok() {
+            let history_max = quota.history_max(quotas, store);
+            if quota.admits(usage, most, history_max).is_ok() {
                 continue;
             }
             // Only now is it worth reading the keys that are replaced.
@@ -208,33 +238,7 @@ impl QuotaUsage {
                 true => of_put(put, view),
                 false => Ok(Usage::default()),
             })?;
-            quota.allows(usage, growth)?;
-        }
-        Ok(())
-    }
-}
-
-impl Quota {
-    fn allows(&self, usage: Usage, growth: Usage) -> Result<()> {
-        let limits = [
-            ("keys", self.keys_max, usage.keys, growth.keys),
-            ("bytes", self.bytes_max, usage.bytes, growth.bytes),
-        ];
-        for (unit, max, used, added) in limits {
-            let Some(max) = max.filter(|_| added > 0) else {
-                continue;
-            };
-            if used.saturating_add(added).max(0) as u64 > max {
-                return Err(Error::QuotaExceeded(format!(
-                    "etcdserver: quota exceeded: {} uses {used} of {max} {unit}, and the request adds {added}; delete \
-                     keys, or raise quota-{}",
-                    self.scope,
-                    match self.scope {
-                        QuotaScope::Prefix(_) => "prefixes",
-                        QuotaScope::User(_) => "users",
-                    }
-                )));
-            }
+            quota.admits(usage, growth, history_max)?;
         }
         Ok(())
     }

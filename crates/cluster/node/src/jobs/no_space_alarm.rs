@@ -1,9 +1,10 @@
-//! Raises the NOSPACE alarm after a write has exceeded the quota, and clears it when there is space again.
+//! Raises the NOSPACE alarm after a write has exceeded the quota, and clears it when there is space again. Meanwhile it
+//! compacts the history for Kubernetes, which cannot do so itself.
 
 use super::{Job, NEVER};
 use crate::inner::NodeInner;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
-use model::pb::etcdserverpb::{AlarmRequest, AlarmType};
+use model::pb::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
 use model::{MemberId, Request};
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,6 +95,34 @@ impl NoSpaceAlarm {
         true
     }
 
+    /// Proposes the next compaction of a full store, if an API server is waiting for one.
+    fn compact(&self) {
+        let node = &self.node;
+        let Some(quota) = node.options.quota_bytes else {
+            return;
+        };
+        let revision = match node.compactor.next_target(&node.state.store, quota) {
+            Ok(Some(revision)) if node.leader().is_some() => revision.0,
+            Ok(_) => return,
+            Err(error) => {
+                return tracing::warn!(%error, "cannot read whether Kubernetes compacts; will retry");
+            }
+        };
+        tracing::warn!(
+            revision,
+            quota,
+            "database space exceeded; compacting the history for the Kubernetes API server"
+        );
+        let request = Request::Compaction(CompactionRequest {
+            revision,
+            physical: false,
+        });
+        // A repeated proposal, or one of another member, is rejected as compacted.
+        if let Err(error) = node.propose_and_forget([node.internal_command(request)]) {
+            tracing::warn!(%error, "failed to propose the compaction; will retry");
+        }
+    }
+
     fn clear(&mut self, now: Duration, delay: Duration) {
         let is_available = self.reclaim(now);
         if !self.free_space.lasts(is_available, now, delay) {
@@ -142,6 +171,13 @@ impl Job for NoSpaceAlarm {
         self.clear(now, delay);
         if is_requested {
             self.raise(now);
+        }
+        let is_full = self.node.state.alarms().no_space();
+        if is_full {
+            self.compact();
+        }
+        if is_full || is_requested {
+            return now + PROPOSAL_INTERVAL_MIN;
         }
         now + (delay / 4).clamp(PROPOSAL_INTERVAL_MIN, CHECK_INTERVAL_MAX)
     }

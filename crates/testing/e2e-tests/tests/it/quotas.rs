@@ -3,7 +3,8 @@
 use anyhow::ensure;
 use e2e_tests::{Setup, eventually, get};
 use etcd_client::{
-    AlarmAction, AlarmType, Client, CompactionOptions, ConnectOptions, Error, Permission, PermissionType,
+    AlarmAction, AlarmType, Client, CompactionOptions, Compare, CompareOp, ConnectOptions, Error, Permission,
+    PermissionType, Txn, TxnOp,
 };
 use std::cell::Cell;
 use std::time::Duration;
@@ -76,6 +77,80 @@ async fn a_full_store_warns_early_and_recovers_after_a_compaction() {
             .iter()
             .any(|member| member.log().contains("clearing NOSPACE alarm"))
     );
+}
+
+/// Catches a control plane that stays down, because its API server compacts only after a write.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_store_is_compacted_for_kubernetes() {
+    let cluster = Setup::default()
+        .flag("--quota-backend-bytes=1000000")
+        .flag("--quota-alarm-clear-delay=1s")
+        .start(3)
+        .await;
+    let client = cluster.client_of(0).await;
+    let put = async || {
+        client
+            .clone()
+            .put("/registry/pods/a", "x".repeat(50_000), None)
+            .await
+    };
+    while !is_exhausted(&put().await, "database space exceeded") {}
+    let key = "compact_rev_key";
+    let announcement = Txn::new()
+        .when([Compare::version(key, CompareOp::Equal, 0)])
+        .and_then([TxnOp::put(key, "0", None)])
+        .or_else([TxnOp::get(key, None)]);
+    // The member that gets the announcement need not be the one with the alarm.
+    let other = cluster.client_of(1).await;
+    eventually(TIMEOUT, async || {
+        other.clone().txn(announcement.clone()).await?;
+        Ok(put().await?)
+    })
+    .await;
+    let compacts =
+        |member: &e2e_tests::Member| member.log().contains("compacting the history for the Kubernetes");
+    assert!(cluster.members.iter().any(compacts));
+}
+
+/// Catches a tenant that stops the others with its history, and one that stays stopped after a compaction.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_history_of_a_prefix_is_limited() {
+    let cluster = Setup::default()
+        .flag("--quota-backend-bytes=4000000")
+        .flag("--quota-prefixes=/a/=100KiB,/b/=100KiB")
+        .start(1)
+        .await;
+    let mut client = cluster.client().await;
+    let has_metric = async |text: &str| {
+        let (_, metrics) = get(cluster.members[0].client_port, "/metrics").await?;
+        ensure!(metrics.contains(text));
+        Ok(())
+    };
+    let no_history = r#"quorate_quota_history_bytes{kind="prefix",name="/a/"} 0"#;
+    eventually(TIMEOUT, async || has_metric(no_history).await).await;
+    let value = "x".repeat(50_000);
+    let rejection = loop {
+        if let error @ Err(_) = client.put("/a/x", value.clone(), None).await {
+            break error;
+        }
+    };
+    assert!(
+        is_exhausted(&rejection, "of 948800 bytes of history"),
+        "{rejection:?}"
+    );
+    let revision = client
+        .put("/b/x", "1", None)
+        .await
+        .unwrap()
+        .header()
+        .unwrap()
+        .revision();
+    client
+        .compact(revision, Some(CompactionOptions::new().with_physical()))
+        .await
+        .unwrap();
+    has_metric(no_history).await.unwrap();
+    client.put("/a/x", value, None).await.unwrap();
 }
 
 /// Catches quotas that only some members or methods enforce, and errors without a remedy.
