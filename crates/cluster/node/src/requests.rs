@@ -2,6 +2,8 @@
 
 use crate::completion::{CompletionQueue, ReadIndexResult};
 use crate::inner::{NodeInner, to_rejection};
+use crate::quotas::StoreSpace;
+use crate::space::announces_compaction;
 use crate::waiter::Waiter;
 use crate::{Caller, Error, Quota, RequestStats, Result};
 use apply::quota;
@@ -27,11 +29,16 @@ impl NodeInner {
     /// Runs the checks that precede the proposal of a client's request.
     pub fn check_request(&self, request: &Request, principal: Principal<'_>) -> Result<()> {
         self.require_voter()?;
+        let compacts = announces_compaction(request) && self.state.auth().require_root(principal).is_ok();
+        if compacts {
+            self.compactor.announce();
+        }
         self.check_quota(request)?;
         self.check_keys(request)?;
         self.check_apply_lag()?;
         let quotas = &self.options.space.quotas;
-        match quotas.is_empty() {
+        // Only a compaction frees the history of a quota.
+        match quotas.is_empty() || compacts {
             true => Ok(()),
             false => self.check_quotas(quotas, request, principal),
         }
@@ -40,7 +47,9 @@ impl NodeInner {
     #[cold]
     fn check_quotas(&self, quotas: &[Quota], request: &Request, principal: Principal<'_>) -> Result<()> {
         let (auth, view) = (self.state.auth(), self.state.store.view());
-        self.quota_usage.check(quotas, request, principal, &auth, &view)
+        let store = StoreSpace::of(self);
+        self.quota_usage
+            .check(quotas, request, principal, &auth, &view, store)
     }
 
     /// Proposes a request of the member itself, with root permissions. Skips the checks of client requests, so it also

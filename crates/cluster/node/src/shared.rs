@@ -9,6 +9,7 @@ use crate::metrics::Metrics;
 use crate::pending::{AppliedIndexWaiters, PendingRequests};
 use crate::quotas::QuotaUsage;
 use crate::request_stats::ApplyTimes;
+use crate::space::Compactor;
 use crate::store::ActiveStore;
 use crate::{Error, Options, Result};
 use apply::AppliedState;
@@ -39,6 +40,7 @@ pub(crate) struct Shared {
     pub leadership: LeadershipState,
     pub metrics: Metrics,
     pub quota_usage: QuotaUsage,
+    pub compactor: Compactor,
     /// Estimated seconds until the store reaches its quota; negative if unknown.
     pub seconds_until_full: AtomicI64,
     pub notifiers: Notifiers,
@@ -87,6 +89,7 @@ impl Shared {
             key_bytes_max: backend.key_bytes_max(),
             store: ActiveStore::new(backend),
             quota_usage: QuotaUsage::default(),
+            compactor: Compactor::default(),
             seconds_until_full: AtomicI64::new(-1),
             notifiers: Notifiers {
                 ready: watch::Sender::new(false),

@@ -1,6 +1,7 @@
 //! Metrics that are read from the node whenever the registry is gathered, so that they are always current.
 
 use crate::inner::NodeInner;
+use crate::quotas::StoreSpace;
 use model::pb::etcdserverpb::AlarmType;
 use model::{KeyRange, MemberId};
 use mvcc::Read;
@@ -64,6 +65,8 @@ struct QuotaGauges {
     keys_max: IntGaugeVec,
     bytes: IntGaugeVec,
     bytes_max: IntGaugeVec,
+    history: IntGaugeVec,
+    history_max: IntGaugeVec,
 }
 
 impl QuotaGauges {
@@ -74,11 +77,26 @@ impl QuotaGauges {
             keys_max: family("quorate_quota_keys_limit", "Maximum number of keys of a quota.")?,
             bytes: family("quorate_quota_bytes", "Bytes of the keys that count for a quota.")?,
             bytes_max: family("quorate_quota_bytes_limit", "Maximum size of a quota in bytes.")?,
+            history: family(
+                "quorate_quota_history_bytes",
+                "Bytes of the history of a quota's keys.",
+            )?,
+            history_max: family(
+                "quorate_quota_history_bytes_limit",
+                "Maximum size of a quota's history in bytes.",
+            )?,
         })
     }
 
-    fn all(&self) -> [&IntGaugeVec; 4] {
-        [&self.keys, &self.keys_max, &self.bytes, &self.bytes_max]
+    fn all(&self) -> [&IntGaugeVec; 6] {
+        [
+            &self.keys,
+            &self.keys_max,
+            &self.bytes,
+            &self.bytes_max,
+            &self.history,
+            &self.history_max,
+        ]
     }
 
     fn sample(&self, node: &NodeInner) {
@@ -87,12 +105,17 @@ impl QuotaGauges {
             let name = quota.scope.name();
             let labels = [quota.scope.kind(), &name];
             if let Some(usage) = node.quota_usage.get(number, &view) {
-                self.keys.with_label_values(&labels).set(usage.keys);
-                self.bytes.with_label_values(&labels).set(usage.bytes);
+                self.keys.with_label_values(&labels).set(usage.live.keys);
+                self.bytes.with_label_values(&labels).set(usage.live.bytes);
+                self.history.with_label_values(&labels).set(usage.history);
             }
             for (limit, max) in [
                 (&self.keys_max, quota.keys_max),
                 (&self.bytes_max, quota.bytes_max),
+                (
+                    &self.history_max,
+                    quota.history_max(&node.options.space.quotas, StoreSpace::of(node)),
+                ),
             ] {
                 if let Some(max) = max {
                     limit.with_label_values(&labels).set(max as i64);
