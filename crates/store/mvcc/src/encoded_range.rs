@@ -50,8 +50,13 @@ impl KvsEncoder {
         Ok(())
     }
 
-    pub fn push_without_value_and_lease(&mut self, kv: &[u8]) -> Result<()> {
-        self.push_bytes(kv::before_value(kv)?);
+    pub fn push_without_value(&mut self, kv: &[u8]) -> Result<()> {
+        let [head, lease] = kv::around_value(kv)?;
+        let len = head.len() + lease.len();
+        self.put_prefix(len, len);
+        self.bytes += len;
+        self.piece.extend_from_slice(head);
+        self.piece.extend_from_slice(lease);
         Ok(())
     }
 

@@ -75,20 +75,24 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Returns the part of a version that keys-only responses contain: neither value nor lease, which are its last fields.
-/// etcd 3.7 builds these responses from its index.
-pub(crate) fn before_value(kv: &[u8]) -> Result<&[u8]> {
+/// Returns the fields of a version before its value, and those after it. Together they are what keys-only responses
+/// contain. The second part is the lease, which etcd 3.6 returns and etcd 3.7 omits.
+pub(crate) fn around_value(kv: &[u8]) -> Result<[&[u8]; 2]> {
     let mut input = Input(kv);
     loop {
         let before = &kv[..kv.len() - input.0.len()];
         let Some((&tag, rest)) = input.0.split_first() else {
-            return Ok(before);
+            return Ok([kv, &[]]);
         };
         input.0 = rest;
         match tag {
             0x0a => drop(input.bytes()?),
             0x10 | 0x18 | 0x20 => drop(input.varint()?),
-            0x2a | 0x30 => return Ok(before),
+            0x2a => {
+                input.bytes()?;
+                return Ok([before, input.0]);
+            }
+            0x30 => return Ok([kv, &[]]),
             _ => return Err(unknown_field(tag)),
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::Result;
 use crate::encoded_range::{EncodedRange, KvsEncoder};
-use crate::kv::{Fields, before_value, without_value};
+use crate::kv::{Fields, around_value, without_value};
 use crate::page_count_cache::PageCount;
 use crate::range_count::{self, RangeCounter};
 use crate::reader::{Arena, Order, Reader, VersionRef};
@@ -226,11 +226,10 @@ impl<'a> Plan<'a> {
         )
     }
 
-    /// Returns the bytes to keep. etcd 3.7 serves keys-only requests from its index, which has no leases, unless
-    /// sorting needs the value.
+    /// Returns the bytes to keep. A keys-only request keeps the value if sorting needs it.
     fn strip(&self, found: VersionRef<'_>, arena: &mut Arena) -> Result<Bytes> {
         if self.request.keys_only && !self.sorts_by_value() {
-            return Ok(arena.copy(before_value(found.head())?));
+            return Ok(arena.join(around_value(found.head())?));
         }
         found.into_bytes(arena)
     }
@@ -385,7 +384,7 @@ impl RangeSink for Page<'_> {
             return Ok(());
         }
         if self.plan.request.keys_only {
-            self.kvs.push_without_value_and_lease(found.head())?;
+            self.kvs.push_without_value(found.head())?;
         } else {
             self.kvs.push(found)?;
         }

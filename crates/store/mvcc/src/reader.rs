@@ -125,18 +125,25 @@ impl Arena {
     const FIRST_CHUNK_BYTES: usize = 1 << 10;
 
     pub fn copy(&mut self, bytes: &[u8]) -> Bytes {
-        if self.0.capacity() < bytes.len() {
-            if bytes.len() >= Self::CHUNK_BYTES / 4 {
-                return Bytes::copy_from_slice(bytes);
+        self.join([bytes])
+    }
+
+    pub fn join<const N: usize>(&mut self, parts: [&[u8]; N]) -> Bytes {
+        let len = parts.iter().map(|part| part.len()).sum();
+        if self.0.capacity() < len {
+            if len >= Self::CHUNK_BYTES / 4 {
+                return parts.concat().into();
             }
             let chunk = if self.0.is_empty() && self.0.capacity() == 0 {
                 Self::FIRST_CHUNK_BYTES
             } else {
                 Self::CHUNK_BYTES
             };
-            self.0 = BytesMut::with_capacity(chunk.max(bytes.len()));
+            self.0 = BytesMut::with_capacity(chunk.max(len));
         }
-        self.0.extend_from_slice(bytes);
+        for part in parts {
+            self.0.extend_from_slice(part);
+        }
         self.0.split().freeze()
     }
 }

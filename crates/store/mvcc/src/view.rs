@@ -56,8 +56,8 @@ impl View {
     }
 
     /// Returns up to `limit` keys of `range` at `revision` (0 or less: newest), starting at `from` if given. Ends earlier
-    /// after the key that reaches `bytes_max` bytes. Does not count the keys of the range. `keys_only` omits values and
-    /// leases, as [`Read::range`] does.
+    /// after the key that reaches `bytes_max` bytes. Does not count the keys of the range. `keys_only` omits values, as
+    /// [`Read::range`] does.
     ///
     /// Rejects a revision that is compacted or in the future.
     pub fn chunk(
@@ -96,7 +96,7 @@ impl View {
                 return Ok(ControlFlow::Break(()));
             }
             let kv = if keys_only {
-                arena.copy(crate::kv::before_value(found.head())?)
+                arena.join(crate::kv::around_value(found.head())?)
             } else {
                 found.into_bytes(&mut arena)?
             };

@@ -197,9 +197,6 @@ impl Model {
         for version in &mut found {
             if request.keys_only {
                 version.value.clear();
-                if target != SortTarget::Value {
-                    version.lease = 0;
-                }
             }
         }
         response.kvs = found.iter().map(Version::encode).collect();
