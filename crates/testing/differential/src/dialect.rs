@@ -1,6 +1,7 @@
 //! Differences between etcd 3.7 and the version of the other server.
 
 use crate::step::{NOW, Step};
+use crate::ties;
 use anyhow::{Context, bail};
 use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, Value};
 use std::path::Path;
@@ -79,14 +80,14 @@ impl ApiVersion {
             }
             _ => {}
         }
-        // 3.4 does not validate enum values, and returns leases with `keys_only`.
-        !any_field(&step.request, &undefined) && !has("keys_only")
+        // 3.4 does not validate enum values.
+        !any_field(&step.request, &undefined)
     }
 
-    /// Removes fields that 3.4 does not send.
+    /// Removes fields that this version does not send.
     pub(crate) fn remove_unsupported_fields(self, step: &Step, response: &mut DynamicMessage) {
         if self == ApiVersion::V37 {
-            return;
+            return ties::for_each_range(step, response, remove_leases);
         }
         match step.method.name() {
             "HashKV" => response.clear_field_by_name("hash_revision"),
@@ -104,6 +105,25 @@ impl ApiVersion {
     /// Returns whether the server responds to progress requests while watchers are unsynced.
     pub(crate) fn reports_progress_too_early(self) -> bool {
         self == ApiVersion::V34
+    }
+}
+
+/// etcd 3.7 omits the lease with `keys_only`, unless it sorts by value. Quorate returns it, like earlier versions.
+fn remove_leases(request: &DynamicMessage, response: &mut DynamicMessage) {
+    const BY_VALUE: Value = Value::EnumNumber(4);
+    let is = |field, value: Value| {
+        request
+            .get_field_by_name(field)
+            .is_some_and(|found| *found == value)
+    };
+    if is("keys_only", Value::Bool(true))
+        && !is("sort_target", BY_VALUE)
+        && response.has_field_by_name("kvs")
+        && let Some(Value::List(kvs)) = response.get_field_by_name_mut("kvs")
+    {
+        for kv in kvs.iter_mut().filter_map(Value::as_message_mut) {
+            kv.clear_field_by_name("lease");
+        }
     }
 }
 

@@ -10,14 +10,8 @@ const LEASE_AGE_MAX: i64 = 120;
 
 /// Normalizes a response to a step.
 pub(crate) fn normalize(step: &Step, response: &mut DynamicMessage) {
+    ties::for_each_range(step, response, ties::normalize_ties);
     match step.method.name() {
-        "Range" => ties::normalize_ties(&step.request, response),
-        "RangeStream" => {
-            if let Some(Value::Message(response)) = response.get_field_by_name_mut("range_response") {
-                ties::normalize_ties(&step.request, response);
-            }
-        }
-        "Txn" => ties::txn(&step.request, response),
         // Tokens are random.
         "Authenticate" if response.has_field_by_name("token") => {
             response.set_field_by_name("token", Value::String("a token".into()));

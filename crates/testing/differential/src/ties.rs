@@ -1,8 +1,26 @@
 //! Sorted ranges in which several keys have the same version, revision or value. etcd's sort is not stable, so the
 //! order of such keys, and which of them a limit cuts off, is unspecified.
 
+use crate::step::Step;
 use prost_reflect::{DynamicMessage, Value};
 use std::cmp::Ordering;
+
+/// Changes the response to a range request.
+pub(crate) type Normalizer = fn(&DynamicMessage, &mut DynamicMessage);
+
+/// Applies `normalize` to every range in the response to a step.
+pub(crate) fn for_each_range(step: &Step, response: &mut DynamicMessage, normalize: Normalizer) {
+    match step.method.name() {
+        "Range" => normalize(&step.request, response),
+        "RangeStream" => {
+            if let Some(Value::Message(response)) = response.get_field_by_name_mut("range_response") {
+                normalize(&step.request, response);
+            }
+        }
+        "Txn" => txn(&step.request, response, normalize),
+        _ => {}
+    }
+}
 
 /// Sorts keys with equal targets by key, and removes the last such group if the limit may have cut it.
 pub(crate) fn normalize_ties(request: &DynamicMessage, response: &mut DynamicMessage) {
@@ -42,8 +60,8 @@ pub(crate) fn normalize_ties(request: &DynamicMessage, response: &mut DynamicMes
     }
 }
 
-/// Normalizes every range of a transaction, including nested ones.
-pub(crate) fn txn(request: &DynamicMessage, response: &mut DynamicMessage) {
+/// Applies `normalize` to every range of a transaction, including nested ones.
+fn txn(request: &DynamicMessage, response: &mut DynamicMessage, normalize: Normalizer) {
     let branch = if boolean(response, "succeeded") {
         "success"
     } else {
@@ -58,13 +76,9 @@ pub(crate) fn txn(request: &DynamicMessage, response: &mut DynamicMessage) {
         let (Some(operation), Value::Message(response)) = (operation.as_message(), response) else {
             continue;
         };
-        for (request_field, response_field, normalize) in [
-            (
-                "request_range",
-                "response_range",
-                normalize_ties as fn(&_, &mut _),
-            ),
-            ("request_txn", "response_txn", txn),
+        for (request_field, response_field) in [
+            ("request_range", "response_range"),
+            ("request_txn", "response_txn"),
         ] {
             if !response.has_field_by_name(response_field) {
                 continue;
@@ -74,7 +88,10 @@ pub(crate) fn txn(request: &DynamicMessage, response: &mut DynamicMessage) {
             if let (Some(request), Some(Value::Message(response))) =
                 (request, response.get_field_by_name_mut(response_field))
             {
-                normalize(request, response);
+                match request_field {
+                    "request_txn" => txn(request, response, normalize),
+                    _ => normalize(request, response),
+                }
             }
         }
     }

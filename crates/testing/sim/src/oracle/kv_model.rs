@@ -446,7 +446,7 @@ impl Version {
     }
 
     fn encode_key(&self, key: &[u8]) -> Bytes {
-        model::encode_key_value(key, self.create, self.modified, self.version, &[], 0)
+        model::encode_key_value(key, self.create, self.modified, self.version, &[], self.lease)
     }
 }
 
