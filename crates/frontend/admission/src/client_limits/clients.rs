@@ -98,24 +98,42 @@ impl Client {
         }
     }
 
-    /// Counts a request.
-    pub fn request(&self, now: Instant) -> Result<(), Exceeded> {
+    /// Returns whether a request would have to wait.
+    pub fn is_throttled(&self, now: Instant) -> bool {
+        let waits = self.waits(&mut self.used.lock(), now);
+        waits.iter().any(|wait| !wait.is_zero())
+    }
+
+    /// Counts a request, and returns the time until its turn. Rejects it if that is above `delay_max`.
+    pub fn request(&self, now: Instant, delay_max: Duration) -> Result<Duration, Exceeded> {
         if self.requests.is_none() && self.bytes.is_none() {
-            return Ok(());
+            return Ok(Duration::ZERO);
         }
         let mut used = self.used.lock();
-        // Bytes first: a request that they do not allow costs no token.
-        if let (Some(rate), Some(bucket)) = (self.bytes, &mut used.bytes)
-            && !bucket.has_credit(rate, now)
-        {
+        let [for_bytes, for_requests] = self.waits(&mut used, now);
+        if for_bytes > delay_max {
             return Err(self.exceeded(Limit::Bytes, self.limits.bytes_per_second));
         }
-        if let (Some(rate), Some(bucket)) = (self.requests, &mut used.requests)
-            && !bucket.take(rate, now)
-        {
+        if for_requests > delay_max {
             return Err(self.exceeded(Limit::Requests, self.limits.requests_per_second));
         }
-        Ok(())
+        // The debt makes later requests wait behind this one.
+        if let (Some(rate), Some(bucket)) = (self.requests, &mut used.requests) {
+            bucket.charge(1.0, rate);
+        }
+        Ok(for_bytes.max(for_requests))
+    }
+
+    /// Returns the time until the bytes are paid, and until there is a token for a request.
+    fn waits(&self, used: &mut Used, now: Instant) -> [Duration; 2] {
+        let buckets = [
+            (self.bytes, &mut used.bytes, 0.0),
+            (self.requests, &mut used.requests, 1.0),
+        ];
+        buckets.map(|(rate, bucket, tokens)| match (rate, bucket) {
+            (Some(rate), Some(bucket)) => bucket.time_until(tokens, rate, now),
+            _ => Duration::ZERO,
+        })
     }
 
     /// Counts bytes that were received or sent.
@@ -202,17 +220,49 @@ mod tests {
         let (options, start) = (options(), start());
         let mut clients = Clients::new();
         let busy = clients.get(address(0), &options, start);
-        while busy.request(start).is_ok() {}
+        while busy.request(start, Duration::ZERO).is_ok() {}
         drop(busy);
         for number in 1..100_000 {
             clients.get(address(number), &options, start);
         }
         assert!(clients.len() <= 2 * SWEEP_MIN, "{} clients", clients.len());
         let busy = clients.get(address(0), &options, start);
-        assert!(busy.request(start).is_err(), "the burst was used before");
+        assert!(
+            busy.request(start, Duration::ZERO).is_err(),
+            "the burst was used before"
+        );
         let later = start + Duration::from_secs(1);
-        assert!(busy.request(later).is_ok() && busy.request(later).is_ok());
-        assert_eq!(busy.request(later).unwrap_err().limit, Limit::Requests);
+        assert!(busy.request(later, Duration::ZERO).is_ok() && busy.request(later, Duration::ZERO).is_ok());
+        assert_eq!(
+            busy.request(later, Duration::ZERO).unwrap_err().limit,
+            Limit::Requests
+        );
+    }
+
+    /// Fault: a short burst fails, or waiting lets a client exceed its rate.
+    #[test]
+    fn requests_wait_for_their_turn_for_a_bounded_time() {
+        let (start, max) = (start(), Duration::from_secs(1));
+        let client = Clients::new().get(address(0), &options(), start);
+        assert!(!client.is_throttled(start));
+        let delays = std::iter::from_fn(|| client.request(start, max).ok());
+        assert_eq!(
+            delays.map(|delay| delay.as_millis()).collect::<Vec<_>>(),
+            [0, 0, 0, 0, 500, 1000]
+        );
+        assert!(client.is_throttled(start + max));
+        assert_eq!(
+            client.request(start + max, max),
+            Ok(max / 2),
+            "rejected requests cost nothing"
+        );
+
+        let later = start + 60 * max;
+        assert_eq!(client.request(later, max), Ok(Duration::ZERO));
+        client.charge(150);
+        assert_eq!(client.request(later, max), Ok(max / 2));
+        client.charge(100);
+        assert_eq!(client.request(later, max).unwrap_err().limit, Limit::Bytes);
     }
 
     #[test]
@@ -225,8 +275,15 @@ mod tests {
         assert!(client.begin_watch().is_ok());
 
         client.charge(150);
-        assert_eq!(client.request(start).unwrap_err().limit, Limit::Bytes);
-        assert!(client.request(start + Duration::from_secs(1)).is_ok());
+        assert_eq!(
+            client.request(start, Duration::ZERO).unwrap_err().limit,
+            Limit::Bytes
+        );
+        assert!(
+            client
+                .request(start + Duration::from_secs(1), Duration::ZERO)
+                .is_ok()
+        );
     }
 
     #[test]

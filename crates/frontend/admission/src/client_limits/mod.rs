@@ -14,16 +14,23 @@ use crate::client_identity::{ClientIdentity, limited_address};
 use clients::{Client, Clients};
 use limits::{ClientName, Exceeded, Limit};
 use parking_lot::Mutex;
-use prometheus::{IntCounterVec, Opts, Registry};
+use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tonic::Status;
+
+/// Longest time for which a request waits for its turn.
+const DELAY_MAX: Duration = Duration::from_secs(1);
+/// The same if no other request of its connection waits. Kubernetes' API server sends its readiness probe over a
+/// connection of its own and waits for two seconds, so the probe succeeds while other connections exceed the limit.
+const FIRST_DELAY_MAX: Duration = Duration::from_millis(1500);
 
 /// Enforces the limits of all clients.
 pub struct ClientLimiter {
     options: Options,
     clients: Mutex<Clients>,
     rejections: IntCounterVec,
+    delays: IntCounter,
 }
 
 /// A client, with the limiter that knows it.
@@ -31,6 +38,8 @@ pub struct ClientLimiter {
 pub struct LimitedClient {
     limiter: Arc<ClientLimiter>,
     client: Arc<Client>,
+    /// Turn of the last request of this connection that had to wait.
+    last_turn: Arc<Mutex<Instant>>,
 }
 
 impl ClientLimiter {
@@ -48,6 +57,11 @@ impl ClientLimiter {
         for limit in Limit::ALL {
             rejections.with_label_values(&[limit.subject()]);
         }
+        let delays = IntCounter::new(
+            "quorate_client_limit_delays_total",
+            "Requests that waited because their client exceeded a limit.",
+        )?;
+        registry.register(Box::new(delays.clone()))?;
         let mut options = options.clone();
         let addresses = options.addresses.drain();
         options.addresses = addresses
@@ -57,6 +71,7 @@ impl ClientLimiter {
             options,
             clients: Mutex::new(Clients::new()),
             rejections,
+            delays,
         })))
     }
 
@@ -72,16 +87,33 @@ impl ClientLimiter {
         let limited = LimitedClient {
             client: self.clients.lock().get(name, &self.options, now),
             limiter: Arc::clone(self),
+            last_turn: Arc::new(Mutex::new(now)),
         };
         last.insert(limited).clone()
     }
 }
 
 impl LimitedClient {
-    /// Counts a request, or rejects it.
-    pub fn admit(&self, now: Instant) -> Result<(), Status> {
-        let admitted = self.client.request(now);
-        admitted.map_err(|exceeded| self.reject(&exceeded, now))
+    /// Returns whether a request would have to wait, or be rejected.
+    pub fn is_throttled(&self, now: Instant) -> bool {
+        self.client.is_throttled(now)
+    }
+
+    /// Counts a request and returns how long it must wait, or rejects it.
+    pub fn admit(&self, now: Instant) -> Result<Duration, Status> {
+        let mut last_turn = self.last_turn.lock();
+        let delay_max = if *last_turn <= now {
+            FIRST_DELAY_MAX
+        } else {
+            DELAY_MAX
+        };
+        let admitted = self.client.request(now, delay_max);
+        let delay = admitted.map_err(|exceeded| self.reject(&exceeded, now))?;
+        if !delay.is_zero() {
+            *last_turn = now + delay;
+            self.limiter.delays.inc();
+        }
+        Ok(delay)
     }
 
     /// Counts bytes that were received or sent.
@@ -154,5 +186,40 @@ impl OpenWatches {
 impl Drop for OpenWatches {
     fn drop(&mut self) {
         self.client.client.end_watches(self.count);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: the readiness probe of an API server fails while its other connections are busy.
+    #[test]
+    fn a_quiet_connection_gets_a_turn_beside_a_busy_one() {
+        #[expect(clippy::disallowed_methods, reason = "a start for the times of the test")]
+        let start = Instant::now();
+        let options = Options {
+            default: Limits {
+                requests_per_second: 100,
+                ..Limits::default()
+            },
+            ..Options::default()
+        };
+        let limiter = ClientLimiter::new(&options, &Registry::new()).unwrap().unwrap();
+        let connect = || LimitedClient {
+            client: limiter.clients.lock().get(ClientName::Local, &options, start),
+            limiter: Arc::clone(&limiter),
+            last_turn: Arc::new(Mutex::new(start)),
+        };
+        let (busy, probe) = (connect(), connect());
+        for second in (0..20).step_by(2) {
+            let now = start + Duration::from_secs(second);
+            while busy.admit(now).is_ok() {}
+            assert!(probe.admit(now).unwrap() <= FIRST_DELAY_MAX);
+            assert!(
+                probe.admit(now).is_err(),
+                "only its first request may wait longer"
+            );
+        }
     }
 }

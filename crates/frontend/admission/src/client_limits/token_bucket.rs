@@ -30,23 +30,13 @@ impl TokenBucket {
         }
     }
 
-    /// Takes a token. Returns false if there is none.
-    pub fn take(&mut self, rate: Rate, now: Instant) -> bool {
+    /// Returns the time until the bucket has this many tokens.
+    pub fn time_until(&mut self, tokens: f64, rate: Rate, now: Instant) -> Duration {
         self.refill(rate, now);
-        let has_token = self.tokens >= 1.0;
-        if has_token {
-            self.tokens -= 1.0;
-        }
-        has_token
+        Duration::from_secs_f64((tokens - self.tokens).max(0.0) / rate.per_second)
     }
 
-    /// Returns whether the bucket is not in debt.
-    pub fn has_credit(&mut self, rate: Rate, now: Instant) -> bool {
-        self.refill(rate, now);
-        self.tokens > 0.0
-    }
-
-    /// Takes tokens for something that has happened already. The bucket can go into debt, but never for longer than ten
+    /// Takes tokens for something that has happened, or will. The bucket can go into debt, but never for longer than ten
     /// seconds: one large response should not lock a client out.
     pub fn charge(&mut self, tokens: f64, rate: Rate) {
         self.tokens = (self.tokens - tokens).max(-DEBT_TIME * rate.per_second);
@@ -88,7 +78,12 @@ mod tests {
         let mut bucket = TokenBucket::new(rate, start);
         let mut taken = |milliseconds: std::ops::Range<u64>| {
             let times = milliseconds.map(|after| start + Duration::from_millis(after));
-            times.filter(|now| bucket.take(rate, *now)).count()
+            let take = |now: &Instant| {
+                let has_token = bucket.time_until(1.0, rate, *now).is_zero();
+                bucket.charge(f64::from(has_token), rate);
+                has_token
+            };
+            times.filter(take).count()
         };
         // A request in every millisecond: the burst, and the rate.
         assert_eq!(taken(0..1050), 20 + 10);
@@ -104,11 +99,18 @@ mod tests {
         };
         let start = start();
         let mut bucket = TokenBucket::new(rate, start);
-        assert!(bucket.has_credit(rate, start));
+        assert_eq!(bucket.time_until(0.0, rate, start), Duration::ZERO);
         bucket.charge(1e12, rate);
-        assert!(!bucket.has_credit(rate, start + Duration::from_secs(9)));
+        assert_eq!(
+            bucket.time_until(0.0, rate, start + Duration::from_secs(9)),
+            Duration::from_secs(1)
+        );
         assert!(!bucket.is_full(rate, start + Duration::from_secs(10)));
-        assert!(bucket.has_credit(rate, start + Duration::from_millis(10_100)));
+        assert!(
+            bucket
+                .time_until(0.0, rate, start + Duration::from_millis(10_100))
+                .is_zero()
+        );
         assert!(bucket.is_full(rate, start + Duration::from_secs(12)));
     }
 }

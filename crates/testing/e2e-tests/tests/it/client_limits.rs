@@ -16,10 +16,12 @@ async fn clients_above_their_limit_are_told() {
     cluster.members[0].use_config_file("limits:\n  requests-per-second: 1\n  burst: 50\n");
     cluster.start_all();
     cluster.wait_ready().await;
-    let mut client = cluster.client().await;
+    let client = cluster.client().await;
     let requests = async {
         loop {
-            match client.put("key", "value", None).await {
+            // A single request would only wait.
+            let puts = (0..20).map(|_| async { client.clone().put("key", "value", None).await });
+            match futures::future::try_join_all(puts).await {
                 Ok(_) => {}
                 Err(etcd_client::Error::GRpcStatus(status)) => return status,
                 Err(error) => panic!("{error}"),
@@ -33,7 +35,8 @@ async fn clients_above_their_limit_are_told() {
         "{status}"
     );
     let (_, metrics) = get(cluster.members[0].client_port, "/metrics").await.unwrap();
-    assert!(metrics.contains("quorate_client_limit_rejections_total{limit=\"requests\"} 1"));
+    let rejections = "quorate_client_limit_rejections_total{limit=\"requests\"} ";
+    assert!(metrics.contains(rejections) && !metrics.contains(&format!("{rejections}0")));
     assert!(cluster.members[0].log().contains("client exceeds its limit"));
 }
 
