@@ -62,6 +62,14 @@ impl Accounting {
         })
     }
 
+    /// Returns whether a call of `user` would have to wait for the limits of its client.
+    pub fn is_throttled(&self, identity: &ClientIdentity, user: &str) -> bool {
+        self.limiter.as_ref().is_some_and(|limiter| {
+            let now = tokio::time::Instant::now().into_std();
+            limiter.client(identity, user, now).is_throttled(now)
+        })
+    }
+
     /// Waits until the records of all earlier calls have been written, but not longer than `timeout`.
     pub fn flush(&self, timeout: Duration) {
         if let Some(log) = &self.audit_log {
@@ -75,7 +83,7 @@ impl CallAccount {
     pub fn admit(&self, now: Instant) -> Result<Duration, Status> {
         match &self.client {
             Some(client) if self.method.rules().quota >= Quota::Requests => {
-                client.admit(now).map(|()| Duration::ZERO)
+                client.admit(now)
             }
             _ => Ok(Duration::ZERO),
         }

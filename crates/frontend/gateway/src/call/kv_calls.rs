@@ -201,6 +201,12 @@ impl DirectCalls for KvCalls {
         let Some(direct) = self.decode(method, head, message) else {
             return Dispatch::Declined;
         };
+        // Only the services can delay a call.
+        if let Some(accounting) = &self.connection.rpc_thread.shared.accounting
+            && accounting.is_throttled(&self.connection.identity, direct.user())
+        {
+            return Outcome::Declined;
+        }
         let stream = request.stream;
         let mut metrics = RpcMetricsGuard::start(Arc::clone(&self.connection.rpc_thread), method, || {
             head.known(Known::TraceParent)

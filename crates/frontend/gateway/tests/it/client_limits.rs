@@ -3,6 +3,7 @@
 use crate::direct::{Client, token};
 use crate::http::send;
 use crate::support::{Server, enable_auth, get, put, within};
+use futures::future::{join_all, try_join_all};
 use gateway::Options;
 use gateway::client_limits::{self, Limits};
 use http::{Request, StatusCode};
@@ -28,17 +29,58 @@ const FEW_REQUESTS: Limits = Limits {
     watches: 0,
 };
 
-/// Sends requests until one is rejected, and returns the message.
-async fn exceed(client: &mut Client) -> String {
+/// Sends requests over several connections at once until one is rejected, and returns the message.
+async fn exceed(server: &Server, frames: usize, token: Option<String>) -> String {
+    let call = async || {
+        let mut client = Client::connect(server, frames).await;
+        client.token.clone_from(&token);
+        let error = client.call("Range", &get("a/1").encode_to_vec()).await.error;
+        error.map_or(Ok(()), Err)
+    };
     within(async {
         loop {
-            if let Some((code, message)) = client.call("Range", &get("a/1").encode_to_vec()).await.error {
+            if let Err((code, message)) = try_join_all((0..10).map(|_| call())).await {
                 assert_eq!(code, Code::ResourceExhausted);
                 return message;
             }
         }
     })
     .await
+}
+
+/// Fault: a client that is slightly too fast gets errors.
+#[tokio::test]
+async fn requests_wait_before_they_are_rejected() {
+    let limits = Limits {
+        requests_per_second: 2,
+        burst: 1,
+        ..Limits::default()
+    };
+    for frames in [1, 2] {
+        let server = Server::with(limited(limits)).await;
+        let mut client = Client::connect(&server, frames).await;
+        within(async {
+            while send(&server, Request::get("/metrics"), "")
+                .await
+                .2
+                .contains("quorate_client_limit_delays_total 0")
+            {
+                for _ in 0..2 {
+                    assert_eq!(
+                        client.call("Put", &put("a/1", "1").encode_to_vec()).await.error,
+                        None
+                    );
+                }
+            }
+        })
+        .await;
+        let (_, _, metrics) = send(&server, Request::get("/metrics"), "").await;
+        assert!(
+            metrics.contains("\nquorate_client_limit_delays_total "),
+            "{metrics}"
+        );
+        server.stop().await;
+    }
 }
 
 /// Fault: a client chooses the path of its requests, and escapes the limit.
@@ -48,15 +90,15 @@ async fn requests_are_limited_on_all_paths() {
                     (limits.requests-per-second)";
     for frames in [1, 2] {
         let server = Server::with(limited(FEW_REQUESTS)).await;
-        let mut client = Client::connect(&server, frames).await;
-        assert_eq!(exceed(&mut client).await, expected, "{frames} frames");
+        assert_eq!(exceed(&server, frames, None).await, expected, "{frames} frames");
         server.stop().await;
     }
     let server = Server::with(limited(FEW_REQUESTS)).await;
     let rejected = within(async {
         loop {
-            let (status, _, body) = send(&server, Request::post("/v3/kv/range"), r#"{"key":"YQ=="}"#).await;
-            if status != StatusCode::OK {
+            let calls = (0..10).map(|_| send(&server, Request::post("/v3/kv/range"), r#"{"key":"YQ=="}"#));
+            let mut responses = join_all(calls).await.into_iter();
+            if let Some((status, _, body)) = responses.find(|(status, ..)| *status != StatusCode::OK) {
                 return (status, body);
             }
         }
@@ -65,8 +107,9 @@ async fn requests_are_limited_on_all_paths() {
     assert_eq!(status, StatusCode::TOO_MANY_REQUESTS);
     assert!(body.contains("limits.requests-per-second"), "{body}");
     let (_, _, metrics) = send(&server, Request::get("/metrics"), "").await;
+    let rejections = "quorate_client_limit_rejections_total{limit=\"requests\"} ";
     assert!(
-        metrics.contains("quorate_client_limit_rejections_total{limit=\"requests\"} 1"),
+        metrics.contains(rejections) && !metrics.contains(&format!("{rejections}0")),
         "{metrics}"
     );
     server.stop().await;
@@ -80,9 +123,8 @@ async fn users_have_their_own_limits() {
     for frames in [1, 2] {
         let server = Server::with(options.clone()).await;
         enable_auth(&server).await;
-        let mut ada = Client::connect(&server, frames).await;
-        ada.token = Some(token(&server).await);
-        assert!(exceed(&mut ada).await.contains("user \"ada\""));
+        let ada = Some(token(&server).await);
+        assert!(exceed(&server, frames, ada).await.contains("user \"ada\""));
         let options = etcd_client::ConnectOptions::new().with_user("root", "root's");
         let mut root = etcd_client::Client::connect([server.url()], Some(options))
             .await
