@@ -6,6 +6,7 @@ pub(crate) mod discovery;
 mod health;
 mod metrics;
 mod origin;
+mod v2;
 
 use crate::call::connection::Connection;
 use crate::call::response_body::ResponseBody;
@@ -78,6 +79,7 @@ async fn route(connection: &Connection, request: Request<ClientBody>) -> Respons
             json::socket::handle(connection, request).await
         }
         _ if shared.options.json && path.starts_with("/v3/") => json::handle(connection, request).await,
+        _ if v2::is_v2_path(path) => v2::gone(path),
         _ => not_found(),
     }
 }
