@@ -4,7 +4,7 @@ use anyhow::Context;
 use config::trace_settings::Tracing;
 use distributed_tracing::Tracer;
 use model::MemberId;
-use otlp::Exporter;
+use otlp::{Environment, Exporter, Signal};
 use prometheus::Registry;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -22,13 +22,21 @@ impl TraceExport {
     /// Starts the export. Does not wait for the collector, which need not exist yet.
     pub fn start(settings: &Tracing, member: MemberId, registry: &Registry) -> anyhow::Result<TraceExport> {
         let tracer = Arc::new(Tracer::new(settings.sampling_rate));
-        let instance_id = settings.instance_id.clone();
+        let environment = Environment::of_process(Signal::Traces);
+        for variable in environment.ignored() {
+            tracing::warn!(
+                variable,
+                "ignoring an OpenTelemetry variable that is invalid or not supported"
+            );
+        }
+        let from_environment = environment.attribute("service.instance.id").map(str::to_owned);
+        let instance_id = settings.instance_id.clone().or(from_environment);
         let options = otlp::Options {
             address: settings.address.clone(),
             service_name: settings.service_name.clone(),
             instance_id: instance_id.unwrap_or_else(|| member.to_string()),
         };
-        let exporter = Exporter::new(&options, Arc::clone(&tracer), registry);
+        let exporter = Exporter::with_environment(&options, &environment, Arc::clone(&tracer), registry);
         let exporter = exporter.context("cannot use --distributed-tracing-address")?;
         tracing::info!(
             address = options.address,

@@ -24,12 +24,12 @@ pub(crate) fn request(resource: &pb::Resource, spans: &[Span]) -> pb::ExportTrac
 }
 
 /// Describes this process.
-pub(crate) fn resource(options: &crate::Options) -> pb::Resource {
+pub(crate) fn resource(options: &crate::Options, environment: &crate::Environment) -> pb::Resource {
+    let mut attributes = environment.attributes.clone();
+    attributes.insert("service.name".to_owned(), options.service_name.clone());
+    attributes.insert("service.instance.id".to_owned(), options.instance_id.clone());
     pb::Resource {
-        attributes: vec![
-            text("service.name", &options.service_name),
-            text("service.instance.id", &options.instance_id),
-        ],
+        attributes: attributes.iter().map(|(key, value)| text(key, value)).collect(),
     }
 }
 

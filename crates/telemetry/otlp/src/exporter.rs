@@ -1,23 +1,24 @@
 //! The task that sends spans to the collector.
 
-use crate::encode;
-use crate::grpc::{call, chain, endpoint, is_retryable};
+use crate::grpc::{Client, chain};
 use crate::messages::{EXPORT, ExportTraceServiceResponse, Resource};
+use crate::retry::Backoff;
+use crate::{Environment, Signal, encode};
 use distributed_tracing::{Span, Tracer};
 use prometheus::core::Collector;
 use prometheus::{IntCounter, Registry};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tonic::client::Grpc;
-use tonic::transport::Channel;
 
 /// Maximum time that a span waits for others, which are sent with it.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of spans in a request. Collectors accept 4 MiB by default.
 const BATCH_MAX: usize = 1024;
-/// Pause after a request that can be repeated.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// First and longest pause before a batch is sent again, and the time after which it is given up.
+const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
+const RETRY_TIME: Duration = Duration::from_secs(300);
 /// Time for the last spans when the member stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -46,7 +47,10 @@ pub enum Error {
 /// Sends the spans of a tracer to a collector.
 pub struct Exporter {
     tracer: Arc<Tracer>,
-    client: Grpc<Channel>,
+    client: Client,
+    batch_max: usize,
+    interval: Duration,
+    backoff: Backoff,
     resource: Resource,
     /// Spans that have been taken from the queue. Kept until the collector has accepted or rejected them.
     batch: Vec<Span>,
@@ -60,7 +64,22 @@ pub struct Exporter {
 impl Exporter {
     /// Prepares an exporter and registers its metrics. Does not connect yet. Must be called within a tokio runtime.
     pub fn new(options: &Options, tracer: Arc<Tracer>, registry: &Registry) -> Result<Exporter, Error> {
-        let endpoint = endpoint(&options.address).ok_or_else(|| Error::Address(options.address.clone()))?;
+        Exporter::with_environment(
+            options,
+            &Environment::of_process(Signal::Traces),
+            tracer,
+            registry,
+        )
+    }
+
+    /// Like [`Exporter::new`], with other variables than those of the process.
+    pub fn with_environment(
+        options: &Options,
+        environment: &Environment,
+        tracer: Arc<Tracer>,
+        registry: &Registry,
+    ) -> Result<Exporter, Error> {
+        let client = Client::new(&options.address, environment)?;
         let exported = IntCounter::new(
             "quorate_tracing_exported_spans_total",
             "Spans that the collector has accepted.",
@@ -72,10 +91,13 @@ impl Exporter {
         registry.register(Box::new(exported.clone()))?;
         registry.register(Box::new(rejected.clone()))?;
         registry.register(Box::new(DroppedSpans::new(Arc::clone(&tracer))?))?;
-        let resource = encode::resource(options);
+        let resource = encode::resource(options, environment);
         Ok(Exporter {
             tracer,
-            client: Grpc::new(endpoint.connect_lazy()),
+            client,
+            batch_max: environment.batch_max.unwrap_or(BATCH_MAX),
+            interval: environment.interval.unwrap_or(INTERVAL),
+            backoff: backoff(),
             resource,
             batch: Vec::new(),
             is_failing: false,
@@ -95,7 +117,7 @@ impl Exporter {
                 () = self.export_next() => {}
             }
         }
-        let rest = async { while self.fill_batch() && self.send().await {} };
+        let rest = async { while self.fill_batch() && self.send().await.is_none() {} };
         // Without a collector, the last spans are lost like those before.
         let _ = tokio::time::timeout(STOP_TIMEOUT, rest).await;
     }
@@ -103,9 +125,9 @@ impl Exporter {
     /// Waits for spans, and sends one batch of them. Can be cancelled at any time.
     async fn export_next(&mut self) {
         if !self.fill_batch() {
-            self.tracer.wait(INTERVAL).await;
-        } else if !self.send().await {
-            tokio::time::sleep(RETRY_PAUSE).await;
+            self.tracer.wait(self.interval).await;
+        } else if let Some(pause) = self.send().await {
+            tokio::time::sleep(pause).await;
         }
         self.warn_about_drops();
     }
@@ -113,15 +135,18 @@ impl Exporter {
     /// Returns whether there is anything to send.
     fn fill_batch(&mut self) -> bool {
         if self.batch.is_empty() {
-            self.batch = self.tracer.take(BATCH_MAX);
+            self.batch = self.tracer.take(self.batch_max);
         }
         !self.batch.is_empty()
     }
 
-    /// Sends the batch. Returns false if it must be sent again.
-    async fn send(&mut self) -> bool {
+    /// Sends the batch. If it must be sent again, returns the pause before that.
+    async fn send(&mut self) -> Option<Duration> {
         let request = encode::request(&self.resource, &self.batch);
-        let sent = call::<ExportTraceServiceResponse>(&mut self.client, EXPORT, request).await;
+        let sent = self
+            .client
+            .call::<ExportTraceServiceResponse>(EXPORT, request)
+            .await;
         let spans = self.batch.len() as u64;
         match sent {
             Ok(response) => {
@@ -136,21 +161,23 @@ impl Exporter {
                 self.rejected.inc_by(rejected);
             }
             Err(status) => {
-                let is_repeated = is_retryable(status.code());
+                let pause = self.backoff.after(&status, rand::random());
                 if !std::mem::replace(&mut self.is_failing, true) {
                     tracing::warn!(
                         error = %chain(&status),
+                        "spans-dropped" = pause.is_none(),
                         "cannot export trace spans to the collector; will retry"
                     );
                 }
-                if is_repeated {
-                    return false;
+                if pause.is_some() {
+                    return pause;
                 }
                 self.rejected.inc_by(spans);
             }
         }
         self.batch.clear();
-        true
+        self.backoff = backoff();
+        None
     }
 
     /// Logs the first drop. The metric counts all of them.
@@ -163,6 +190,10 @@ impl Exporter {
             );
         }
     }
+}
+
+fn backoff() -> Backoff {
+    Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX, RETRY_TIME)
 }
 
 /// Metric for the spans that the tracer has dropped.

@@ -1,26 +1,26 @@
 //! Sends log records to the collector.
 
-use crate::grpc::{call, chain, endpoint, is_retryable};
+use crate::grpc::{Client, chain};
 use crate::log_messages::{
     EXPORT, ExportLogsServiceRequest, ExportLogsServiceResponse, LogRecord, ResourceLogs, ScopeLogs,
 };
 use crate::messages::{InstrumentationScope, Resource};
-use crate::{Error, Options, encode};
+use crate::retry::Backoff;
+use crate::{Environment, Options, Signal, encode};
 use std::io;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
-use tonic::client::Grpc;
-use tonic::transport::Channel;
 
 /// Time in which a failed request is repeated. It covers a restart of the collector.
 const RETRY_TIME: Duration = Duration::from_secs(10);
-/// Pause between attempts.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// First and longest pause between attempts.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(200);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Blocking client for one log. Must be used and dropped outside of a tokio runtime.
 pub struct LogExporter {
-    client: Grpc<Channel>,
+    client: Client,
     resource: Resource,
     scope: InstrumentationScope,
     /// Separate from the member's, so that the last records can be sent while that one shuts down.
@@ -30,12 +30,12 @@ pub struct LogExporter {
 impl LogExporter {
     /// Prepares an exporter for the log `name`. Does not connect yet.
     pub fn new(options: &Options, name: &str) -> io::Result<LogExporter> {
-        let invalid = || io::Error::other(Error::Address(options.address.clone()));
-        let endpoint = endpoint(&options.address).ok_or_else(invalid)?;
+        let environment = Environment::of_process(Signal::Logs);
         let runtime = Builder::new_current_thread().enable_all().build()?;
+        let client = runtime.block_on(async { Client::new(&options.address, &environment) });
         Ok(LogExporter {
-            client: runtime.block_on(async { Grpc::new(endpoint.connect_lazy()) }),
-            resource: encode::resource(options),
+            client: client.map_err(io::Error::other)?,
+            resource: encode::resource(options, &environment),
             scope: InstrumentationScope {
                 name: name.to_owned(),
             },
@@ -43,8 +43,8 @@ impl LogExporter {
         })
     }
 
-    /// Sends records in one request. Fails unless the collector accepts all of them. Blocks for at most about 20 s.
-    /// A repeated request can deliver its records twice.
+    /// Sends records in one request. Fails unless the collector accepts all of them. Blocks for about 10 s and the
+    /// time limit of one request at most. A repeated request can deliver its records twice.
     pub fn export(&mut self, log_records: Vec<LogRecord>) -> io::Result<()> {
         let request = ExportLogsServiceRequest {
             resource_logs: vec![ResourceLogs {
@@ -57,12 +57,15 @@ impl LogExporter {
         };
         let response: ExportLogsServiceResponse = self.runtime.block_on(async {
             let started = Instant::now();
+            let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX, RETRY_TIME);
             loop {
-                match call(&mut self.client, EXPORT, request.clone()).await {
-                    Err(status) if is_transient(&status) && started.elapsed() < RETRY_TIME => {
-                        tokio::time::sleep(RETRY_PAUSE).await;
-                    }
-                    result => return result.map_err(|status| io::Error::other(chain(&status))),
+                let status = match self.client.call(EXPORT, request.clone()).await {
+                    Ok(response) => return Ok(response),
+                    Err(status) => status,
+                };
+                match backoff.after(&status, rand::random()) {
+                    Some(pause) if started.elapsed() + pause < RETRY_TIME => tokio::time::sleep(pause).await,
+                    _ => return Err(io::Error::other(chain(&status))),
                 }
             }
         })?;
@@ -74,10 +77,4 @@ impl LogExporter {
             _ => Ok(()),
         }
     }
-}
-
-/// Nothing reads the connection between exports, so only the next request finds it closed. tonic reports that with
-/// various codes, but always with a cause, which a response of the collector lacks.
-fn is_transient(status: &tonic::Status) -> bool {
-    is_retryable(status.code()) || std::error::Error::source(status).is_some()
 }

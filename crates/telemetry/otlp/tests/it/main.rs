@@ -1,8 +1,10 @@
 //! Exports spans to a collector, which is sometimes slow or missing.
 
+mod environment;
+
 use distributed_tracing::{Span, Tracer};
 use otlp::messages::{ExportTracePartialSuccess, ExportTraceServiceResponse};
-use otlp::{Exporter, Options};
+use otlp::{Environment, Exporter, Options, Signal};
 use prometheus::{Registry, TextEncoder};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -21,6 +23,14 @@ struct Running {
 
 impl Running {
     fn start(address: &str) -> Running {
+        Running::start_with(address, &[])
+    }
+
+    fn start_with(address: &str, variables: &[(&str, &str)]) -> Running {
+        let variables = variables
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        let environment = Environment::new(Signal::Traces, variables);
         let tracer = Arc::new(Tracer::new(1_000_000));
         let registry = Registry::new();
         let options = Options {
@@ -28,7 +38,8 @@ impl Running {
             service_name: "etcd".to_owned(),
             instance_id: "m1".to_owned(),
         };
-        let exporter = Exporter::new(&options, Arc::clone(&tracer), &registry).unwrap();
+        let exporter =
+            Exporter::with_environment(&options, &environment, Arc::clone(&tracer), &registry).unwrap();
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(exporter.run(async {
             let _ = stopped.await;
@@ -120,6 +131,7 @@ async fn spans_are_sent_again_after_a_failure() {
 async fn rejected_spans_are_counted_and_not_repeated() {
     let collector = Collector::start_with(responder(|request| match request {
         0 => Err(Status::invalid_argument("no")),
+        1 => Err(Status::resource_exhausted("too large")),
         _ => Ok(ExportTraceServiceResponse {
             partial_success: Some(ExportTracePartialSuccess {
                 rejected_spans: 1,
@@ -129,7 +141,7 @@ async fn rejected_spans_are_counted_and_not_repeated() {
     }));
     let collector = collector.await;
     let exporter = Running::start(&collector.address.to_string());
-    exporter.record("first", 1024);
+    exporter.record("first", 2048);
     exporter.record("second", 10);
     collector
         .wait_for(|spans| (spans.len() == 10).then_some(()))
@@ -141,7 +153,7 @@ async fn rejected_spans_are_counted_and_not_repeated() {
         "{text}"
     );
     assert!(
-        text.contains("quorate_tracing_rejected_spans_total 1025\n"),
+        text.contains("quorate_tracing_rejected_spans_total 2049\n"),
         "{text}"
     );
 }
