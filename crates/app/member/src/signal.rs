@@ -1,7 +1,23 @@
 //! Signals that stop the process.
 
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Whether no [`Signals`] exist yet.
+static IS_STARTING: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(AtomicBool::new(true)));
+
+/// Lets SIGINT and SIGTERM end process 1 until [`Signals::catch`] is called. The kernel does not apply their default
+/// action to the first process of a container. The handler exits by itself, so it also works while the start is blocked.
+pub fn exit_on_signal_as_init() -> std::io::Result<()> {
+    if std::process::id() == 1 {
+        for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
+            signal_hook::flag::register_conditional_shutdown(signal, 0, Arc::clone(&IS_STARTING))?;
+        }
+    }
+    Ok(())
+}
 
 /// Receiver of SIGINT and SIGTERM.
 pub struct Signals {
@@ -10,12 +26,14 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Starts catching the signals. Until the member is ready, their default action is correct.
+    /// Starts catching the signals. Until the member is ready, ending the process at once is correct.
     pub fn catch() -> std::io::Result<Signals> {
-        Ok(Signals {
+        let signals = Signals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
-        })
+        };
+        IS_STARTING.store(false, Ordering::SeqCst);
+        Ok(signals)
     }
 
     /// Waits for a signal and returns its number.
