@@ -27,6 +27,10 @@ fn run_command() -> ExitCode {
     if args.first().is_some_and(|first| first == "dev") {
         return dev_cluster::run(args[1..].to_vec(), &server::dev::Members);
     }
+    if let Err(error) = signal::exit_on_signal_as_init() {
+        eprintln!("cannot catch signals: {error}");
+        return ExitCode::FAILURE;
+    }
     // Files and directories are created readable only for their owner, because they hold keys and values.
     let inherited = umask(Mode::from_raw_mode(0o077));
     umask(inherited | Mode::from_raw_mode(0o077));
