@@ -282,6 +282,8 @@ async fn run_stream(peer: &Arc<PeerConnection>, shared: &Shared, url: &str, vers
         }
     };
     tracing::info!(peer = %peer.id, url, direct = direct.is_some(), "peer became active");
+    // Bitnami's start script waits for this text of etcd.
+    tracing::info!("remote-peer-id" = %peer.id, "established TCP streaming connection with remote peer");
     peer.state.lock().last_error.clear();
     let since = Instant::now();
     peer.connected(channel.clone(), since);
@@ -424,7 +426,9 @@ fn on_rejection(peer: &PeerConnection, shared: &Shared, url: &str, status: &Stat
     if status.message() == REMOVED {
         shared.on_removed();
     } else if status.message() == CLUSTER_MISMATCH {
-        tracing::warn!(peer = %peer.id, url, cluster = %shared.identity.cluster, "{CLUSTER_MISMATCH}");
+        // Bitnami's start script looks for this field of etcd.
+        let error = "cluster ID mismatch";
+        tracing::warn!(peer = %peer.id, url, cluster = %shared.identity.cluster, error, "{CLUSTER_MISMATCH}");
     } else {
         tracing::warn!(peer = %peer.id, url, reason = status.message(), "peer rejected this member");
     }

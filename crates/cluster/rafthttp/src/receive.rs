@@ -25,6 +25,8 @@ pub(crate) async fn receive_streams(member: &RemoteMember, shared: &Shared, url:
         open(&client, shared, url, StreamKind::Message),
     )?;
     tracing::info!(peer = %member.id, url, "peer became active");
+    // Bitnami's start script waits for this text of etcd.
+    tracing::info!("remote-peer-id" = %member.id, "established TCP streaming connection with remote peer");
     member.set_connected(true);
     let reason = tokio::select! {
         reason = receive(member, shared, StreamKind::Append, append) => reason,
