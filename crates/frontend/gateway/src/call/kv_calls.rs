@@ -203,9 +203,9 @@ impl DirectCalls for KvCalls {
         };
         // Only the services can delay a call.
         if let Some(accounting) = &self.connection.rpc_thread.shared.accounting
-            && accounting.is_throttled(&self.connection.identity, direct.user())
+            && accounting.is_throttled(&self.connection.client.identity, direct.user())
         {
-            return Outcome::Declined;
+            return Dispatch::Declined;
         }
         let stream = request.stream;
         let mut metrics = RpcMetricsGuard::start(Arc::clone(&self.connection.rpc_thread), method, || {

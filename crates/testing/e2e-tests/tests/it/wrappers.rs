@@ -1,0 +1,124 @@
+//! Log lines, files and outputs on which the scripts around etcd depend. `docs/kubernetes.md` says who reads which.
+
+use e2e_tests::{Member, Setup, binary, get};
+use std::process::Command;
+
+const CONNECTED: &str = "established TCP streaming connection with remote peer";
+const REMOVED: &str = "the member has been permanently removed from the cluster";
+const OTHER_CLUSTER: &str = r#""error":"cluster ID mismatch""#;
+const FATAL: &str = r#""level":"fatal""#;
+
+/// Waits for one of the lines by which Bitnami's script decides whether to keep the data. The others must be missing.
+async fn expect_verdict(member: &Member, expected: &str) {
+    member.wait_for_log(expected).await;
+    let log = member.log();
+    let found: Vec<_> = [CONNECTED, REMOVED, OTHER_CLUSTER, FATAL]
+        .into_iter()
+        .filter(|line| log.contains(line))
+        .collect();
+    assert_eq!(found, [expected]);
+}
+
+/// Fault: a restarted pod waits for ever, or deletes the data of a healthy member.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_of_a_restart_tells_whether_the_member_still_belongs() {
+    let mut cluster = Setup::default().start(3).await;
+    cluster.members[2].stop().await;
+    cluster.members[2].start();
+    expect_verdict(&cluster.members[2], CONNECTED).await;
+
+    let id = cluster.member_id(2).await;
+    cluster.members[2].stop().await;
+    let client = cluster.client_of(0).await;
+    e2e_tests::eventually(std::time::Duration::from_secs(60), async || {
+        let removed = client.clone().member_remove(id).await;
+        let members = client.clone().member_list().await?;
+        anyhow::ensure!(members.members().len() == 2, "{removed:?}");
+        Ok(())
+    })
+    .await;
+    // Until it has applied the removal, the other member would accept a connection.
+    cluster.client_of(1).await.get("key", None).await.unwrap();
+    cluster.members[2].start();
+    expect_verdict(&cluster.members[2], REMOVED).await;
+
+    // Another cluster takes the address of the first member.
+    cluster.members.iter_mut().for_each(Member::kill);
+    let first = &mut cluster.members[0];
+    std::fs::remove_dir_all(first.data_dir()).unwrap();
+    first.use_config_file("initial-cluster-token: other\n");
+    first.start();
+    first.wait_for_log("ready to serve client requests").await;
+    cluster.members[1].start();
+    expect_verdict(&cluster.members[1], OTHER_CLUSTER).await;
+}
+
+/// Fault: an installer takes a member for a new one and adds it again, or never finds it healthy.
+#[tokio::test(flavor = "multi_thread")]
+async fn installers_find_their_files_routes_and_outputs() {
+    let mut cluster = Setup::default().prepare(1);
+    let data_dir = cluster.members[0].data_dir();
+    // RKE2 and Bitnami keep files of their own in the data directory.
+    std::fs::create_dir_all(&data_dir).unwrap();
+    let foreign = ["name", "config", "new_member_envs"].map(|name| data_dir.join(name));
+    foreign.iter().for_each(|file| std::fs::write(file, "x").unwrap());
+    cluster.start_all();
+    cluster.wait_ready().await;
+    let member = &cluster.members[0];
+    assert!(data_dir.join("member/snap/db").is_file() && data_dir.join("member/wal").is_dir());
+    assert!(foreign.iter().all(|file| file.is_file()));
+
+    for route in [
+        "/livez",
+        "/readyz",
+        "/health",
+        "/health?exclude=NOSPACE&serializable=true",
+    ] {
+        assert_eq!(get(member.client_port, route).await.unwrap().0, 200, "{route}");
+    }
+    for (route, replacement) in [
+        ("/v2/keys/a", "/v3/kv/range"),
+        ("/v2/members", "/v3/cluster/member/list"),
+    ] {
+        let (status, text) = get(member.client_port, route).await.unwrap();
+        assert!(
+            status == 404 && text.contains("v2 API is gone") && text.contains(replacement),
+            "{text}"
+        );
+    }
+
+    let version = Member::run_to_end(&["--version"]);
+    assert!(
+        version.output.starts_with("etcd Version: 3."),
+        "{}",
+        version.output
+    );
+    let ctl = |arguments: &str| {
+        let mut command = Command::new(binary("QUORATECTL_BIN", "quoratectl"));
+        command
+            .env("ETCDCTL_API", "3")
+            .env("ETCDCTL_ENDPOINTS", member.endpoint());
+        let output = command.args(arguments.split(' ')).output().unwrap();
+        assert!(output.status.success(), "{arguments}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    ctl("endpoint status --cluster");
+    ctl("endpoint health --cluster");
+    assert!(ctl("auth status").contains("Authentication Status: false"));
+    let listed = format!(
+        "{:x}, started, {}, {}, ",
+        cluster.member_id(0).await,
+        member.name,
+        member.peer_url()
+    );
+    assert!(ctl("member list").starts_with(&listed));
+    let port = e2e_tests::reserve_port();
+    let url = format!("http://{}", port.local_addr().unwrap());
+    let added = ctl(&format!("member add new --learner --peer-urls={url}"));
+    let variables: Vec<_> = added.lines().filter(|line| line.starts_with("ETCD_")).collect();
+    assert_eq!(variables.len(), 4, "{added}");
+    assert!(
+        variables.contains(&r#"ETCD_INITIAL_CLUSTER_STATE="existing""#),
+        "{added}"
+    );
+}
