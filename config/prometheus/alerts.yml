@@ -142,7 +142,7 @@ groups:
           summary: "the store of {{ $labels.instance }} is near its quota, or will reach it within a day: see its log for the prefixes that grow"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#storefillsup
       - alert: QuotaNearLimit
-        expr: quorate_quota_keys / quorate_quota_keys_limit > 0.9 or quorate_quota_bytes / quorate_quota_bytes_limit > 0.9
+        expr: quorate_quota_keys / quorate_quota_keys_limit > 0.9 or quorate_quota_bytes / quorate_quota_bytes_limit > 0.9 or quorate_quota_history_bytes / quorate_quota_history_bytes_limit > 0.9
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -1,0 +1,55 @@
+# promtool test rules alerts.test.yml
+rule_files: [alerts.yml]
+evaluation_interval: 5m
+tests:
+  # Time starts at 0. A day has 86400 seconds.
+  - interval: 5m
+    input_series:
+      # Valid for a year, until day 22.
+      - series: quorate_tls_certificate_not_before_timestamp_seconds{instance="m1",file="year.pem",subject="CN=year"}
+        values: -29635200+0x900
+      - series: quorate_tls_certificate_not_after_timestamp_seconds{instance="m1",file="year.pem",subject="CN=year"}
+        values: 1900800+0x900
+      # Valid for three days.
+      - series: quorate_tls_certificate_not_before_timestamp_seconds{instance="m1",file="short.pem",subject="CN=short"}
+        values: 0+0x900
+      - series: quorate_tls_certificate_not_after_timestamp_seconds{instance="m1",file="short.pem",subject="CN=short"}
+        values: 259200+0x900
+    alert_rule_test:
+      - eval_time: 1d
+        alertname: CertificateExpiresSoon
+      - eval_time: 2d
+        alertname: CertificateExpiresSoon
+        exp_alerts:
+          - exp_labels: &year {severity: warning, instance: m1, file: year.pem, subject: CN=year}
+            exp_annotations:
+              summary: certificate CN=year in year.pem on m1 expires in 20d 0h 0m 0s
+              runbook_url: &runbook https://github.com/quorate/quorate/blob/main/docs/monitoring.md#certificateexpiressoon
+      # The short one was not renewed, and has expired.
+      - eval_time: 3d1h
+        alertname: CertificateExpiresSoon
+        exp_alerts:
+          - exp_labels: *year
+            exp_annotations:
+              summary: certificate CN=year in year.pem on m1 expires in 18d 23h 0m 0s
+              runbook_url: *runbook
+          - exp_labels: {severity: warning, instance: m1, file: short.pem, subject: CN=short}
+            exp_annotations:
+              summary: certificate CN=short in short.pem on m1 expires in -1h 0m 0s
+              runbook_url: *runbook
+  - interval: 5m
+    input_series:
+      - series: quorate_quota_history_bytes{kind="prefix",name="/a/"}
+        values: 50 95+0x5
+      - series: quorate_quota_history_bytes_limit{kind="prefix",name="/a/"}
+        values: 100+0x6
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: QuotaNearLimit
+      - eval_time: 20m
+        alertname: QuotaNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, kind: prefix, name: /a/}
+            exp_annotations:
+              summary: prefix /a/ uses 95% of its quota
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#quotanearlimit
