@@ -7,6 +7,8 @@ image:
   repository: quorate
   # The chart's appVersion if empty.
   tag: ""
+  # Such as sha256:0123…. Replaces the tag.
+  digest: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -71,7 +73,7 @@ service:
 resources:
   requests:
     cpu: 100m
-    memory: 256Mi
+    memory: 1Gi
 
 podDisruptionBudget:
   enabled: true
@@ -121,11 +123,14 @@ readinessProbe:
   timeoutSeconds: 5
   failureThreshold: 3
 
+# An ETCD_* variable replaces the same entry of `settings`.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
 monitoring:
+  # The label `job` of the metrics. If empty, quorate/NAMESPACE/NAME with the name of the StatefulSet.
+  job: ""
   serviceMonitor:
     enabled: false
     interval: 15s

@@ -19,6 +19,13 @@ next_leaving() {
         }' <<<"$members" | sort -rn | head -n 1
 }
 
+# This Job runs before the upgrade that creates a Secret. Without it, the members still run without TLS or a password.
+if [ -n "${ETCDCTL_CACERT:-}" ] && [ ! -e "$ETCDCTL_CACERT" ]; then
+    unset ETCDCTL_CACERT ETCDCTL_CERT ETCDCTL_KEY
+    CLIENT_SCHEME=http
+fi
+[ -n "${ETCDCTL_PASSWORD:-}" ] || unset ETCDCTL_USER
+
 if nothing_installed; then
     log "no pod of this release exists"
     exit 0

@@ -13,8 +13,26 @@
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 
-# The image may have defaults in the environment. Quorate does not start if a flag contradicts a variable.
-for variable in $(compgen -e ETCD_); do unset "$variable"; done
+# Quorate does not start if a flag contradicts a variable. A variable replaces an entry of the value `settings`, but not the
+# flags that the chart depends on, which are those of "quorate.validate".
+settings=("$@")
+for variable in $(compgen -e ETCD_); do
+    flag=${variable#ETCD_} && flag=${flag,,} && flag=${flag//_/-}
+    case $flag in
+    name | data-dir | wal-dir | config-file | force-new-cluster | cert-file | key-file | trusted-ca-file | client-cert-auth | \
+        initial-cluster* | initial-advertise* | listen-* | advertise-* | discovery* | peer-*)
+        log "ignoring $variable: the chart sets names, addresses, directories and certificates"
+        unset "$variable"
+        ;;
+    *)
+        for position in "${!settings[@]}"; do
+            [[ -n ${!variable} && ${settings[position]} == "--$flag="* ]] || continue
+            log "$variable replaces settings.$flag"
+            unset "settings[position]"
+        done
+        ;;
+    esac
+done
 
 data=$VOLUME/data
 # Flags for the first start. Their presence means that the volume belongs to a member.
@@ -30,7 +48,6 @@ empty_port=2382
 
 host=$POD_NAME.$PEER_DOMAIN
 peer_url=$PEER_SCHEME://$host:2380
-settings=("$@")
 server=
 helpers=()
 

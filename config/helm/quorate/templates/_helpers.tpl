@@ -34,13 +34,48 @@ app.kubernetes.io/component: member
 
 {{- define "quorate.labels" -}}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
-app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | trunc 63 | quote }}
+app.kubernetes.io/version: {{ include "quorate.version" . | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ include "quorate.selectorLabels" . }}
 {{- end }}
 
 {{- define "quorate.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion }}
+{{- if contains "@sha256:" .Values.image.repository }}
+{{- .Values.image.repository }}
+{{- else if .Values.image.digest }}
+{{- .Values.image.repository }}@{{ .Values.image.digest }}
+{{- else if regexMatch "^@?sha256:" $tag }}
+{{- .Values.image.repository }}@{{ trimPrefix "@" $tag }}
+{{- else }}
+{{- .Values.image.repository }}:{{ $tag }}
+{{- end }}
+{{- end }}
+
+{{/* The tag without a digest, as a valid label. */}}
+{{- define "quorate.version" -}}
+{{- $tag := regexReplaceAll "@?sha256:.*" .Values.image.tag "" | default .Chart.AppVersion }}
+{{- regexReplaceAll "[^A-Za-z0-9._-]" $tag "_" | trunc 63 | trimAll "._-" }}
+{{- end }}
+
+{{/* The label `job` of the members' metrics. Alerts count the members of a job, so each release needs its own. */}}
+{{- define "quorate.job" -}}
+{{ .Values.monitoring.job | default (printf "quorate/%s/%s" .Release.Namespace (include "quorate.fullname" .)) }}
+{{- end }}
+
+{{/* The claim of a member, as JSON. Kubernetes rejects each change of a StatefulSet's claims. */}}
+{{- define "quorate.wantedClaim" -}}
+{{- pick .Values.persistence "size" "storageClass" "accessModes" "annotations" | toJson }}
+{{- end }}
+
+{{/* The same for the StatefulSet that exists; the wanted claim if there is none. */}}
+{{- define "quorate.claim" -}}
+{{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) }}
+{{- with dig "spec" "volumeClaimTemplates" list $old | first }}
+{{- dict "size" .spec.resources.requests.storage "storageClass" (.spec.storageClassName | default "") "accessModes" .spec.accessModes "annotations" (.metadata.annotations | default dict) | toJson }}
+{{- else }}
+{{- include "quorate.wantedClaim" . }}
+{{- end }}
 {{- end }}
 
 {{- define "quorate.serviceAccount" -}}
@@ -67,7 +102,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ ternary "https" "http" .Values.tls.client.enabled }}
 {{- end }}
 
-{{/* Variables for files/common.sh and for quoratectl. They may be used before the release's own objects exist. */}}
+{{/* Variables for files/common.sh and for quoratectl. A hook runs before the release's own objects exist, and sets
+     `isHook` to make the Secrets optional. */}}
 {{- define "quorate.clientEnv" -}}
 - name: SET_NAME
   value: {{ include "quorate.fullname" . }}
@@ -93,6 +129,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
     secretKeyRef:
       name: {{ include "quorate.authSecret" . }}
       key: {{ .Values.auth.existingSecretKey }}
+      {{- if .isHook }}
+      optional: true
+      {{- end }}
 {{- end }}
 {{- end }}
 
@@ -110,6 +149,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   secret:
     secretName: {{ include "quorate.clientTlsSecret" . }}
     defaultMode: 0440
+    {{- if .isHook }}
+    optional: true
+    {{- end }}
 {{- end }}
 {{- end }}
 

@@ -77,5 +77,45 @@ spec:
   resources:
     requests:
       storage: {{ .Values.backup.persistence.size }}
+{{- if ne (dig "status" "phase" "" (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $name)) "Bound" }}
+{{- $pod := include "quorate.bindingPod" . }}
+---
+# Storage with WaitForFirstConsumer binds a claim only when a pod uses it, and `helm install --wait` waits for that.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # The pod of a Job cannot change.
+  name: {{ $name }}-bind-{{ sha256sum $pod | trunc 8 }}
+  labels: {{ include "quorate.labels" . | nindent 4 }}
+spec:
+  template: {{ $pod | nindent 4 }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "quorate.bindingPod" -}}
+metadata:
+  labels:
+    {{- include "quorate.selectorLabels" . | nindent 4 }}
+    app.kubernetes.io/component: backup
+spec:
+  restartPolicy: Never
+  automountServiceAccountToken: false
+  enableServiceLinks: false
+  {{- include "quorate.placement" . | nindent 2 }}
+  securityContext: {{ toYaml .Values.podSecurityContext | nindent 4 }}
+  containers:
+    - name: bind
+      image: {{ include "quorate.image" . }}
+      imagePullPolicy: {{ .Values.image.pullPolicy }}
+      securityContext: {{ toYaml .Values.containerSecurityContext | nindent 8 }}
+      command: [test, -w, /backup]
+      resources: {{ toYaml .Values.backup.resources | nindent 8 }}
+      volumeMounts:
+        - name: backup
+          mountPath: /backup
+  volumes:
+    - name: backup
+      persistentVolumeClaim:
+        claimName: {{ include "quorate.fullname" . }}-backup
 {{- end }}

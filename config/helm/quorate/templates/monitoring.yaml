@@ -14,7 +14,7 @@ spec:
       interval: {{ .Values.monitoring.serviceMonitor.interval }}
       relabelings:
         # The alerts select this job.
-        - {targetLabel: job, replacement: quorate}
+        - {targetLabel: job, replacement: {{ include "quorate.job" . | quote }}}
 {{- end }}
 ---
 {{- if .Values.monitoring.prometheusRule.enabled }}
@@ -25,5 +25,11 @@ metadata:
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
     {{- with .Values.monitoring.prometheusRule.labels }}{{ toYaml . | nindent 4 }}{{ end }}
-spec: {{ .Files.Get "files/alerts.yml" | nindent 2 }}
+{{- /* Each metric selects this release, or every release would alert for all of them. */}}
+{{- $job := printf "job=%q" (include "quorate.job" .) }}
+{{- $metric := `\b((?:etcd|quorate|grpc_server)_[a-z_]+)` }}
+{{- $rules := .Files.Get "files/alerts.yml" }}
+{{- $rules = regexReplaceAll (print $metric `\{`) $rules `${1}{job="quorate",` }}
+{{- $rules = regexReplaceAll (print $metric `([^a-z_{])`) $rules `${1}{job="quorate"}${2}` }}
+spec: {{ replace `job="quorate"` $job $rules | nindent 2 }}
 {{- end }}

@@ -1,6 +1,7 @@
 {{- if .Values.scaleDown.enabled }}
 {{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) }}
 {{- $shrinks := or (not $old) (gt (dig "spec" "replicas" 0 $old | int) (int .Values.replicaCount)) }}
+{{- $context := dict "isHook" true "Values" .Values "Release" .Release "Chart" .Chart }}
 {{- range $hook := list "pre-upgrade" "pre-rollback" }}
 {{- /* An upgrade that does not scale down must not depend on the cluster's health: it may be the repair. What a later
        rollback will change is not known now. */}}
@@ -41,7 +42,7 @@ spec:
               value: {{ $.Values.replicaCount | quote }}
             - name: CLUSTER_DOMAIN
               value: {{ $.Values.clusterDomain }}
-            {{- include "quorate.clientEnv" $ | nindent 12 }}
+            {{- include "quorate.clientEnv" $context | nindent 12 }}
           volumeMounts:
             - name: tmp
               mountPath: /tmp
@@ -49,7 +50,7 @@ spec:
       volumes:
         - name: tmp
           emptyDir: {}
-        {{- include "quorate.clientTlsVolume" $ | nindent 8 }}
+        {{- include "quorate.clientTlsVolume" $context | nindent 8 }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -165,20 +165,21 @@ spec:
         {{- end }}
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   {{- if .Values.persistence.enabled }}
+  {{- $claim := include "quorate.claim" . | fromJson }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
         name: data
-        {{- with .Values.persistence.annotations }}
+        {{- with $claim.annotations }}
         annotations: {{ toYaml . | nindent 10 }}
         {{- end }}
       spec:
-        accessModes: {{ toJson .Values.persistence.accessModes }}
-        {{- with .Values.persistence.storageClass }}
+        accessModes: {{ toJson $claim.accessModes }}
+        {{- with $claim.storageClass }}
         storageClassName: {{ . }}
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.persistence.size }}
+            storage: {{ $claim.size }}
   {{- end }}
