@@ -12,7 +12,7 @@ use mvcc::{Progress, Read, Store, Writer};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::sync::Arc;
-use storage::MemoryBackend;
+use storage::memory::MemoryBackend;
 
 const TENANTS: [&str; 2] = ["/a/", "/b/"];
 const TENANT_BYTES: u64 = 20_000;
@@ -168,7 +168,7 @@ impl Member {
 
 /// The history of each quota is counted exactly, and keeps tenants from filling the store.
 fn tenants_share_a_store(rng: &mut StdRng) -> Outcome {
-    let mut member = Member::open(Arc::default());
+    let mut member = Member::open(Arc::new(MemoryBackend::new()));
     member.measure(|_| {});
     for _ in 0..400 {
         let key = Bytes::from(format!(
@@ -200,7 +200,7 @@ fn tenants_share_a_store(rng: &mut StdRng) -> Outcome {
 
 /// A tenant that has used all of its quota can mark an object as deleted, and cannot grow without end.
 fn a_full_tenant_deletes(rng: &mut StdRng) -> Outcome {
-    let mut member = Member::open(Arc::default());
+    let mut member = Member::open(Arc::new(MemoryBackend::new()));
     member.measure(|_| {});
     let pod = rng.random_range(100..5000);
     ensure!(
@@ -226,7 +226,7 @@ fn a_full_tenant_deletes(rng: &mut StdRng) -> Outcome {
 
 /// A full store is compacted if, and only if, an API server compacts it. It keeps its newer history.
 fn a_full_store_recovers(rng: &mut StdRng) -> Outcome {
-    let mut member = Member::open(Arc::default());
+    let mut member = Member::open(Arc::new(MemoryBackend::new()));
     let compactor = Compactor::default();
     let (has_key, announces) = (rng.random(), rng.random_bool(0.25));
     if has_key {
