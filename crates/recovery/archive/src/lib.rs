@@ -17,6 +17,7 @@ mod clock;
 mod restorable;
 mod schedule;
 
+mod compress;
 mod key;
 mod seal;
 

@@ -1,21 +1,26 @@
-//! Form of every object: a header and frames with checksums, optionally encrypted.
+//! Form of every object: a header and compressed frames with checksums, optionally encrypted.
 //!
 //! ```text
 //! header   magic (8 bytes), ID of the key (8, zero if not encrypted), salt (32)
-//! frame    length (4, little endian; the highest bit marks the last frame), content, tag
+//! frame    length (4, little endian; bit 31 marks the last frame, bit 30 a compressed one), content, tag
 //! ```
 //!
-//! The tag is a CRC-32C, or that of AES-256-GCM. It includes the name of the object, the number of the frame and whether
-//! it is the last. So an object that is incomplete, or that has another object's contents, is rejected.
+//! The tag is a CRC-32C, or that of AES-256-GCM. It includes the name of the object, the number of the frame and its two
+//! marks. So an object that is incomplete, or that has another object's contents, is rejected.
 
+use crate::compress::{compress, decompress};
 use crate::key::{Key, SALT_BYTES};
 use ring::aead::{Aad, LessSafeKey, Nonce};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::io::{self, ErrorKind, Read, Write};
 
-const MAGIC: &[u8; 8] = b"QRTARCH1";
+/// The last byte is the format. Readers of format 1 reject any other magic.
+const MAGIC: &[u8; 8] = b"QRTARCH2";
+/// The format without compression.
+const MAGIC_1: &[u8; 8] = b"QRTARCH1";
 const FRAME_BYTES: usize = 256 << 10;
 const LAST: u32 = 1 << 31;
+const COMPRESSED: u32 = 1 << 30;
 /// Length of the authentication tag of AES-256-GCM.
 const TAG_BYTES: usize = 16;
 const SUM_BYTES: usize = 4;
@@ -29,10 +34,10 @@ struct Frames {
 
 impl Frames {
     /// Returns the data that the tag of the next frame includes, and its nonce.
-    fn context(&mut self, is_last: bool) -> (Vec<u8>, Nonce) {
+    fn context(&mut self, marks: u32) -> (Vec<u8>, Nonce) {
         let mut context = self.name.clone().into_bytes();
         context.extend(self.count.to_le_bytes());
-        context.push(is_last.into());
+        context.push(u8::from(marks & LAST != 0) | u8::from(marks & COMPRESSED != 0) << 1);
         let mut nonce = [0; 12];
         nonce[..8].copy_from_slice(&self.count.to_le_bytes());
         self.count += 1;
@@ -48,8 +53,8 @@ impl Frames {
     }
 
     /// Encrypts the frame and appends its tag.
-    fn seal(&mut self, frame: &mut Vec<u8>, is_last: bool) -> io::Result<()> {
-        let (context, nonce) = self.context(is_last);
+    fn seal(&mut self, frame: &mut Vec<u8>, marks: u32) -> io::Result<()> {
+        let (context, nonce) = self.context(marks);
         match &self.cipher {
             Some(cipher) => cipher
                 .seal_in_place_append_tag(nonce, Aad::from(context), frame)
@@ -63,8 +68,8 @@ impl Frames {
     }
 
     /// Checks and removes the tag, and decrypts the frame.
-    fn open(&mut self, frame: &mut Vec<u8>, is_last: bool) -> io::Result<()> {
-        let (context, nonce) = self.context(is_last);
+    fn open(&mut self, frame: &mut Vec<u8>, marks: u32) -> io::Result<()> {
+        let (context, nonce) = self.context(marks);
         let len = frame.len() - self.tag_bytes();
         let is_valid = match &self.cipher {
             Some(cipher) => cipher.open_in_place(nonce, Aad::from(context), frame).is_ok(),
@@ -86,6 +91,7 @@ pub struct Sealer<W: Write> {
     out: W,
     frames: Frames,
     frame: Vec<u8>,
+    spare: Vec<u8>,
 }
 
 impl<W: Write> Sealer<W> {
@@ -111,6 +117,7 @@ impl<W: Write> Sealer<W> {
                 count: 0,
             },
             frame: Vec::with_capacity(FRAME_BYTES.min(4096)),
+            spare: Vec::new(),
         })
     }
 
@@ -121,8 +128,10 @@ impl<W: Write> Sealer<W> {
     }
 
     fn write_frame(&mut self, is_last: bool) -> io::Result<()> {
-        let len = self.frame.len() as u32 | if is_last { LAST } else { 0 };
-        self.frames.seal(&mut self.frame, is_last)?;
+        let is_compressed = compress(&mut self.frame, &mut self.spare);
+        let marks = if is_last { LAST } else { 0 } | if is_compressed { COMPRESSED } else { 0 };
+        let len = self.frame.len() as u32 | marks;
+        self.frames.seal(&mut self.frame, marks)?;
         self.out.write_all(&len.to_le_bytes())?;
         self.out.write_all(&self.frame)?;
         self.frame.clear();
@@ -150,6 +159,7 @@ pub struct Opener<R: Read> {
     input: R,
     frames: Frames,
     frame: Vec<u8>,
+    spare: Vec<u8>,
     at: usize,
     is_last: bool,
 }
@@ -159,8 +169,13 @@ impl<R: Read> Opener<R> {
     pub fn new(mut input: R, name: &str, keys: &[Key]) -> io::Result<Opener<R>> {
         let (mut magic, mut id, mut salt) = ([0; MAGIC.len()], [0; 8], [0; SALT_BYTES]);
         read_exact(&mut input, &mut magic)?;
-        if magic != *MAGIC {
-            return Err(invalid("not an object of a backup"));
+        match &magic {
+            MAGIC | MAGIC_1 => {}
+            [kind @ .., format @ b'3'..=b'9'] if MAGIC.starts_with(kind) => {
+                let format = char::from(*format);
+                return Err(invalid(format!("it has format {format}: use the version of Quorate that wrote it")));
+            }
+            _ => return Err(invalid("not an object of a backup")),
         }
         read_exact(&mut input, &mut id)?;
         read_exact(&mut input, &mut salt)?;
@@ -181,6 +196,7 @@ impl<R: Read> Opener<R> {
                 count: 0,
             },
             frame: Vec::new(),
+            spare: Vec::new(),
             at: 0,
             is_last: false,
         })
@@ -190,15 +206,19 @@ impl<R: Read> Opener<R> {
         let mut len = [0; 4];
         read_exact(&mut self.input, &mut len)?;
         let len = u32::from_le_bytes(len);
-        self.is_last = len & LAST != 0;
-        let len = (len & !LAST) as usize;
+        let marks = len & (LAST | COMPRESSED);
+        let len = (len & !marks) as usize;
         if len > FRAME_BYTES {
             return Err(invalid("invalid length of a frame"));
         }
         self.frame.resize(len + self.frames.tag_bytes(), 0);
         read_exact(&mut self.input, &mut self.frame)?;
-        self.frames.open(&mut self.frame, self.is_last)?;
-        self.at = 0;
+        self.frames.open(&mut self.frame, marks)?;
+        if marks & COMPRESSED != 0 {
+            let content = decompress(&mut self.frame, &mut self.spare, FRAME_BYTES);
+            content.ok_or_else(|| invalid("cannot decompress a frame"))?;
+        }
+        (self.at, self.is_last) = (0, marks & LAST != 0);
         Ok(())
     }
 }
@@ -264,17 +284,21 @@ mod tests {
     /// Fault: a restore accepts a damaged, shortened or exchanged object.
     #[test]
     fn every_change_is_detected() {
-        for key in [None, Some(key("a"))] {
-            let object = sealed(b"some content", key.as_ref());
+        let contents = [&b"some content"[..], &[7; 100]];
+        let cases = contents.map(|content| [(content, None), (content, Some(key("a")))]);
+        for (content, key) in cases.into_iter().flatten() {
+            let object = sealed(content, key.as_ref());
             assert!(opened(&object, "other", key.as_slice()).is_err());
             for at in 0..object.len() {
                 // The salt of an object without encryption has no meaning.
                 if key.is_none() && (16..48).contains(&at) {
                     continue;
                 }
-                let mut damaged = object.clone();
-                damaged[at] ^= 1;
-                assert!(opened(&damaged, "name", key.as_slice()).is_err(), "byte {at}");
+                for bit in 0..8 {
+                    let mut damaged = object.clone();
+                    damaged[at] ^= 1 << bit;
+                    assert!(opened(&damaged, "name", key.as_slice()).is_err(), "byte {at}");
+                }
                 assert!(
                     opened(&object[..at], "name", key.as_slice()).is_err(),
                     "first {at} bytes"
@@ -285,6 +309,27 @@ mod tests {
         let object = sealed(&vec![7; FRAME_BYTES + 1], None);
         let error = opened(&object[..object.len() - 9], "name", &[]).unwrap_err();
         assert_eq!(error.to_string(), "the object is incomplete");
+    }
+
+    #[test]
+    fn repeated_content_shrinks_and_random_content_does_not_grow() {
+        let mut random = support::SplitMix64(1);
+        let noise: Vec<u8> = (0..2000).map(|_| random.next() as u8).collect();
+        assert_eq!(sealed(&noise, None).len(), sealed(b"", None).len() + noise.len());
+        let object = sealed(&noise.repeat(20), Some(&key("a")));
+        assert!(object.len() < 2 * noise.len(), "{}", object.len());
+    }
+
+    #[test]
+    fn format_1_is_read_and_a_newer_one_is_named() {
+        let sum = crc32c::crc32c(b"name\0\0\0\0\0\0\0\0\x01old").to_le_bytes();
+        let mut object = [b"QRTARCH1", &[0; 40][..], b"\x03\0\0\x80old", &sum].concat();
+        assert_eq!(opened(&object, "name", &[]).unwrap(), b"old");
+        // Readers of format 1 compare the whole magic.
+        assert!(sealed(b"old", None)[..8] != object[..8]);
+        object[7] = b'3';
+        let error = opened(&object, "name", &[]).unwrap_err().to_string();
+        assert!(error.contains("format 3: use the version"), "{error}");
     }
 
     #[test]
