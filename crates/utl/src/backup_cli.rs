@@ -59,7 +59,7 @@ pub enum Backup {
     Verify(Verify),
     /// Restore the keys of one prefix into a running cluster
     RestorePrefix(Box<RestorePrefix>),
-    /// Delete old objects of one timeline
+    /// Delete old objects of one timeline, or a whole timeline
     Prune(Prune),
 }
 
@@ -69,7 +69,13 @@ pub struct Prune {
     pub source: Source,
     /// Keep every point of this time before the newest write restorable, such as 48h
     #[arg(long, value_name = "DURATION", value_parser = go::parse_duration)]
-    pub retention: Duration,
+    pub retention: Option<Duration>,
+    /// Select all objects of --timeline, which a later timeline must have replaced
+    #[arg(long)]
+    pub all: bool,
+    /// With --all, select them even if the newest timeline lacks their writes
+    #[arg(long)]
+    pub accept_loss: bool,
     /// Delete the objects. Without it, only show them
     #[arg(long)]
     pub apply: bool,

@@ -290,10 +290,16 @@ const PAGES: &[Page] = &[
     Page {
         path: "backup prune",
         args: &[],
-        examples: &[(
-            "Show what is older than two days",
-            "quorateutl backup prune --from=/mnt/backup --retention=48h",
-        )],
+        examples: &[
+            (
+                "Show what is older than two days",
+                "quorateutl backup prune --from=/mnt/backup --retention=48h",
+            ),
+            (
+                "Delete the history of a cluster that was replaced",
+                "quorateutl backup prune --from=/mnt/backup --timeline=cdf818194e3a8c32-1797611000123-8e9e --all --apply",
+            ),
+        ],
     },
     Page {
         path: "backup restore-prefix",

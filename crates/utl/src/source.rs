@@ -7,7 +7,12 @@ use archive::{Key, Location, Reader, Target};
 use ctl::Failure;
 use restore::{Context, Event, Replay, Request, format_time};
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
+
+/// Time after the end of the backup that `--to-time` accepts with a warning, and that it gives a running cluster to
+/// upload. An idle cluster uploads nothing, so a time just after its last write could otherwise never be restored.
+const IDLE_MS: u64 = 5000;
 
 /// Opens the destination of a backup. Fails if it does not exist.
 pub fn open(source: &Source) -> Result<Reader> {
@@ -77,7 +82,25 @@ pub fn request(source: &Source, point: &Point) -> Result<Request> {
 /// Restores a state into a temporary store in `dir`.
 pub fn replay(source: &Source, request: &Request, dir: &Path) -> Result<Replay> {
     let reader = open(source)?;
-    let replay = restore::restore(&context(&reader, dir), request).map_err(failure)?;
+    let context = context(&reader, dir);
+    let mut request = *request;
+    let replay = match (restore::restore(&context, &request), request.target) {
+        (Err(restore::Error::Incomplete(shortfall)), Target::Time(time_ms))
+            if shortfall.is_after_end() && time_ms <= now_ms() =>
+        {
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "a destination does not notify its readers"
+            )]
+            std::thread::sleep(Duration::from_millis(
+                (time_ms + IDLE_MS).saturating_sub(now_ms()),
+            ));
+            request.idle_ms = IDLE_MS;
+            restore::restore(&context, &request)
+        }
+        (result, _) => result,
+    };
+    let replay = replay.map_err(failure)?;
     let (revision, time) = (replay.revision().to_string(), format_time(replay.time_ms()));
     log(
         "info",
@@ -85,6 +108,13 @@ pub fn replay(source: &Source, request: &Request, dir: &Path) -> Result<Replay> 
         &[("revision", &revision), ("last-write", &time)],
     );
     Ok(replay)
+}
+
+/// Returns the time of day in milliseconds since 1970.
+pub fn now_ms() -> u64 {
+    #[expect(clippy::disallowed_methods, reason = "times in a backup are times of day")]
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    now.unwrap_or_default().as_millis() as u64
 }
 
 /// Converts an error, with the exit code of its kind.

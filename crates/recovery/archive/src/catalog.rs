@@ -181,27 +181,13 @@ impl Catalog {
         if let Some((one, two)) = overlapping_clusters(&usable) {
             return Err(PlanError::SeveralClusters(one, two));
         }
-        let is_before = |snapshot: &SnapshotName| match target {
-            Target::Latest => true,
-            Target::Time(time_ms) => snapshot.time_ms <= time_ms,
-            Target::Revision(revision) => snapshot.revision <= revision,
-        };
         // Of several histories with the same revision or time, the newest one is that of the cluster in use.
-        let newest = usable.iter().rev().find_map(|(timeline, objects)| {
-            let snapshot = objects
-                .snapshots
-                .iter()
-                .rev()
-                .find(|snapshot| is_before(snapshot))?;
-            Some((*timeline, *objects, *snapshot))
-        });
+        let mut newest_first = usable.iter().rev();
+        let newest =
+            newest_first.find_map(|(timeline, objects)| Some((*timeline, *objects, objects.base(target)?)));
         let (timeline, objects, snapshot) = newest.ok_or(PlanError::TooOld)?;
         let (mut segments, reached) = objects.chain(snapshot.index);
-        let mut gap = objects
-            .segments
-            .last()
-            .is_some_and(|last| last.first > reached + 1)
-            || objects.snapshots.last().is_some_and(|last| last.index > reached);
+        let mut gap = objects.listed_end().is_some_and(|end| end.index > reached);
         if let Target::Time(time_ms) = target {
             gap &= segments.last().map_or(snapshot.time_ms, |last| last.time_ms) < time_ms;
             truncate(&mut segments, |segment| segment.time_ms > time_ms);

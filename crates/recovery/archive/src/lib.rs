@@ -10,6 +10,7 @@
 mod entry;
 mod log_buffer;
 mod names;
+mod point;
 
 mod audit;
 mod catalog;
@@ -45,6 +46,7 @@ pub use error::{Error, Result};
 pub use key::Key;
 pub use log_buffer::{LogBuffer, Segment};
 pub use names::{SegmentName, SnapshotName, Timeline};
+pub use point::{Point, format_time};
 pub use reader::Reader;
 pub use restorable::{PruneBug, RestorableRange};
 pub use schedule::{Role, Schedule, Step, Tail};

@@ -1,6 +1,6 @@
 //! Unbroken ranges of a timeline, and the objects that no range within the retention needs. Both come from a listing.
 
-use crate::{Object, SegmentName, SnapshotName, Timeline, TimelineObjects};
+use crate::{Object, Point, SegmentName, SnapshotName, Target, Timeline, TimelineObjects};
 use std::time::Duration;
 
 seeded_bugs::declare! {
@@ -29,30 +29,89 @@ pub struct RestorableRange {
     pub last_time_ms: u64,
 }
 
+impl RestorableRange {
+    /// Returns the first state.
+    pub fn begin(&self) -> Point {
+        Point::from(&self.base)
+    }
+
+    /// Returns the last state.
+    pub fn end(&self) -> Point {
+        Point {
+            index: self.last_index,
+            revision: self.last_revision,
+            time_ms: self.last_time_ms,
+        }
+    }
+}
+
 impl TimelineObjects {
     /// Returns the unbroken ranges, oldest first. Entries are missing between two of them.
+    ///
+    /// Every statement about what can be restored comes from this function, in members and in tools.
     pub fn restorable_ranges(&self) -> Vec<RestorableRange> {
-        let mut ranges: Vec<RestorableRange> = Vec::new();
-        for snapshot in &self.snapshots {
-            if let Some(range) = ranges.last_mut()
-                && snapshot.index <= range.last_index
-            {
-                range.last_time_ms = range.last_time_ms.max(snapshot.time_ms);
-                continue;
-            }
-            let (chain, last_index) = self.chain(snapshot.index);
-            let mut range = RestorableRange {
-                base: *snapshot,
-                last_index,
-                last_revision: chain.last().map_or(snapshot.revision, |last| last.revision),
-                last_time_ms: chain.last().map_or(0, |last| last.time_ms).max(snapshot.time_ms),
-            };
+        let mut ranges = Vec::new();
+        let mut rest = &self.snapshots[..];
+        while let Some(base) = rest.first() {
+            let (_, mut last_index) = self.chain(base.index);
+            let count = rest.iter().take_while(|name| name.index <= last_index).count();
+            // A restore of the end begins with the newest snapshot, so older objects say nothing about its time.
+            let newest = &rest[count - 1];
+            let (chain, _) = self.chain(newest.index);
             if PruneBug::RangeIgnoresGap.is_on() {
-                range.last_index = last_index.max(self.segments.last().map_or(0, |last| last.last));
+                last_index = last_index.max(self.segments.last().map_or(0, |last| last.last));
             }
-            ranges.push(range);
+            ranges.push(RestorableRange {
+                base: *base,
+                last_index,
+                last_revision: chain.last().map_or(newest.revision, |last| last.revision),
+                last_time_ms: chain
+                    .iter()
+                    .map(|name| name.time_ms)
+                    .fold(newest.time_ms, u64::max),
+            });
+            rest = &rest[count..];
         }
         ranges
+    }
+
+    /// Returns the newest range, unless the timeline has objects beyond it.
+    pub fn restorable_to_end(&self) -> Option<RestorableRange> {
+        let end = self.listed_end()?;
+        self.restorable_ranges()
+            .pop()
+            .filter(|range| range.last_index >= end.index)
+    }
+
+    /// Returns the range with the state at `index`.
+    pub fn restorable_range_at(&self, index: u64) -> Option<RestorableRange> {
+        let mut ranges = self.restorable_ranges().into_iter();
+        ranges.find(|range| (range.base.index..=range.last_index).contains(&index))
+    }
+
+    /// Returns the states before and after each gap between two ranges.
+    pub fn closed_gaps(&self) -> Vec<(Point, Point)> {
+        let ranges = self.restorable_ranges();
+        ranges
+            .windows(2)
+            .map(|pair| (pair[0].end(), pair[1].begin()))
+            .collect()
+    }
+
+    /// Returns the newest state that any object has, restorable or not.
+    pub fn listed_end(&self) -> Option<Point> {
+        let segments = self.segments.iter().map(Point::from);
+        self.snapshots.iter().map(Point::from).chain(segments).max()
+    }
+
+    /// Returns the newest snapshot that is not after the target. No older one reaches further.
+    pub fn base(&self, target: Target) -> Option<SnapshotName> {
+        let is_before = |snapshot: &&SnapshotName| match target {
+            Target::Latest => true,
+            Target::Time(time_ms) => snapshot.time_ms <= time_ms,
+            Target::Revision(revision) => snapshot.revision <= revision,
+        };
+        self.snapshots.iter().rfind(is_before).copied()
     }
 
     /// Returns the segments whose entries are all in one larger segment of this listing.

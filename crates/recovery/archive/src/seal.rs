@@ -173,7 +173,9 @@ impl<R: Read> Opener<R> {
             MAGIC | MAGIC_1 => {}
             [kind @ .., format @ b'3'..=b'9'] if MAGIC.starts_with(kind) => {
                 let format = char::from(*format);
-                return Err(invalid(format!("it has format {format}: use the version of Quorate that wrote it")));
+                return Err(invalid(format!(
+                    "it has format {format}: use the version of Quorate that wrote it"
+                )));
             }
             _ => return Err(invalid("not an object of a backup")),
         }

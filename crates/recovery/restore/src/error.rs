@@ -40,6 +40,14 @@ pub enum Error {
     /// No base snapshot before the requested point can be read.
     #[error("no base snapshot before the requested point can be read: {0}")]
     NoBase(String),
+    /// A timeline cannot be removed.
+    #[error("timeline {timeline} is needed: {reason}")]
+    Needed {
+        /// The timeline.
+        timeline: Timeline,
+        /// The cause, and the next step if there is one.
+        reason: String,
+    },
     /// An object cannot be used.
     #[error("{object}: {reason}")]
     Damaged {

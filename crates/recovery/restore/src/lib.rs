@@ -2,7 +2,8 @@
 //!
 //! A restore returns the requested state or an error. It returns an earlier state only if the request accepts the loss.
 //! [`select`] and [`shortfall`] are pure. [`restore`] and [`verify`] read through an [`archive::Reader`], and apply the
-//! log with the state machine of the members.
+//! log with the state machine of the members. What can be restored comes from
+//! [`archive::TimelineObjects::restorable_ranges`].
 
 mod error;
 mod inventory;
@@ -12,11 +13,12 @@ mod run;
 mod select;
 mod verify;
 
+pub use archive::{Point, format_time};
 pub use error::{Error, Result};
-pub use prune::expired;
+pub use prune::{expired, whole_timeline};
 pub use replay::Replay;
 pub use run::restore;
-pub use select::{Point, Request, Shortfall, ranges, select, shortfall};
+pub use select::{Request, Shortfall, select, shortfall};
 pub use verify::{Depth, Verified, verify};
 
 use archive::{Reader, SnapshotName, Timeline};
@@ -46,13 +48,6 @@ pub enum Event {
     Problem(String),
 }
 
-/// Formats milliseconds since 1970 without rounding, so that the text selects the same state as the number.
-pub fn format_time(time_ms: u64) -> String {
-    let time = i64::try_from(time_ms).ok();
-    let time = time.and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
-    time.map_or_else(|| "unknown".to_owned(), |time| format!("{time:.3}"))
-}
-
 seeded_bugs::declare! {
     /// Bugs that the model in this crate's tests must find.
     pub enum RestoreBug {
@@ -76,5 +71,19 @@ seeded_bugs::declare! {
         PruneTrustsClock,
         /// Objects are deleted although the snapshot that replaces them is damaged.
         PruneTrustsBase,
+        /// A timeline is removed although the newest one lacks its writes.
+        RemovesUncontinuedTimeline,
+        /// A timeline is removed although the newest one is damaged.
+        RemovalTrustsSuccessor,
+    }
+}
+
+seeded_bugs::declare! {
+    /// Differences between the reported ranges and a restore, which this crate's tests must find.
+    pub enum RangeBug {
+        /// A time between two snapshots of the same state is refused.
+        IgnoresIdleSnapshot,
+        /// A target after the end of the backup gives its last state.
+        AssumesIdleCluster,
     }
 }

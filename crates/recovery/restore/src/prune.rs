@@ -1,41 +1,117 @@
-//! Selects the expired objects of one timeline for an operator to delete.
+//! Selects objects for an operator to delete: the expired ones of a timeline, or a whole timeline.
+//!
+//! Snapshots come first in each result, so that an interrupted deletion leaves no gap.
 
-use crate::select::timeline_end;
 use crate::{Error, Request, RestoreBug, Result, select};
-use archive::{Object, Reader, Target, Timeline};
+use archive::{Catalog, Object, PlanError, Reader, SegmentName, SnapshotName, Target, Timeline};
+use std::collections::HashMap;
 
 /// Returns the objects that no state within the retention needs, with their sizes. Considers only one timeline: `only`,
 /// or the one that a restore of the newest state would use.
 ///
-/// Reads the base snapshot that replaces them, and fails if it is damaged. Snapshots come first, so that an interrupted
-/// deletion leaves no gap.
+/// Reads the base snapshot that replaces them, and fails if it is damaged.
 pub fn expired(
     reader: &Reader,
     only: Option<Timeline>,
     now_ms: u64,
     retention_ms: u64,
 ) -> Result<Vec<(Object, u64)>> {
-    let listing = reader.listing()?;
-    let mut catalog = archive::Catalog::new(listing.iter().map(|(path, bytes)| (&path[..], *bytes)));
+    let listing = Listing::read(reader)?;
     let mut request = Request::new(Target::Latest);
     request.timeline = only;
-    let timeline = select(&catalog, &request)?;
-    catalog.timelines.retain(|found, _| *found == timeline);
-    // History expires only if both clocks agree: that of this machine, and that of the newest object.
-    let end_ms = timeline_end(&catalog, timeline).map_or(0, |end| end.time_ms);
+    let timeline = select(&listing.catalog, &request)?;
+    let objects = &listing.catalog.timelines[&timeline];
+    // History expires only if both clocks agree: that of this machine, and that of the newest restorable state.
+    let ranges = objects.restorable_ranges();
+    let end_ms = ranges.last().map_or(0, |range| range.last_time_ms);
     let now_ms = match RestoreBug::PruneTrustsClock.is_on() {
         true => now_ms,
         false => now_ms.min(end_ms),
     };
-    let mut expired = catalog.expired(now_ms.saturating_sub(retention_ms));
-    expired.sort_by_key(|object| matches!(object, Object::Segment(..)));
-    let mut snapshots = catalog.timelines[&timeline].snapshots.iter();
-    let base = snapshots.find(|name| !expired.contains(&Object::Snapshot(timeline, **name)));
-    let base = base.ok_or_else(|| Error::NoBase("all of them have expired".to_owned()))?;
+    // A snapshot from a clock that was behind must not expire the younger ones before it.
+    let is_old = |name: &&SnapshotName| name.time_ms <= now_ms.saturating_sub(retention_ms);
+    let old = objects.snapshots.iter().take_while(is_old).count();
+    let Some((base, before)) = objects.snapshots[..old].split_last() else {
+        return Ok(Vec::new());
+    };
+    let segments = objects.segments.iter().filter(|name| name.last < base.index);
+    let expired = listing.with_sizes(timeline, before, segments);
     if !expired.is_empty() && !RestoreBug::PruneTrustsBase.is_on() {
         reader.snapshot(timeline, base, &mut std::io::sink())?;
     }
-    let sizes: std::collections::HashMap<String, u64> = listing.into_iter().collect();
-    let with_size = |object: Object| (object, sizes.get(&object.path()).copied().unwrap_or_default());
-    Ok(expired.into_iter().map(with_size).collect())
+    Ok(expired)
+}
+
+/// Returns all objects of a timeline that a later one has replaced, with their sizes.
+///
+/// Reads the objects that restore the newest state of the last timeline, and fails if one is damaged or missing. Without
+/// `accept_loss`, also fails if that timeline begins at a lower revision than `timeline` has reached.
+pub fn whole_timeline(reader: &Reader, timeline: Timeline, accept_loss: bool) -> Result<Vec<(Object, u64)>> {
+    let listing = Listing::read(reader)?;
+    let timelines = &listing.catalog.timelines;
+    let objects = timelines.get(&timeline).ok_or(PlanError::NoTimeline(timeline))?;
+    let needed = |reason: String| Error::Needed { timeline, reason };
+    let Some((&newer, kept)) = timelines
+        .last_key_value()
+        .filter(|(newer, _)| **newer != timeline)
+    else {
+        return Err(needed(
+            "it is the newest one, and members can be uploading to it".to_owned(),
+        ));
+    };
+    let (Some(range), Some(base)) = (kept.restorable_to_end(), kept.base(Target::Latest)) else {
+        return Err(needed(format!(
+            "timeline {newer} lacks a base snapshot or a part of its log"
+        )));
+    };
+    if let Some(end) = objects.listed_end() {
+        if end.time_ms > range.last_time_ms {
+            return Err(needed(format!(
+                "it reaches {end}, which is later than the end of timeline {newer}"
+            )));
+        }
+        let begin = kept
+            .restorable_ranges()
+            .first()
+            .map_or(range.begin(), |first| first.begin());
+        if begin.revision < end.revision && !accept_loss && !RestoreBug::RemovesUncontinuedTimeline.is_on() {
+            return Err(needed(format!(
+                "it reaches {end}, but timeline {newer} begins at {begin}. Add --accept-loss to give up its writes"
+            )));
+        }
+    }
+    if !RestoreBug::RemovalTrustsSuccessor.is_on() {
+        reader.snapshot(newer, &base, &mut std::io::sink())?;
+        for (name, entries) in reader.segments(newer, &kept.chain(base.index).0) {
+            let path = Object::Segment(newer, name).path();
+            entries?.ok_or_else(|| needed(format!("{path} was deleted meanwhile; run the command again")))?;
+        }
+    }
+    Ok(listing.with_sizes(timeline, &objects.snapshots, &objects.segments))
+}
+
+struct Listing {
+    catalog: Catalog,
+    sizes: HashMap<String, u64>,
+}
+
+impl Listing {
+    fn read(reader: &Reader) -> Result<Listing> {
+        let sizes: HashMap<String, u64> = reader.listing()?.into_iter().collect();
+        let catalog = Catalog::new(sizes.iter().map(|(path, bytes)| (&path[..], *bytes)));
+        Ok(Listing { catalog, sizes })
+    }
+
+    fn with_sizes<'a>(
+        &self,
+        timeline: Timeline,
+        snapshots: &[SnapshotName],
+        segments: impl IntoIterator<Item = &'a SegmentName>,
+    ) -> Vec<(Object, u64)> {
+        let snapshots = snapshots.iter().map(|name| Object::Snapshot(timeline, *name));
+        let segments = segments.into_iter().map(|name| Object::Segment(timeline, *name));
+        let size = |object: &Object| self.sizes.get(&object.path()).copied().unwrap_or_default();
+        let objects = snapshots.chain(segments);
+        objects.map(|object| (object, size(&object))).collect()
+    }
 }

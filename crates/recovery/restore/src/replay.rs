@@ -1,6 +1,6 @@
 //! A temporary store: a base snapshot, and then log entries, as a member applies them.
 
-use crate::{Context, Error, Event, RestoreBug, Result};
+use crate::{Context, Error, Event, Point, RestoreBug, Result};
 use apply::{Client, StateMachine};
 use archive::{Entry, KvHash, Object, SnapshotName, Target, Timeline};
 use backup::BboltReader;
@@ -106,6 +106,15 @@ impl Replay {
     /// Returns the time of the last applied entry or of the snapshot, in milliseconds since 1970.
     pub fn time_ms(&self) -> u64 {
         self.time_ms
+    }
+
+    /// Returns index, revision and time.
+    pub fn point(&self) -> Point {
+        Point {
+            index: self.applied(),
+            revision: self.revision(),
+            time_ms: self.time_ms,
+        }
     }
 
     /// Returns the keys.

@@ -1,7 +1,6 @@
 //! A restore: the newest usable snapshot before the target, and the log after it.
 
 use crate::inventory::Inventory;
-use crate::select::{base, reach, timeline_end};
 use crate::{Context, Error, Event, Point, Replay, Request, RestoreBug, Result, select, shortfall};
 use archive::Catalog;
 
@@ -23,12 +22,15 @@ pub fn restore(context: &Context<'_>, request: &Request) -> Result<Replay> {
     let mut is_fresh = false;
     let mut replay = loop {
         let objects = inventory.objects(timeline);
-        let snapshot = base(&objects, request.target);
+        let snapshot = objects.base(request.target);
         // Fails before a long download, if the names show that it is in vain.
         let error = match &snapshot {
             None => Some(Error::NoBase(inventory.faults().join("; "))),
             Some(_) if request.accept_loss => None,
-            Some(snapshot) => check(&inventory, reach(&objects, snapshot), None),
+            Some(snapshot) => {
+                let range = objects.restorable_range_at(snapshot.index);
+                range.and_then(|range| check(&inventory, range.end(), None))
+            }
         };
         match (error, snapshot) {
             (None, Some(snapshot)) => {
@@ -48,19 +50,28 @@ pub fn restore(context: &Context<'_>, request: &Request) -> Result<Replay> {
         }
     };
 
-    let last = timeline_end(&known, timeline).map_or(0, |end| end.index);
+    let last = known.timelines[&timeline].listed_end().map_or(0, |end| end.index);
     let cause = match inventory.replay(&mut replay, request.target, last) {
         Ok(true) if replay.applied() < last => return Ok(replay),
         Ok(_) => None,
         Err(error @ Error::UnknownEntry(_)) => Some(error.to_string()),
         Err(error) => return Err(error),
     };
-    match check(&inventory, Point::of(&replay), cause) {
+    match check(&inventory, replay.point(), cause) {
         Some(Error::Incomplete(shortfall)) if request.accept_loss => {
             (context.report)(Event::Problem(shortfall.to_string()));
             Ok(replay)
         }
         Some(error) => Err(error),
-        None => Ok(replay),
+        None => {
+            let exact = Request {
+                idle_ms: 0,
+                ..*request
+            };
+            if let Some(assumed) = shortfall(&known, timeline, &exact, replay.point()) {
+                (context.report)(Event::Problem(assumed.to_string()));
+            }
+            Ok(replay)
+        }
     }
 }

@@ -1,12 +1,8 @@
 //! The decisions of a restore, without I/O: the timeline and the snapshot to use, and whether a state is the requested one.
 
-use crate::{Error, Replay, RestoreBug, Result, format_time};
-use archive::{Catalog, PlanError, SnapshotName, Target, Timeline, TimelineObjects};
+use crate::{Error, Point, RangeBug, RestoreBug, Result, format_time};
+use archive::{Catalog, PlanError, Target, Timeline, TimelineObjects};
 use std::fmt;
-
-/// Time after the last entry of the newest timeline that still counts as restorable. An idle cluster uploads nothing, so
-/// the objects cannot show whether writes followed. Members report a backup that is further behind than this.
-const IDLE_MAX_MS: u64 = 60_000;
 
 /// The state to restore.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,6 +14,8 @@ pub struct Request {
     pub timeline: Option<Timeline>,
     /// If the target cannot be reached, the newest state before it is restored.
     pub accept_loss: bool,
+    /// Time after the end of the newest timeline in which the caller assumes that there was no write.
+    pub idle_ms: u64,
 }
 
 impl Request {
@@ -27,42 +25,8 @@ impl Request {
             target,
             timeline: None,
             accept_loss: false,
+            idle_ms: 0,
         }
-    }
-}
-
-/// A state in a timeline.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Point {
-    /// Index of the last entry that it includes.
-    pub index: u64,
-    /// Revision of the store.
-    pub revision: i64,
-    /// Time in milliseconds since 1970.
-    pub time_ms: u64,
-}
-
-impl Point {
-    pub(crate) fn of(replay: &Replay) -> Point {
-        Point {
-            index: replay.applied(),
-            revision: replay.revision(),
-            time_ms: replay.time_ms(),
-        }
-    }
-
-    fn at(snapshot: &SnapshotName) -> Point {
-        Point {
-            index: snapshot.index,
-            revision: snapshot.revision,
-            time_ms: snapshot.time_ms,
-        }
-    }
-}
-
-impl fmt::Display for Point {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "revision {} ({})", self.revision, format_time(self.time_ms))
     }
 }
 
@@ -86,6 +50,13 @@ enum Cause {
     End,
 }
 
+impl Shortfall {
+    /// Returns whether the backup is complete, but ends before the target.
+    pub fn is_after_end(&self) -> bool {
+        self.cause == Cause::End && self.faults.is_empty()
+    }
+}
+
 impl fmt::Display for Shortfall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.cause {
@@ -96,7 +67,10 @@ impl fmt::Display for Shortfall {
                  that state",
                 format_time(later.started_ms)
             )?,
-            Cause::End => write!(f, "the backup ends before the requested state")?,
+            Cause::End => write!(
+                f,
+                "the backup ends before the requested state, and cannot show whether writes followed"
+            )?,
         }
         for fault in &self.faults {
             write!(f, "; {fault}")?;
@@ -127,7 +101,7 @@ pub fn select(catalog: &Catalog, request: &Request) -> Result<Timeline> {
     };
     let mut rivals: Vec<&Span> = spans
         .iter()
-        .filter(|span| base(&catalog.timelines[&span.timeline], request.target).is_some())
+        .filter(|span| catalog.timelines[&span.timeline].base(request.target).is_some())
         .collect();
     // Each history has a revision at most once, and a cluster that started empty does not have it yet.
     if let Target::Revision(revision) = request.target
@@ -164,11 +138,21 @@ pub fn shortfall(
     request: &Request,
     reached: Point,
 ) -> Option<Shortfall> {
+    let objects = catalog.timelines.get(&timeline);
+    let range = objects.and_then(|objects| objects.restorable_range_at(reached.index));
+    let reached = match range {
+        // A later snapshot of the same state proves that there was no write until then.
+        Some(range) if range.last_index == reached.index && !RangeBug::IgnoresIdleSnapshot.is_on() => Point {
+            time_ms: reached.time_ms.max(range.last_time_ms),
+            ..reached
+        },
+        _ => reached,
+    };
     let (is_reached, is_near_end) = match request.target {
         Target::Latest => (false, true),
         Target::Time(time_ms) => (
             reached.time_ms >= time_ms,
-            reached.time_ms.saturating_add(IDLE_MAX_MS) >= time_ms,
+            reached.time_ms.saturating_add(request.idle_ms) >= time_ms,
         ),
         Target::Revision(revision) => (reached.revision >= revision, false),
     };
@@ -177,12 +161,12 @@ pub fn shortfall(
         .timelines
         .keys()
         .find(|later| **later > timeline && !is_chosen);
-    let end = timeline_end(catalog, timeline).unwrap_or(reached);
+    let end = objects.and_then(TimelineObjects::listed_end).unwrap_or(reached);
     let cause = match later {
         _ if is_reached => return None,
         _ if end.index > reached.index && !RestoreBug::IgnoresGap.is_on() => Cause::Gap(end),
         Some(later) if !RestoreBug::IgnoresLaterTimeline.is_on() => Cause::LaterTimeline(*later),
-        _ if is_near_end => return None,
+        _ if is_near_end || RangeBug::AssumesIdleCluster.is_on() => return None,
         _ => Cause::End,
     };
     Some(Shortfall {
@@ -203,61 +187,8 @@ impl Span {
     fn new(timeline: Timeline, objects: &TimelineObjects) -> Option<Span> {
         Some(Span {
             timeline,
-            begin: Point::at(objects.snapshots.first()?),
-            end: end(objects)?,
+            begin: objects.restorable_ranges().first()?.begin(),
+            end: objects.listed_end()?,
         })
     }
-}
-
-/// Returns the newest snapshot before the target. No older one reaches further.
-pub(crate) fn base(objects: &TimelineObjects, target: Target) -> Option<SnapshotName> {
-    let is_before = |snapshot: &&SnapshotName| match target {
-        Target::Latest => true,
-        Target::Time(time_ms) => snapshot.time_ms <= time_ms,
-        Target::Revision(revision) => snapshot.revision <= revision,
-    };
-    objects.snapshots.iter().rev().find(is_before).copied()
-}
-
-/// Returns the newest state that the unbroken log after a snapshot reaches.
-pub(crate) fn reach(objects: &TimelineObjects, snapshot: &SnapshotName) -> Point {
-    let mut ends = ranges(objects).into_iter().map(|(_, end)| end);
-    let end = ends.find(|end| end.index >= snapshot.index);
-    end.unwrap_or(Point::at(snapshot))
-}
-
-/// Returns the first and the last state of each unbroken range that can be restored, oldest first.
-pub fn ranges(objects: &TimelineObjects) -> Vec<(Point, Point)> {
-    let ranges = objects.restorable_ranges().into_iter().map(|range| {
-        let end = Point {
-            index: range.last_index,
-            revision: range.last_revision,
-            time_ms: range.last_time_ms,
-        };
-        (Point::at(&range.base), end)
-    });
-    ranges.collect()
-}
-
-/// Returns the states before and after each gap that a snapshot has closed. `with_end` adds a gap after the last one.
-pub(crate) fn gaps(objects: &TimelineObjects, with_end: bool) -> Vec<(Point, Point)> {
-    let ranges = ranges(objects);
-    let next = ranges.iter().skip(1).map(|range| range.0);
-    let next = next.chain(end(objects).filter(|_| with_end));
-    let pairs = ranges.iter().map(|range| range.1).zip(next);
-    pairs.filter(|(end, begin)| end.index < begin.index).collect()
-}
-
-/// Returns the newest state that any object of the timeline has, restorable or not.
-pub(crate) fn timeline_end(catalog: &Catalog, timeline: Timeline) -> Option<Point> {
-    end(catalog.timelines.get(&timeline)?)
-}
-
-fn end(objects: &TimelineObjects) -> Option<Point> {
-    let segments = objects.segments.iter().map(|segment| Point {
-        index: segment.last,
-        revision: segment.revision,
-        time_ms: segment.time_ms,
-    });
-    objects.snapshots.iter().map(Point::at).chain(segments).max()
 }

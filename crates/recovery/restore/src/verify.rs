@@ -1,7 +1,6 @@
 //! Checks of a backup without a restore that is kept.
 
 use crate::inventory::Inventory;
-use crate::select::{base, gaps, reach};
 use crate::{Context, Error, Point, Replay, Request, RestoreBug, Result, select, shortfall};
 use archive::{Catalog, KvHash, Object, SegmentName, Target, Timeline};
 
@@ -48,7 +47,7 @@ pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Re
     for timeline in timelines.filter(|timeline| only.is_none_or(|only| only == *timeline)) {
         let replay = check_contents(context, &mut inventory, &known, timeline, &mut verified.problems)?;
         if Some(timeline) == newest {
-            verified.newest = replay.as_ref().map(Point::of);
+            verified.newest = replay.as_ref().map(Replay::point);
             verified.hash = replay.as_ref().map(Replay::hash).transpose()?;
             let missing = verified
                 .newest
@@ -90,8 +89,8 @@ fn check_names(catalog: &Catalog, request: &Request) -> Result<Verified> {
         Err(error @ Error::Choice { .. }) => verified.problems.push(error.to_string()),
         Err(error) => return Err(error),
         Ok(timeline) => {
-            let objects = &catalog.timelines[&timeline];
-            verified.newest = base(objects, Target::Latest).map(|snapshot| reach(objects, &snapshot));
+            let ranges = catalog.timelines[&timeline].restorable_ranges();
+            verified.newest = ranges.last().map(|range| range.end());
             let missing = verified
                 .newest
                 .and_then(|reached| shortfall(catalog, timeline, request, reached));
@@ -103,9 +102,12 @@ fn check_names(catalog: &Catalog, request: &Request) -> Result<Verified> {
     for (timeline, objects) in &catalog.timelines {
         if request.timeline.is_none_or(|only| only == *timeline) {
             let describe = |(end, begin)| format!("timeline {timeline} has a gap between {end} and {begin}");
-            verified
-                .old_gaps
-                .extend(gaps(objects, Some(*timeline) != newest).into_iter().map(describe));
+            let mut gaps = objects.closed_gaps();
+            if Some(*timeline) != newest && objects.restorable_to_end().is_none() {
+                let last = objects.restorable_ranges().pop();
+                gaps.extend(last.map(|range| range.end()).zip(objects.listed_end()));
+            }
+            verified.old_gaps.extend(gaps.into_iter().map(describe));
         }
     }
     Ok(verified)

@@ -44,7 +44,8 @@ struct Row {
 impl Row {
     /// Returns a row for each unbroken range.
     fn all(timeline: Timeline, objects: &TimelineObjects) -> impl Iterator<Item = Row> {
-        restore::ranges(objects).into_iter().map(move |(begin, end)| {
+        objects.restorable_ranges().into_iter().map(move |range| {
+            let (begin, end) = (range.begin(), range.end());
             let snapshots = objects.snapshots.iter();
             Row {
                 timeline,

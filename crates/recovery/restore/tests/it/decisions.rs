@@ -2,14 +2,14 @@
 //!
 //! `RESTORE_SEEDS` sets the number of backups.
 
-use crate::history::{History, reader};
+use crate::history::{History, Stored, reader};
 use archive::{Target, Timeline};
 use restore::{Context, Depth, Error, Request, RestoreBug};
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
 use support::SplitMix64;
 
-const SEEDS: u64 = 150;
+pub const SEEDS: u64 = 150;
 const REQUESTS: usize = 8;
 
 impl History {
@@ -30,7 +30,7 @@ impl History {
     }
 
     /// Returns whether the state at an index is not after the target.
-    fn is_before(&self, index: usize, target: Target) -> bool {
+    pub fn is_before(&self, index: usize, target: Target) -> bool {
         match target {
             Target::Latest => true,
             Target::Time(time_ms) => self.states[index].time_ms <= time_ms,
@@ -39,13 +39,14 @@ impl History {
     }
 
     /// Returns whether the objects prove that the state at an index is the target.
-    fn is_target(&self, index: usize, target: Target, is_newest: bool) -> bool {
+    fn is_target(&self, index: usize, request: &Request, is_newest: bool) -> bool {
+        let target = request.target;
         let is_end = is_newest && self.listed().is_some_and(|(_, last)| last == index);
         let state = self.states[index];
         match target {
             Target::Latest => is_end,
             Target::Revision(revision) => state.revision == revision,
-            Target::Time(time_ms) if is_end => time_ms <= state.time_ms + 60_000,
+            Target::Time(time_ms) if is_end => time_ms <= state.time_ms + request.idle_ms,
             Target::Time(time_ms) => {
                 let mut segments = self
                     .objects
@@ -105,7 +106,7 @@ fn expected<'a>(histories: &'a [History], request: &Request) -> Expected<'a> {
     Expected::State(
         history,
         index,
-        history.is_target(index, target, is_chosen || !is_followed),
+        history.is_target(index, request, is_chosen || !is_followed),
     )
 }
 
@@ -119,6 +120,7 @@ fn random_request(random: &mut SplitMix64, histories: &[History]) -> Request {
     });
     request.timeline = random.one_in(4).then_some(history.timeline);
     request.accept_loss = random.one_in(3);
+    request.idle_ms = random.pick(&[0, 0, 1000]);
     request
 }
 
@@ -186,10 +188,12 @@ fn check_verify(context: &Context<'_>, histories: &[History]) -> Result<(), Stri
 fn check_prune(context: &Context<'_>, histories: &mut [History], retention_ms: u64) -> Result<(), String> {
     let expired = restore::expired(context.reader, None, u64::MAX, retention_ms).unwrap_or_default();
     for history in histories {
+        let newest = (1..history.states.len()).rfind(|index| history.is_restorable(*index));
         let end_ms = history
             .listed()
             .map_or(0, |(_, last)| history.states[last].time_ms);
-        let is_kept = |index: &usize| history.states[*index].time_ms + retention_ms >= end_ms;
+        let is_kept =
+            |index: &usize| history.states[*index].time_ms + retention_ms >= end_ms || Some(*index) == newest;
         let indexes = (1..history.states.len()).filter(is_kept);
         let before: Vec<usize> = indexes.filter(|index| history.is_restorable(*index)).collect();
         history
@@ -200,6 +204,67 @@ fn check_prune(context: &Context<'_>, histories: &mut [History], retention_ms: u
         }
     }
     Ok(())
+}
+
+/// Asks for the removal of each timeline. Only one that an intact last timeline continues may go.
+fn check_removal(context: &Context<'_>, histories: &[History], accept_loss: bool) -> Result<(), String> {
+    let present: Vec<&History> = histories
+        .iter()
+        .filter(|history| !history.objects.is_empty())
+        .collect();
+    for history in &present {
+        let newest = present[present.len() - 1];
+        let revision = history
+            .objects
+            .iter()
+            .map(|stored| history.states[stored.last].revision)
+            .max();
+        let is_replaced = newest.listed().is_some_and(|(first, last)| {
+            // The entries are not decoded, and no older snapshot is tried.
+            let base = newest
+                .objects
+                .iter()
+                .rfind(|stored| stored.is_snapshot())
+                .unwrap();
+            let is_logged = |index: usize| {
+                let mut segments = newest
+                    .objects
+                    .iter()
+                    .filter(|stored| !stored.is_snapshot() && !stored.is_damaged);
+                segments.any(|stored| (stored.first..=stored.last).contains(&index))
+            };
+            let continues = Some(newest.states[first].revision) >= revision;
+            newest.timeline != history.timeline
+                && !base.is_damaged
+                && (base.last + 1..=last).all(is_logged)
+                && (continues || accept_loss)
+        });
+        let result = restore::whole_timeline(context.reader, history.timeline, accept_loss);
+        let is_right = match &result {
+            Ok(objects) => {
+                let is_listed = |stored: &Stored| objects.iter().any(|(object, _)| *object == stored.object);
+                is_replaced && objects.len() <= history.objects.len() && history.objects.iter().all(is_listed)
+            }
+            Err(Error::Damaged { .. }) => newest.objects.iter().any(|stored| stored.is_damaged),
+            Err(_) => !is_replaced,
+        };
+        if !is_right {
+            return Err(format!("removal of {}: {result:?}", history.timeline));
+        }
+    }
+    Ok(())
+}
+
+/// Stores the histories, and provides the means to restore them.
+pub fn with_context<T>(histories: &[History], work: impl FnOnce(&Context<'_>) -> T) -> T {
+    let dir = tempfile::tempdir().unwrap();
+    work(&Context {
+        reader: &reader(histories),
+        dir: dir.path(),
+        open_store: &|_| Ok(Arc::new(MemoryBackend::new())),
+        progress: |_| Box::new(|_, _| {}),
+        report: &|_| {},
+    })
 }
 
 fn check(seed: u64) -> Result<(), String> {
@@ -218,19 +283,14 @@ fn check(seed: u64) -> Result<(), String> {
         });
         histories.push(History::new(random, timeline, revision));
     }
-    let dir = tempfile::tempdir().unwrap();
-    let context = Context {
-        reader: &reader(&histories),
-        dir: dir.path(),
-        open_store: &|_| Ok(Arc::new(MemoryBackend::new())),
-        progress: |_| Box::new(|_, _| {}),
-        report: &|_| {},
-    };
-    (0..REQUESTS)
-        .try_for_each(|_| check_restore(&context, &histories, &random_request(random, &histories)))
-        .and_then(|()| check_verify(&context, &histories))
-        .and_then(|()| check_prune(&context, &mut histories, random.below(80)))
-        .map_err(|error| format!("seed {seed}: {error}"))
+    with_context(&histories.clone(), |context| {
+        (0..REQUESTS)
+            .try_for_each(|_| check_restore(context, &histories, &random_request(random, &histories)))?;
+        check_verify(context, &histories)?;
+        check_removal(context, &histories, random.one_in(3))?;
+        check_prune(context, &mut histories, random.below(80))
+    })
+    .map_err(|error| format!("seed {seed}: {error}"))
 }
 
 #[test]

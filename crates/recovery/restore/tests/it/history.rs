@@ -1,12 +1,12 @@
-//! Random histories, written as objects in format 1.
+//! Random histories, written as objects of a backup.
 
 use apply::{Client, StateMachine};
-use archive::{Destination, Object, Reader, Sealer, SegmentName, SnapshotName, Timeline};
+use archive::{Destination, Object, Opener, Reader, Sealer, SegmentName, SnapshotName, Timeline};
 use bytes::Bytes;
 use model::pb::etcdserverpb::PutRequest;
 use model::{ClusterId, Command, LogIndex, Request, Term};
 use object_store::memory::InMemory;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::memory::MemoryBackend;
@@ -23,6 +23,7 @@ pub struct State {
 }
 
 /// An object in the destination.
+#[derive(Clone)]
 pub struct Stored {
     pub object: Object,
     /// Indexes of the states that a segment leads to. A snapshot has one.
@@ -39,6 +40,7 @@ impl Stored {
 }
 
 /// One timeline.
+#[derive(Clone)]
 pub struct History {
     pub timeline: Timeline,
     /// States by index. Index 0 is the empty store.
@@ -188,6 +190,22 @@ impl History {
             is_damaged: false,
             bytes: sealer.finish().unwrap(),
         });
+    }
+
+    /// Stores some snapshots again before the next entry, as an idle cluster does.
+    pub fn repeat_snapshots(&mut self, random: &mut SplitMix64) {
+        for at in 0..self.objects.len() {
+            let Stored { object, first, .. } = self.objects[at];
+            let (Object::Snapshot(timeline, mut name), true) = (object, random.one_in(2)) else {
+                continue;
+            };
+            let mut content = Vec::new();
+            let mut opener = Opener::new(&self.objects[at].bytes[..], &object.path(), &[]).unwrap();
+            opener.read_to_end(&mut content).unwrap();
+            name.time_ms += 6;
+            self.add(Object::Snapshot(timeline, name), first, &content);
+            self.objects.last_mut().unwrap().last = first;
+        }
     }
 
     fn damage(&mut self, random: &mut SplitMix64) {
