@@ -1,10 +1,17 @@
 //! Checks that every page of a database is used exactly once, like bbolt's own check.
 
-use crate::database::{BboltReader, Rows};
+use crate::database::{BboltReader, Progress, Rows};
 use crate::pages::PageType;
 use crate::{Error, Result};
 
 impl BboltReader {
+    /// Like [`BboltReader::check`], with a callback for the progress.
+    pub fn check_with_progress(&self, progress: Progress) -> Result<Vec<String>> {
+        let mut reader = self.observed(progress)?;
+        reader.passes = 2;
+        reader.check()
+    }
+
     /// Reads the whole database. Returns the inconsistencies, worded as in bbolt. Returns an error if contents cannot
     /// be read.
     pub fn check(&self) -> Result<Vec<String>> {

@@ -9,6 +9,7 @@ use crate::{Error, Result};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Maximum page size that bbolt supports.
 const PAGE_BYTES_MAX: usize = 1 << 16;
@@ -21,12 +22,19 @@ const NO_FREE_LIST: u64 = u64::MAX;
 /// Callback for the progress: bytes read and total bytes.
 pub type Progress = Box<dyn Fn(u64, u64) + Send + Sync>;
 
+/// Begins the step with this label. It lasts until its callback is dropped, which a step of unknown size never calls.
+pub type Steps = fn(&'static str) -> Progress;
+
 /// Reader of a bbolt database file.
 pub struct BboltReader {
     file: File,
     page_bytes: usize,
     meta: Meta,
     progress: Option<Progress>,
+    /// Bytes of the pages read since the callback was set. Their order in the file says nothing about the progress.
+    read: AtomicU64,
+    /// Number of times that the observed work reads each page.
+    pub(crate) passes: u64,
 }
 
 /// Contents of a meta page. Of the first two pages, the valid one with the higher transaction id is used.
@@ -78,13 +86,28 @@ impl BboltReader {
             page_bytes,
             meta,
             progress: None,
+            passes: 1,
+            read: AtomicU64::new(0),
         })
     }
 
     /// Sets a callback for the progress of reading rows.
     pub fn with_progress(mut self, progress: Progress) -> BboltReader {
         self.progress = Some(progress);
+        self.read = AtomicU64::new(0);
         self
+    }
+
+    /// Returns another reader of the same file, with its own callback for the progress.
+    pub fn observed(&self, progress: Progress) -> Result<BboltReader> {
+        Ok(BboltReader {
+            file: self.file.try_clone().map_err(Error::Read)?,
+            page_bytes: self.page_bytes,
+            meta: self.meta,
+            progress: Some(progress),
+            passes: 1,
+            read: AtomicU64::new(0),
+        })
     }
 
     /// Returns the size of all pages in bytes.
@@ -185,7 +208,9 @@ impl BboltReader {
         let mut bytes = vec![0; pages as usize * self.page_bytes];
         self.file.read_exact_at(&mut bytes, at).map_err(Error::Read)?;
         if let Some(progress) = &self.progress {
-            progress(at + bytes.len() as u64, self.bytes());
+            let len = bytes.len() as u64;
+            let read = self.read.fetch_add(len, Ordering::Relaxed) + len;
+            progress((read / self.passes).min(self.bytes()), self.bytes());
         }
         Page::new(id, bytes)
     }

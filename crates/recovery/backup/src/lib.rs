@@ -22,13 +22,13 @@ mod restore;
 mod rewrite;
 mod trailer;
 
-pub use database::{BboltReader, Progress, Rows};
+pub use database::{BboltReader, Progress, Rows, Steps};
 pub use error::{Error, Result};
 pub use history::Status;
 pub use import_etcd::etcd_database;
 pub use pages::FileLayout;
 pub use placeholder::{PLACEHOLDER_TEXT, is_placeholder};
 pub use restore::Restored;
-pub use schema::{Source, compute_layout, write};
+pub use schema::{Source, Versions, compute_layout, write, write_with_progress, write_with_versions};
 pub use snap_file::{SnapFile, snap_file, snap_file_name};
-pub use trailer::{append_hash, verify_hash};
+pub use trailer::{append_hash, append_hash_with_progress, verify_hash, verify_hash_with_progress};

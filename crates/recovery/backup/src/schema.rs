@@ -27,7 +27,11 @@ pub struct Source<'a> {
 
 /// Computes the layout of a backup. Reads everything and writes nothing. The same source always has the same layout.
 pub fn compute_layout(source: &Source<'_>) -> Result<FileLayout> {
-    fill(source, PageWriter::begin(io::sink(), FileLayout::default())?)
+    fill(
+        source,
+        PageWriter::begin(io::sink(), FileLayout::default())?,
+        None,
+    )
 }
 
 /// Writes a backup of the length that [`compute_layout`] returns, a multiple of 4096. Does not append the hash that
@@ -35,7 +39,7 @@ pub fn compute_layout(source: &Source<'_>) -> Result<FileLayout> {
 ///
 /// Fails with [`Error::Corrupt`], at the end, if `layout` is not that of the source.
 pub fn write(source: &Source<'_>, layout: FileLayout, out: &mut impl Write) -> Result<()> {
-    let found = fill(source, PageWriter::begin(out, layout)?)?;
+    let found = fill(source, PageWriter::begin(out, layout)?, None)?;
     if found != layout {
         return Err(Error::Corrupt(format!(
             "the two passes over the store gave {} and {} bytes",
@@ -46,8 +50,63 @@ pub fn write(source: &Source<'_>, layout: FileLayout, out: &mut impl Write) -> R
     Ok(())
 }
 
+/// Like [`write`]. Calls `progress` with the bytes written and the total.
+pub fn write_with_progress(
+    source: &Source<'_>,
+    layout: FileLayout,
+    out: &mut impl Write,
+    progress: &dyn Fn(u64, u64),
+) -> Result<()> {
+    let progress = &|done| progress(done, layout.bytes());
+    write(
+        source,
+        layout,
+        &mut Counted {
+            out,
+            done: 0,
+            progress,
+        },
+    )
+}
+
+struct Counted<'a> {
+    out: &'a mut dyn Write,
+    done: u64,
+    progress: &'a dyn Fn(u64),
+}
+
+impl Write for Counted<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let len = self.out.write(bytes)?;
+        self.done += len as u64;
+        (self.progress)(self.done);
+        Ok(len)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+}
+
+/// Passes puts with their encoded `KeyValue` to a callback, in the order of their revisions, and the same ones each time.
+pub type Versions<'a> = &'a dyn Fn(&mut dyn FnMut(RevisionKey, &[u8]) -> io::Result<()>) -> io::Result<()>;
+
+/// Like [`write`], with `versions` instead of the keys of the source. For test data that no store has to hold.
+pub fn write_with_versions(source: &Source<'_>, versions: Versions<'_>, out: &mut impl Write) -> Result<()> {
+    let layout = fill(
+        source,
+        PageWriter::begin(io::sink(), FileLayout::default())?,
+        Some(versions),
+    )?;
+    fill(source, PageWriter::begin(out, layout)?, Some(versions)).map(drop)
+}
+
 /// Writes everything after the meta pages.
-fn fill<W: Write>(source: &Source<'_>, pages: PageWriter<W>) -> Result<FileLayout> {
+fn fill<W: Write>(
+    source: &Source<'_>,
+    pages: PageWriter<W>,
+    versions: Option<Versions<'_>>,
+) -> Result<FileLayout> {
     let mut file = BboltWriter {
         pages,
         rows: &**source.view.snapshot(),
@@ -59,7 +118,7 @@ fn fill<W: Write>(source: &Source<'_>, pages: PageWriter<W>) -> Result<FileLayou
         ("authRoles", file.copy_with_prefix(ColumnFamily::Auth, b"role/")?),
         ("authUsers", file.copy_with_prefix(ColumnFamily::Auth, b"user/")?),
         ("cluster", file.cluster()?),
-        ("key", file.keys(source.view)?),
+        ("key", file.keys(source.view, versions)?),
         ("lease", file.copy_with_prefix(ColumnFamily::Lease, b"")?),
         ("members", file.members(b'm')?),
         ("members_removed", file.members(b'r')?),
@@ -81,8 +140,16 @@ struct BboltWriter<'a, W: Write> {
 
 impl<W: Write> BboltWriter<'_, W> {
     /// Writes every version, with its revision as the key.
-    fn keys(&mut self, view: &View) -> Result<u64> {
+    fn keys(&mut self, view: &View, versions: Option<Versions<'_>>) -> Result<u64> {
         let mut tree = BTreeWriter::new();
+        if let Some(versions) = versions {
+            versions(&mut |at, kv| {
+                let key = &mut [0; 18];
+                tree.put(&mut self.pages, bucket_key(key, at, EventKind::Put), kv)
+                    .map_err(io::Error::other)
+            })?;
+            return tree.finish(&mut self.pages);
+        }
         let mut newest = view.compacted().max(Revision::EMPTY_STORE);
         view.export(|at, kind, kv| {
             newest = newest.max(at.main);

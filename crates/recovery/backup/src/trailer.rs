@@ -12,9 +12,14 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 /// Appends the hash that a snapshot file ends with. Reads the whole file.
 pub fn append_hash(file: &mut File) -> Result<()> {
+    append_hash_with_progress(file, &|_, _| {})
+}
+
+/// Like [`append_hash`]. Calls `progress` with the bytes read and the total.
+pub fn append_hash_with_progress(file: &mut File, progress: &dyn Fn(u64, u64)) -> Result<()> {
     let len = file.metadata().map_err(Error::Read)?.len();
     file.seek(SeekFrom::Start(0)).map_err(Error::Read)?;
-    let hash = hash(file, len)?;
+    let hash = hash(file, len, progress)?;
     Ok(file.write_all(&hash)?)
 }
 
@@ -22,12 +27,17 @@ pub fn append_hash(file: &mut File) -> Result<()> {
 ///
 /// Fails if it does not match, or if there is none: a copied database has no hash.
 pub fn verify_hash(file: &mut File) -> Result<()> {
+    verify_hash_with_progress(file, &|_, _| {})
+}
+
+/// Like [`verify_hash`]. Calls `progress` with the bytes read and the total.
+pub fn verify_hash_with_progress(file: &mut File, progress: &dyn Fn(u64, u64)) -> Result<()> {
     let len = file.metadata().map_err(Error::Read)?.len();
     if len % SECTOR_BYTES != HASH_BYTES as u64 {
         return Err(Error::NoHash);
     }
     file.seek(SeekFrom::Start(0)).map_err(Error::Read)?;
-    let found = hash(file, len - HASH_BYTES as u64)?;
+    let found = hash(file, len - HASH_BYTES as u64, progress)?;
     let mut expected = [0; HASH_BYTES];
     file.read_exact(&mut expected).map_err(Error::Read)?;
     match found == expected {
@@ -37,7 +47,7 @@ pub fn verify_hash(file: &mut File) -> Result<()> {
 }
 
 /// Returns the hash of the next `len` bytes.
-fn hash(file: &mut File, len: u64) -> Result<[u8; HASH_BYTES]> {
+fn hash(file: &mut File, len: u64, progress: &dyn Fn(u64, u64)) -> Result<[u8; HASH_BYTES]> {
     let mut hash = Sha256::new();
     let mut buffer = vec![0; BUFFER_BYTES];
     let mut rest = len;
@@ -46,6 +56,7 @@ fn hash(file: &mut File, len: u64) -> Result<[u8; HASH_BYTES]> {
         file.read_exact(&mut buffer[..take]).map_err(Error::Read)?;
         hash.update(&buffer[..take]);
         rest -= take as u64;
+        progress(len - rest, len);
     }
     Ok(hash.finalize().into())
 }
