@@ -194,6 +194,12 @@ impl Destination {
         Ok(())
     }
 
+    /// Writes a small file that is not an object of a timeline.
+    pub(crate) async fn put_file(&self, relative: &str, bytes: Bytes) -> Result<()> {
+        self.store.get().put(&self.path(relative), bytes.into()).await?;
+        Ok(())
+    }
+
     /// Writes a large object in parts. It exists only after the last one. Calls `read` once the destination has accepted
     /// the upload. Returns the size.
     pub(crate) async fn upload(

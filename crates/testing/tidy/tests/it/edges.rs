@@ -76,22 +76,18 @@ const INTERNAL: &[(&str, &[&str])] = &[
         ],
     ),
     ("restore-prefix", &["model", "mvcc", "seeded-bugs"]),
-    // raft-engine and wal: to create the log of a restored member.
     (
         "restore-cluster",
         &[
-            "apply",
             "archive",
             "backup",
+            "data-dir",
             "membership",
             "model",
             "peer",
-            "raft-engine",
             "restore",
             "seeded-bugs",
-            "storage",
             "support",
-            "wal",
         ],
     ),
     ("watch", &["model", "mvcc", "seeded-bugs"]),
@@ -178,7 +174,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         &["admission", "api", "client", "gateway", "http2", "model", "tls"],
     ),
     ("ctl", &["client", "discovery", "model", "support"]),
-    // ctl: Go's formats of tables, numbers and command lines. raft-engine and wal: to create the log of a restored
+    // ctl: Go's formats of tables, numbers and command lines. wal: options for the log of a restored
     // member. client: to restore keys into a running cluster.
     (
         "utl",
@@ -189,8 +185,6 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "storage-fjall",
             "mvcc",
             "membership",
-            "apply",
-            "raft-engine",
             "wal",
             "backup",
             "data-dir",
