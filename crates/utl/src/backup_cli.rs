@@ -61,6 +61,15 @@ pub enum Backup {
     RestorePrefix(Box<RestorePrefix>),
     /// Delete old objects of one timeline, or a whole timeline
     Prune(Prune),
+    /// Allow a new cluster with restore-on-start to start empty
+    Init(Init),
+}
+
+#[derive(Args, Debug)]
+pub struct Init {
+    /// Destination of the backup: a directory, or an s3://, gs:// or az:// URL
+    #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
+    pub destination: String,
 }
 
 #[derive(Args, Debug)]

@@ -302,6 +302,14 @@ const PAGES: &[Page] = &[
         ],
     },
     Page {
+        path: "backup init",
+        args: &[],
+        examples: &[(
+            "Prepare the first start of a cluster",
+            "quorateutl backup init --destination=/mnt/backup",
+        )],
+    },
+    Page {
         path: "backup restore-prefix",
         args: &[("PREFIX", "Beginning of the keys to restore")],
         examples: &[(

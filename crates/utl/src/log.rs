@@ -14,7 +14,7 @@ pub fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
         true => String::new(),
         false => format!("\t{{{}}}", fields.join(", ")),
     };
-    eprintln!("{}\t{level}\t{message}{fields}", now());
+    crate::progress::above(|| eprintln!("{}\t{level}\t{message}{fields}", now()));
 }
 
 /// Returns the current time as in RFC 3339, in seconds.

@@ -14,6 +14,8 @@ use tokio::runtime::{Handle, Runtime};
 /// Threads that download while the caller decodes and applies.
 const THREADS: usize = 2;
 const BUFFER_BYTES: usize = 256 << 10;
+/// Path of the mark of a new cluster.
+const NEW_CLUSTER: &str = "new-cluster";
 
 /// Reader of a destination.
 ///
@@ -67,6 +69,18 @@ impl Reader {
     /// Returns whether the path of the destination exists. A path in a bucket without any objects does.
     pub fn exists(&self) -> Result<bool> {
         self.runtime.block_on(self.destination.exists())
+    }
+
+    /// Records that the destination is meant for a new cluster, and is not the result of a wrong path.
+    pub fn mark_as_new(&self) -> Result<()> {
+        let text = Bytes::from_static(b"Members may found an empty cluster while there is no backup here.\n");
+        self.runtime
+            .block_on(self.destination.put_file(NEW_CLUSTER, text))
+    }
+
+    /// Returns whether [`Reader::mark_as_new`] was called for the destination.
+    pub fn is_marked_as_new(&self) -> Result<bool> {
+        Ok(self.listing()?.iter().any(|(path, _)| path == NEW_CLUSTER))
     }
 
     /// Deletes objects. Missing ones are not an error.

@@ -107,6 +107,11 @@ impl Disk {
         }
     }
 
+    pub(crate) fn sync_file(&self, path: &Path) -> Result<()> {
+        let synced = File::open(path).and_then(|file| file.sync_all());
+        self.report(synced, Step::Synced(path), path)
+    }
+
     pub(crate) fn sync_dir(&self, path: &Path) -> Result<()> {
         self.report(support::fs::sync_dir(path), Step::Synced(path), path)
     }

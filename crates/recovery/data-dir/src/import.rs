@@ -8,7 +8,7 @@ use crate::etcd_members::{Membership, Sources};
 use crate::layout::Layout;
 use crate::log::{Log, last_index, term_at};
 use crate::voters::{configuration_of, list};
-use crate::{DataDirBug, Error, KnownMembers, Result};
+use crate::{DataDirBug, Error, KnownMembers, Result, log_progress};
 use apply::ConsistentIndex;
 use backup::{BboltReader, Restored, SnapFile, snap_file_name};
 use membership::{Cluster, Version};
@@ -76,7 +76,10 @@ impl Database {
 
     /// Reads all pages, because etcd stores and sends them without checksums.
     fn check_pages(&self) -> Result<()> {
-        let violations = self.reader.check().at(&self.path)?;
+        let violations = self
+            .reader
+            .check_with_progress(log_progress("checking"))
+            .at(&self.path)?;
         match violations.first() {
             Some(first) => fail!(
                 "the database is corrupt: {first}, and {} more errors",
@@ -106,7 +109,10 @@ impl Database {
                 "",
             );
         }
-        self.reader.restore(backend, 0, rows).at(&self.path)
+        let reader = self.reader.observed(log_progress("importing"));
+        reader
+            .and_then(|reader| reader.restore(backend, 0, rows))
+            .at(&self.path)
     }
 }
 

@@ -59,6 +59,16 @@ impl Layout {
         self.member.join("store.discarded")
     }
 
+    /// Returns the path of a store that waits for the decision to start with it.
+    pub fn restored_store(&self) -> PathBuf {
+        self.member.join("store.restored")
+    }
+
+    /// Returns the directory with the other files of such a restore.
+    pub fn restoring(&self) -> PathBuf {
+        self.member.join("restoring")
+    }
+
     /// Returns the numbered stores, oldest first.
     pub fn numbered_stores(&self) -> Result<Vec<PathBuf>> {
         let entries = match fs::read_dir(&self.member) {
@@ -103,8 +113,14 @@ impl Layout {
             return Ok(());
         };
         let name = name.to_string_lossy();
-        let is_store = ["store", "store.unfinished", "store.discarded"].contains(&&*name);
-        if is_store || store_number(&name).is_some() || SCRATCH.contains(&&*name) {
+        let replaced = [
+            "store",
+            "store.unfinished",
+            "store.discarded",
+            "store.restored",
+            "restoring",
+        ];
+        if replaced.contains(&&*name) || store_number(&name).is_some() || SCRATCH.contains(&&*name) {
             fail!(
                 "--wal-dir {} is inside member/{name}, which Quorate replaces; move the log to another directory",
                 self.wal.display()

@@ -15,6 +15,8 @@
 //!
 //! [`DataDir::open`] makes all decisions and changes nothing. Every change goes through [`Disk`], so that tests can
 //! crash after each one.
+//!
+//! [`NewMember`] creates a store and a log from a snapshot. With [`Staging`], a member does that for itself at its start.
 
 mod disk;
 mod error;
@@ -22,10 +24,13 @@ mod etcd_members;
 mod import;
 mod layout;
 mod log;
+mod new_member;
 mod open;
 mod owner;
 mod placeholder;
+mod progress;
 mod revert;
+mod staging;
 mod store;
 mod take_over;
 mod voters;
@@ -34,8 +39,11 @@ pub use disk::{Disk, Step};
 pub use error::{Error, Result};
 pub use import::import_received_snapshot;
 pub use layout::current_store;
+pub use new_member::NewMember;
 pub use open::{DataDir, Options};
 pub use placeholder::{Identity, create_for_restore};
+pub use progress::log_progress;
+pub use staging::{Staging, StagingBug};
 pub use store::StoreOpener;
 pub use take_over::Owned;
 pub use voters::KnownMembers;

@@ -11,7 +11,7 @@ use crate::store::{Store, remove_stores};
 use crate::take_over::{check_identity, check_voters, mark};
 use crate::{DataDir, DataDirBug, Disk, Result};
 use apply::ConsistentIndex;
-use backup::BboltReader;
+use backup::{BboltReader, Steps};
 use membership::{Member, Version};
 use model::Revision;
 use raft_engine::consensus::HardState;
@@ -29,6 +29,11 @@ impl DataDir {
     ///
     /// After a failure or a crash, no data is lost, and this can be repeated.
     pub fn revert(self) -> Result<Option<Version>> {
+        self.revert_with_progress(|_| Box::new(|_, _| {}))
+    }
+
+    /// Like [`DataDir::revert`], and shows the progress.
+    pub fn revert_with_progress(self, progress: Steps) -> Result<Option<Version>> {
         let (disk, layout) = (&self.disk, &self.layout);
         let (store, recorded, has_database) = match self.state {
             State::Etcd(import) => {
@@ -77,7 +82,7 @@ impl DataDir {
             // The process that wrote the placeholder may have died before the sync.
             None => disk.sync_dir(&layout.snap())?,
         }
-        let database = write_snapshot(disk, layout, &store, version)?;
+        let database = write_snapshot(disk, layout, &store, version, progress)?;
         replace_log(disk, &layout.wal, &log, &remaining)?;
         disk.rename(&database, &layout.database())?;
         drop(store);
@@ -108,7 +113,13 @@ fn log_after(log: &Recovered, applied: &ConsistentIndex) -> Option<Recovered> {
 }
 
 /// Writes etcd's `.snap` file, and its database under a temporary name, which is returned.
-fn write_snapshot(disk: &Disk, layout: &Layout, store: &Store, version: Version) -> Result<PathBuf> {
+fn write_snapshot(
+    disk: &Disk,
+    layout: &Layout,
+    store: &Store,
+    version: Version,
+    progress: Steps,
+) -> Result<PathBuf> {
     let view = store.keys.view();
     let source = backup::Source {
         view: &view,
@@ -120,11 +131,15 @@ fn write_snapshot(disk: &Disk, layout: &Layout, store: &Store, version: Version)
             false => version.to_string(),
         },
     };
+    let measuring = progress("measuring");
     let pages = backup::compute_layout(&source).at(&store.path)?;
+    drop(measuring);
+    let writing = progress("writing");
     let database = disk.write_unfinished(&layout.database(), |file| {
-        backup::write(&source, pages, file).map_err(io::Error::other)
+        backup::write_with_progress(&source, pages, file, &writing).map_err(io::Error::other)
     })?;
-    verify(&database, store)?;
+    drop(writing);
+    verify(&database, store, progress)?;
 
     let members: Vec<_> = store.cluster.members().map(Member::to_pb).collect();
     let removed: Vec<_> = store.cluster.removed().collect();
@@ -135,11 +150,14 @@ fn write_snapshot(disk: &Disk, layout: &Layout, store: &Store, version: Version)
 }
 
 /// Reads the database back, because it is about to become the only copy on this member.
-fn verify(path: &Path, store: &Store) -> Result<()> {
+fn verify(path: &Path, store: &Store, progress: Steps) -> Result<()> {
     let database = BboltReader::open(path).at(path)?;
+    let comparing = progress("comparing");
     let written = database.hash_kv(Revision(0)).at(path)?;
     let expected = store.keys.hash_kv(Revision(0)).at(&store.path)?;
-    if written.hash != expected.hash || !database.check().at(path)?.is_empty() {
+    drop(comparing);
+    let violations = database.check_with_progress(progress("checking")).at(path)?;
+    if written.hash != expected.hash || !violations.is_empty() {
         fail!(
             "the new database differs from the store; the directory still belongs to Quorate, add etcd as a new member \
              instead"

@@ -6,7 +6,7 @@ use model::ClusterId;
 /// The state with which a member offers to found the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Proposal {
-    /// The destination has no backup, as at the very first start.
+    /// The destination has no backup, and is marked for the first start of a cluster.
     Empty,
     /// The member has restored the state with this digest.
     Restored(u64),

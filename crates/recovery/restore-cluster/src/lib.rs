@@ -5,7 +5,6 @@
 //! the digest, so members with different data cannot exchange Raft messages, and neither can those of the lost cluster.
 
 mod decide;
-mod staging;
 mod start;
 
 pub use decide::{Decision, Peer, Proposal, decide};

@@ -1,8 +1,8 @@
 //! Restores the backup, asks the other members, and carries out the decision.
 
-use crate::staging::Staging;
 use crate::{Decision, Peer, Proposal, decide};
 use archive::{Key, Location, Reader, Target};
+use data_dir::{Disk, NewMember, Staging, StoreOpener};
 use futures::future::join_all;
 use futures::stream::{BoxStream, StreamExt};
 use membership::{Cluster, Member};
@@ -14,7 +14,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use storage::Backend;
 use thiserror::Error;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
@@ -27,9 +26,6 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Rounds after which a member that waits logs it again, and one that disagrees gives up.
 const PATIENCE_ROUNDS: u32 = 120;
-
-/// Opens or creates a store.
-type StoreOpener = Arc<dyn Fn(&Path) -> storage::Result<Arc<dyn Backend>> + Send + Sync>;
 
 /// The member and its backup.
 #[derive(Clone)]
@@ -48,6 +44,18 @@ pub struct Settings {
     pub initial: Cluster,
     /// This member.
     pub own: MemberId,
+}
+
+impl Settings {
+    /// Returns a hash of the settings that a restored state depends on. After their correction, it is restored again.
+    fn origin(&self) -> u64 {
+        let location = self.location.to_string();
+        let parts = location
+            .bytes()
+            .map(u64::from)
+            .chain([self.initial.id().0, self.own.0]);
+        parts.fold(0, |hash, part| support::mix(hash ^ part))
+    }
 }
 
 /// The way in which the start of the member continues.
@@ -79,13 +87,16 @@ pub enum Error {
     /// The restored state cannot be converted.
     #[error("{0}")]
     Database(#[from] backup::Error),
-    /// The store cannot be created.
+    /// The destination has neither a backup nor the mark of a new cluster.
+    #[error(
+        "{0} has no backup; check the path, and that its disk is mounted. Only if this is a new cluster, run \
+         `quorateutl backup init --destination {0}` once, and start the members again"
+    )]
+    NoBackup(Location),
+    /// The member cannot be created.
     #[error("{0}")]
-    Storage(#[from] storage::Error),
-    /// The Raft log cannot be created.
-    #[error("{0}")]
-    Log(#[from] wal::Error),
-    /// The data directory cannot be written.
+    DataDir(#[from] data_dir::Error),
+    /// A temporary file or a connection has failed.
     #[error("{0}")]
     Io(#[from] io::Error),
 }
@@ -93,13 +104,7 @@ pub enum Error {
 /// Completes a restore that a crash interrupted after the members had agreed. Returns whether the data directory is
 /// empty. Must run at each start, before any other code opens the store or the log.
 pub fn prepare(data_dir: &Path, log_dir: &Path) -> Result<bool, Error> {
-    let staging = Staging::new(data_dir, log_dir);
-    staging.install()?;
-    let has_member = staging.has_member()?;
-    if has_member {
-        staging.remove()?;
-    }
-    Ok(!has_member)
+    Ok(Staging::recover(data_dir, log_dir, Disk::default())?)
 }
 
 /// Waits until all initial members have restored the same state, and creates this member from it. Returns early if the
@@ -109,8 +114,12 @@ pub async fn run(
     connector: &dyn Connector,
     incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
 ) -> Result<Outcome, Error> {
-    let staging = Staging::new(&settings.data_dir, &settings.log_dir);
-    let mut own = staging.digest(&settings.initial)?.map(Proposal::Restored);
+    let staging = Arc::new(Staging::open(
+        &settings.data_dir,
+        &settings.log_dir,
+        Disk::default(),
+    )?);
+    let mut own = staging.digest(settings.origin())?.map(Proposal::Restored);
     let decision = loop {
         let serve = async {
             match own {
@@ -136,11 +145,6 @@ pub async fn run(
     if let (Decision::Found, Some(own @ Proposal::Restored(_))) = (decision, own) {
         let cluster = ClusterId(own.digest());
         info!(%cluster, "all initial members have restored the same state; founding the cluster from the backup");
-        let identity = wal::Metadata {
-            member: settings.own.0,
-            cluster: cluster.0,
-        };
-        staging.decide(identity, &settings.initial)?;
         staging.install()?;
         return Ok(Outcome::Continue);
     }
@@ -207,7 +211,7 @@ async fn ask(other: &Member, own: MemberId, connector: &dyn Connector) -> Peer {
     Peer::Silent
 }
 
-async fn restore_in_background(settings: &Settings, staging: &Staging) -> Result<Proposal, Error> {
+async fn restore_in_background(settings: &Settings, staging: &Arc<Staging>) -> Result<Proposal, Error> {
     let (settings, staging) = (settings.clone(), staging.clone());
     let task = tokio::task::spawn_blocking(move || restore_latest(&settings, &staging));
     task.await.map_err(io::Error::from)?
@@ -217,15 +221,19 @@ async fn restore_in_background(settings: &Settings, staging: &Staging) -> Result
 fn restore_latest(settings: &Settings, staging: &Staging) -> Result<Proposal, Error> {
     let reader = Reader::new(settings.location.open()?, settings.key.iter().cloned().collect())?;
     if reader.catalog()?.timelines.is_empty() {
+        // A misspelled path, or a mount point without its disk, looks the same as the destination of a new cluster.
+        if !reader.is_marked_as_new()? {
+            return Err(Error::NoBackup(settings.location.clone()));
+        }
         info!(destination = %settings.location, "the destination has no backup; the cluster starts empty");
         return Ok(Proposal::Empty);
     }
     let dir = staging.reset()?;
     let context = Context {
         reader: &reader,
-        dir,
+        dir: &dir,
         open_store: &*settings.open_store,
-        progress: |_| Box::new(|_, _| {}),
+        progress: data_dir::log_progress,
         report: &|event| match event {
             Event::Snapshot(timeline, name) => {
                 info!(%timeline, revision = name.revision, "restoring the continuous backup");
@@ -246,12 +254,17 @@ fn restore_latest(settings: &Settings, staging: &Staging) -> Result<Proposal, Er
     ];
     let digest = state.iter().fold(0, |digest, part| support::mix(digest ^ part));
     let path = dir.join("snapshot.db");
-    replay.write(&mut File::create_new(&path)?)?;
+    replay.write(&mut File::create_new(&path)?, context.progress)?;
     drop(replay);
-    let snapshot = backup::BboltReader::open(&path)?;
-    let open_store = &*settings.open_store;
-    staging.fill(&snapshot, open_store, REVISION_BUMP, &settings.initial, digest)?;
+    let snapshot = backup::BboltReader::open(&path)?.with_progress(data_dir::log_progress("restoring"));
+    let id = ClusterId(Proposal::Restored(digest).digest());
+    let member = NewMember {
+        cluster: Cluster::from_members(id, settings.initial.members().cloned().collect()),
+        own: settings.own,
+    };
+    staging.fill(&member, &snapshot, &settings.open_store, REVISION_BUMP)?;
     std::fs::remove_file(path)?;
+    staging.record(settings.origin(), digest)?;
     info!(
         revision = hash.revision,
         bump = REVISION_BUMP,

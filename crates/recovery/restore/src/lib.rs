@@ -22,6 +22,7 @@ pub use select::{Request, Shortfall, select, shortfall};
 pub use verify::{Depth, Verified, verify};
 
 use archive::{Reader, SnapshotName, Timeline};
+use backup::Steps;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -33,8 +34,8 @@ pub struct Context<'a> {
     pub dir: &'a Path,
     /// Creates a temporary store.
     pub open_store: &'a dyn Fn(&Path) -> storage::Result<Arc<dyn storage::Backend>>,
-    /// Returns the receiver of the progress of one step, in bytes.
-    pub progress: fn(&'static str) -> backup::Progress,
+    /// Shows the progress.
+    pub progress: Steps,
     /// Receives events for the operator.
     pub report: &'a dyn Fn(Event),
 }

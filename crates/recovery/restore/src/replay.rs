@@ -1,6 +1,6 @@
 //! A temporary store: a base snapshot, and then log entries, as a member applies them.
 
-use crate::{Context, Error, Event, Point, RestoreBug, Result};
+use crate::{Context, Error, Event, Point, RestoreBug, Result, Steps};
 use apply::{Client, StateMachine};
 use archive::{Entry, KvHash, Object, SnapshotName, Target, Timeline};
 use backup::BboltReader;
@@ -172,7 +172,7 @@ impl Replay {
     }
 
     /// Writes the state as a snapshot file, which etcd can read. `file` must be empty, and open for reading too.
-    pub fn write(&self, file: &mut File) -> Result<()> {
+    pub fn write(&self, file: &mut File, progress: Steps) -> Result<()> {
         let (applied, view) = (self.machine.applied(), self.view());
         let source = backup::Source {
             view: &view,
@@ -181,8 +181,12 @@ impl Replay {
             version: &self.version,
         };
         let mut write = || {
-            backup::write(&source, backup::compute_layout(&source)?, file)?;
-            backup::append_hash(file)?;
+            let measuring = progress("measuring");
+            let layout = backup::compute_layout(&source)?;
+            drop(measuring);
+            backup::write_with_progress(&source, layout, file, &progress("writing"))?;
+            backup::append_hash_with_progress(file, &progress("hashing"))?;
+            let _syncing = progress("syncing");
             Ok::<_, backup::Error>(file.sync_all()?)
         };
         write().map_err(|error| Error::store(&error))

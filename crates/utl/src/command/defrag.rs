@@ -2,7 +2,7 @@
 
 use crate::cli::Defrag;
 use crate::directory::{Directory, replace_database};
-use crate::{Result, log};
+use crate::{Result, log, progress};
 use ctl::Failure;
 use std::path::Path;
 use std::time::Duration;
@@ -33,8 +33,11 @@ fn defragment(dir: &Path, timeout: Duration) -> Result {
             let (keys, _) =
                 mvcc::Store::open(backend.clone(), mvcc::Options::default()).map_err(Failure::error)?;
             let before = backend.sizes().map_err(Failure::error)?.disk;
+            let compacting = progress::bar("compacting");
             // First remove the revisions that earlier compactions have only marked.
             while let mvcc::Progress::More { .. } = keys.compaction_step(1000).map_err(Failure::error)? {}
+            drop(compacting);
+            let _defragmenting = progress::bar("defragmenting");
             backend.defragment().map_err(Failure::error)?;
             keys.reset_allocated_size().map_err(Failure::error)?;
             backend.flush().map_err(Failure::error)?;

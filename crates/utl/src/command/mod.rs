@@ -4,6 +4,7 @@ mod backup;
 mod completion;
 mod defrag;
 mod hash_kv;
+mod init;
 mod migrate;
 mod point_in_time;
 mod prune;
@@ -31,6 +32,7 @@ pub fn run(cli: Cli) -> Result {
         Command::Backup(Backup::List(source)) => backup::list(source, format()?),
         Command::Backup(Backup::Verify(flags)) => backup::verify(flags),
         Command::Backup(Backup::RestorePrefix(flags)) => restore_prefix::run(flags),
+        Command::Backup(Backup::Init(flags)) => init::run(flags),
         Command::Backup(Backup::Prune(flags)) => prune::run(flags),
         Command::Migrate(flags) => migrate::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),

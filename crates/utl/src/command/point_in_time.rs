@@ -2,7 +2,7 @@
 
 use super::restore;
 use crate::backup_cli::PointInTime;
-use crate::{Result, log, source};
+use crate::{Result, log, progress, source};
 use ctl::Failure;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -43,7 +43,7 @@ pub fn run(flags: &PointInTime, timeout: Duration) -> Result {
         .mode(0o600)
         .open(&snapshot)
         .map_err(failed)?;
-    replay.write(&mut file).map_err(source::failure)?;
+    replay.write(&mut file, progress::bar).map_err(source::failure)?;
     drop(replay);
     match &flags.output {
         None => restore::create_member(&snapshot, &flags.member, false, timeout),

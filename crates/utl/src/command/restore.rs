@@ -3,21 +3,14 @@
 use crate::cli::{NewMember, Restore};
 use crate::directory::open_database;
 use crate::{Result, log, progress};
-use apply::ConsistentIndex;
 use backup::BboltReader;
-use bytes::Bytes;
 use ctl::Failure;
-use membership::{Change, Cluster, InitialCluster, Member, RowFamily, check_urls};
-use model::{LogIndex, MemberId, Term};
-use raft_engine::Configuration;
-use raft_engine::consensus::{HardState, bootstrap_entries};
+use membership::{Cluster, InitialCluster, check_urls};
 use std::fs::{self, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use storage::{Batch, ColumnFamily};
 use support::fs::sync_dir;
-use wal::{Metadata, Record, SnapshotMarker, Wal};
 
 pub fn run(flags: &Restore, timeout: Duration) -> Result {
     let [snapshot] = &flags.args[..] else {
@@ -63,7 +56,7 @@ pub fn create_member(snapshot: &Path, flags: &NewMember, skip_hash_check: bool, 
         );
         log("info", "marking revision compacted", &[("revision", &bumped)]);
     }
-    plan.make_store(&database, flags)?;
+    plan.make_store(database, flags)?;
     plan.make_log()?;
     log("info", "restored snapshot", &fields);
     Ok(())
@@ -77,17 +70,19 @@ fn open(path: &Path, skip_hash_check: bool, timeout: Duration) -> Result<BboltRe
             Failure::error(format!("open {}: {reason}", path.display()))
         };
         let mut file = File::open(path).map_err(|error| failed(&error))?;
-        backup::verify_hash(&mut file).map_err(Failure::error)?;
+        backup::verify_hash_with_progress(&mut file, &progress::bar("verifying")).map_err(Failure::error)?;
     }
     let database = open_database(path, timeout)?;
-    let wrong = database.check().map_err(Failure::error)?;
+    let wrong = database
+        .check_with_progress(progress::bar("checking"))
+        .map_err(Failure::error)?;
     if let Some(first) = wrong.first() {
         return Err(Failure::error(format!(
             "the snapshot is corrupt ({first}, and {} more errors). Restore from another one",
             wrong.len() - 1
         )));
     }
-    Ok(database.with_progress(progress::bar("restoring")))
+    Ok(database)
 }
 
 /// Converts an error to etcdutl's message, which does not begin with the kind of error.
@@ -102,8 +97,7 @@ fn to_failure(error: membership::Error) -> Failure {
 struct Plan {
     data_dir: PathBuf,
     wal_dir: PathBuf,
-    cluster: Cluster,
-    own: MemberId,
+    member: data_dir::NewMember,
 }
 
 impl Plan {
@@ -137,53 +131,21 @@ impl Plan {
         Ok(Plan {
             data_dir,
             wal_dir,
-            cluster,
-            own,
+            member: data_dir::NewMember { cluster, own },
         })
     }
 
-    fn members(&self) -> Vec<Member> {
-        self.cluster.members().cloned().collect()
-    }
-
-    /// Returns the applied position: one entry for each member, as in the log of any new cluster.
-    fn applied(&self) -> ConsistentIndex {
-        let configuration = Configuration {
-            voters: self.members().iter().map(|member| member.id.0).collect(),
-            ..Configuration::default()
-        };
-        ConsistentIndex {
-            index: LogIndex(self.members().len() as u64),
-            term: Term(1),
-            configuration: configuration.encode().into(),
-        }
-    }
-
     /// Creates the store under a temporary name and renames it when it is complete.
-    fn make_store(&self, database: &BboltReader, flags: &NewMember) -> Result {
+    fn make_store(&self, database: BboltReader, flags: &NewMember) -> Result {
         let member = self.data_dir.join("member");
         let unfinished = member.join("store.unfinished");
         make_dir(&self.data_dir)?;
         data_dir::create_for_restore(&self.data_dir).map_err(Failure::io)?;
-        let mut rows = Batch::new();
-        let mut cluster = Cluster::new(self.cluster.id());
-        for member in self.members() {
-            let added = cluster
-                .apply(&Change::Add(member), None)
-                .map_err(Failure::error)?;
-            for row in added {
-                let family = match row.family {
-                    RowFamily::Members => ColumnFamily::Members,
-                    RowFamily::Meta => ColumnFamily::Meta,
-                };
-                rows.put(family, row.key, row.value.unwrap_or_default());
-            }
-        }
-        self.applied().store(&mut rows, true);
         let backend = flags.storage_backend.open(&unfinished).map_err(Failure::error)?;
-        let restored = database
-            .restore(backend, flags.bump_revision, rows)
-            .map_err(Failure::error)?;
+        let database = database.with_progress(progress::bar("restoring"));
+        let restored = self.member.fill_store(&database, backend, flags.bump_revision);
+        let restored = restored.map_err(Failure::error)?;
+        drop(database);
         fs::rename(&unfinished, member.join("store"))
             .and_then(|()| sync_dir(&member))
             .and_then(|()| sync_dir(&self.data_dir))
@@ -197,12 +159,12 @@ impl Plan {
                 ("keys", &restored.keys.to_string()),
             ],
         );
-        for member in self.members() {
+        for member in self.member.cluster.members() {
             log(
                 "info",
                 "added member",
                 &[
-                    ("cluster-id", &self.cluster.id().to_string()),
+                    ("cluster-id", &self.member.cluster.id().to_string()),
                     ("added-peer-id", &member.id.to_string()),
                     ("added-peer-peer-urls", &member.peer_urls.join(",")),
                 ],
@@ -216,44 +178,8 @@ impl Plan {
         if let Some(parent) = self.wal_dir.parent().filter(|dir| !dir.as_os_str().is_empty()) {
             make_dir(parent)?;
         }
-        let metadata = Metadata {
-            member: self.own.0,
-            cluster: self.cluster.id().0,
-        };
-        let additions: Vec<(u64, Bytes)> = self
-            .members()
-            .into_iter()
-            .map(|member| (member.id.0, Change::Add(member).encode()))
-            .collect();
-        let (entries, state) = bootstrap_entries(&additions);
-        let state = HardState {
-            vote: additions.first().map_or(0, |(id, _)| *id),
-            ..state
-        }
-        .encode();
-        let mut records: Vec<Record<'_>> = entries
-            .iter()
-            .map(|entry| Record::Entry {
-                kind: entry.kind,
-                index: entry.index,
-                term: entry.term,
-                data: &entry.data,
-            })
-            .collect();
-        records.push(Record::State(&state));
-        let applied = self.applied();
-        let marker = SnapshotMarker {
-            index: applied.index.0,
-            term: applied.term.0,
-            conf_state: applied.configuration,
-        };
-        let make = || -> wal::Result<()> {
-            let mut wal = Wal::create(&self.wal_dir, &metadata.encode(), wal::Options::default())?;
-            wal.append(&records)?;
-            wal.sync()?;
-            wal.save_snapshot_marker(marker)
-        };
-        make().map_err(Failure::error)
+        let created = self.member.create_log(&self.wal_dir, wal::Options::default());
+        created.map_err(Failure::error)
     }
 }
 

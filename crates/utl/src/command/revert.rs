@@ -1,7 +1,7 @@
 //! `revert`: converts the data directory of a stopped member so that etcd continues as the same member.
 
 use crate::directory::{Directory, in_use, open_store, wait};
-use crate::{Result, cli, log};
+use crate::{Result, cli, log, progress};
 use ctl::Failure;
 use data_dir::{DataDir, Disk, Error, Options};
 use std::fs;
@@ -21,7 +21,7 @@ pub fn run(flags: &cli::Revert, timeout: Duration) -> Result {
         disk: Disk::default(),
     };
     let reverted = wait(timeout, || {
-        match DataDir::open(options.clone()).and_then(DataDir::revert) {
+        match DataDir::open(options.clone()).and_then(|dir| dir.revert_with_progress(progress::bar)) {
             Err(Error::InUse(_)) => Ok(None),
             reverted => reverted.map(Some).map_err(Failure::error),
         }

@@ -5,4 +5,5 @@ mod etcd;
 mod histories;
 mod quorate;
 mod refusals;
+mod staging;
 mod world;

@@ -306,6 +306,9 @@ async fn a_gap_fails_until_the_loss_is_accepted() {
             "{row}"
         );
     }
+    // The backup cannot show that no write followed its last one.
+    let (_, message) = refused(&[&restore[..], &["--to-time=2999-01-01T00:00:00Z"]].concat());
+    assert!(message.contains("ends before the requested state"), "{message}");
     for flag in [
         "--bump-revision=1",
         "--mark-compacted",
@@ -395,8 +398,15 @@ async fn empty_members_found_the_cluster_from_its_backup() {
     let destination = TempDir::new().unwrap();
     let mut cluster = setup(destination.path())
         .flag("--backup-restore-on-start")
-        .start(3)
-        .await;
+        .prepare(3);
+    // An empty destination can be a misspelled one.
+    let first = &mut cluster.members[0];
+    first.start();
+    assert!(!first.wait(TIMEOUT).await.success());
+    assert!(first.log().contains("backup init"), "{}", first.log_tail());
+    ok(&["backup", "init", "--destination", text(destination.path())]);
+    cluster.start_all();
+    cluster.wait_ready().await;
     for round in 0..2 {
         let revision = put(&cluster, &format!("key{round}"), "value").await;
         wait_uploaded(destination.path(), revision).await;
@@ -415,6 +425,42 @@ async fn empty_members_found_the_cluster_from_its_backup() {
         assert_eq!(cluster.assert_same_hash().await, revision + 1_000_000_000);
         assert_eq!(cluster.client().await.get("key0", None).await.unwrap().count(), 1);
     }
+
+    // Three timelines, of which the first two were replaced.
+    wait_uploaded(destination.path(), put(&cluster, "key", "value").await).await;
+    let rows = list(destination.path());
+    let [oldest, newest] = [&rows[0], &rows[rows.len() - 1]].map(|row| row["timeline"].as_str().unwrap());
+    let prune = [
+        "backup",
+        "prune",
+        "--from",
+        text(destination.path()),
+        "--all",
+        "--timeline",
+    ];
+    assert!(
+        refused(&[&prune[..], &[newest, "--apply"]].concat())
+            .1
+            .contains("it is the newest")
+    );
+    let folder = destination.path().join(oldest);
+    let upload = std::fs::read_dir(folder.join("snapshot"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
+    std::fs::write(format!("{}#1", text(&upload)), "unfinished").unwrap();
+    assert!(ok(&[&prune[..], &[oldest]].concat()).contains("preview") && upload.exists());
+    ok(&[&prune[..], &[oldest, "--apply"]].concat());
+    assert!(!folder.exists());
+    ok(&[
+        "backup",
+        "verify",
+        "--from",
+        text(destination.path()),
+        "--accept-old-gaps",
+    ]);
 
     // One empty member must not return to the backup's state.
     let lost = &mut cluster.members[0];
