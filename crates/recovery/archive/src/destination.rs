@@ -200,6 +200,14 @@ impl Destination {
         Ok(())
     }
 
+    /// Deletes a file that is not an object. A missing one is not an error.
+    pub(crate) async fn delete_file(&self, relative: &str) -> Result<()> {
+        match self.store.get().delete(&self.path(relative)).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
     /// Writes a large object in parts. It exists only after the last one. Calls `read` once the destination has accepted
     /// the upload. Returns the size.
     pub(crate) async fn upload(
