@@ -83,6 +83,11 @@ impl Reader {
         Ok(self.listing()?.iter().any(|(path, _)| path == NEW_CLUSTER))
     }
 
+    /// Deletes a file of a listing that is neither a snapshot nor a segment.
+    pub fn delete_file(&self, path: &str) -> Result<()> {
+        self.runtime.block_on(self.destination.delete_file(path))
+    }
+
     /// Deletes objects. Missing ones are not an error.
     pub fn delete(&self, objects: &[Object]) -> Result<()> {
         self.runtime.block_on(self.destination.delete(objects))

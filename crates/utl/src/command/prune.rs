@@ -2,7 +2,7 @@
 
 use crate::backup_cli::Prune;
 use crate::{Result, source};
-use archive::{Location, Object, Timeline};
+use archive::{Location, Object, Reader, Timeline};
 use ctl::{Failure, go, write_out};
 use std::fs;
 use std::path::Path;
@@ -28,20 +28,29 @@ pub fn run(flags: &Prune) -> Result {
         None => restore::expired(&reader, only, source::now_ms(), retention_ms),
     };
     let expired = expired.map_err(|error| Failure::error(format!("nothing was deleted: {error}")))?;
-    let bytes = go::bytes(expired.iter().map(|(_, bytes)| bytes).sum());
+    let others = whole.map(|timeline| other_files(&reader, timeline)).transpose()?;
+    let others = others.unwrap_or_default();
+    let sizes = expired.iter().map(|(_, bytes)| bytes);
+    let bytes = go::bytes(sizes.chain(others.iter().map(|(_, bytes)| bytes)).sum());
     let objects: Vec<Object> = expired.into_iter().map(|(object, _)| object).collect();
-    let paths: String = objects.iter().map(|object| object.path() + "\n").collect();
+    let paths = others.iter().map(|(path, _)| path.clone());
+    let paths = paths.chain(objects.iter().map(Object::path));
+    let paths: String = paths.map(|path| path + "\n").collect();
     write_out(paths.as_bytes())?;
-    let count = objects.len();
+    let count = others.len() + objects.len();
     if !flags.apply {
         let text =
             format!("{count} objects with {bytes} can go. This is a preview. Add --apply to delete them.\n");
         return write_out(text.as_bytes());
     }
+    let failed = |error| Failure::error(format!("{error}; run the command again to continue"));
+    // These go first, because the timeline is found only while it has a snapshot or a segment.
+    for (path, _) in &others {
+        reader.delete_file(path).map_err(failed)?;
+    }
     let snapshots = objects.partition_point(|object| matches!(object, Object::Snapshot(..)));
     for group in [&objects[..snapshots], &objects[snapshots..]] {
-        let deleted = reader.delete(group);
-        deleted.map_err(|error| Failure::error(format!("{error}; run the command again to continue")))?;
+        reader.delete(group).map_err(failed)?;
     }
     if let (Some(timeline), Ok(Location::Directory(root))) = (whole, Location::parse(&flags.source.from)) {
         remove_folders(&root, timeline);
@@ -49,10 +58,21 @@ pub fn run(flags: &Prune) -> Result {
     write_out(format!("Deleted {count} objects with {bytes}.\n").as_bytes())
 }
 
-/// Removes the unfinished uploads and the empty folders of a timeline. Other files stay, and so do their folders.
+/// Returns the files of a timeline that a restore does not read, with their sizes.
+fn other_files(reader: &Reader, timeline: Timeline) -> Result<Vec<(String, u64)>> {
+    let (mut files, folder) = (reader.listing().map_err(Failure::error)?, format!("{timeline}/"));
+    files.retain(|(path, _)| path.starts_with(&folder) && Object::parse(path).is_none());
+    Ok(files)
+}
+
+/// Removes the unfinished uploads and the empty folders of a timeline.
 fn remove_folders(root: &Path, timeline: Timeline) {
-    for kind in ["snapshot", "log"] {
-        let folder = format!("{timeline}/{kind}");
+    for kind in fs::read_dir(root.join(timeline.to_string()))
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
+        let folder = format!("{timeline}/{}", kind.file_name().to_string_lossy());
         for file in fs::read_dir(root.join(&folder)).into_iter().flatten().flatten() {
             // An upload has the name of its object, `#` and a number. Listings hide it.
             let path = format!("{folder}/{}", file.file_name().to_string_lossy());

@@ -451,6 +451,7 @@ async fn empty_members_found_the_cluster_from_its_backup() {
         .unwrap()
         .path();
     std::fs::write(format!("{}#1", text(&upload)), "unfinished").unwrap();
+    std::fs::write(folder.join("other"), "not an object").unwrap();
     assert!(ok(&[&prune[..], &[oldest]].concat()).contains("preview") && upload.exists());
     ok(&[&prune[..], &[oldest, "--apply"]].concat());
     assert!(!folder.exists());
