@@ -2,9 +2,9 @@
 
 use crate::descriptors::Descriptors;
 use crate::json;
-use crate::kubernetes::Object;
+use crate::kubernetes::{Object, take_managed_fields};
 use crate::pb::{DecodedValue, Format};
-use crate::protobuf::{MessageWriter, as_text, fields};
+use crate::protobuf::{Decoder, as_text};
 use crate::text::BoundedText;
 use serde::Deserialize;
 
@@ -41,18 +41,17 @@ pub fn decode(value: &[u8], descriptors: Option<&Descriptors>) -> DecodedValue {
             out.push(text);
             if is_yaml(text) { Format::Yaml } else { Format::Text }
         }
-    } else if let Some(fields) = fields(value) {
-        let mut writer = MessageWriter {
-            out: &mut out,
-            omits_defaults: false,
-        };
-        writer.object(fields, &[], 0);
+    } else if let Some(message) = Decoder::new(false).message(value, 0) {
+        message.write(&mut out, 0);
         Format::Protobuf
     } else {
         Format::Binary
     };
     decoded.set_format(format);
     (decoded.text, decoded.truncated) = out.finish();
+    if !decoded.kind.is_empty() {
+        decoded.managed_fields = take_managed_fields(&mut decoded.text).unwrap_or_default();
+    }
     decoded
 }
 

@@ -1,6 +1,10 @@
 //! Parts of values that show where a match is.
 
+use crate::document::Node;
+use crate::kubernetes::Object;
+use crate::matcher::Matcher;
 use crate::pb::Excerpt;
+use crate::protobuf::{Decoder, as_text};
 use std::ops::Range;
 
 /// Bytes shown before the match.
@@ -9,6 +13,62 @@ const BEFORE: usize = 40;
 const FOUND: usize = 200;
 /// Bytes shown after the match.
 const AFTER: usize = 80;
+
+/// Longer paths of fields are cut: the keys of maps are chosen by clients.
+const PATH_MAX: usize = 200;
+
+/// Returns the first occurrence in a value. In protobuf, that is a field with its path. Kubernetes objects also match by
+/// their names, numbers and times, as they would in JSON.
+pub(crate) fn in_value(matcher: &Matcher, value: &[u8]) -> Option<Excerpt> {
+    if matcher.matches_everything() {
+        return None;
+    }
+    let raw = matcher.find(value);
+    let document = match Object::parse(value) {
+        Some(object) => object.document(),
+        None if raw.is_some() && as_text(value).is_none() => Decoder::new(false).message(value, 0),
+        None => None,
+    };
+    let Some(document) = document else {
+        return raw.map(|found| excerpt(value, found));
+    };
+    // managedFields repeats the names of all other fields.
+    let in_field = in_fields(matcher, &document, false).or_else(|| {
+        raw.as_ref()?;
+        in_fields(matcher, &document, true)
+    });
+    let outside = || {
+        raw.clone()
+            .map(|found| excerpt(&value[found.clone()], 0..found.len()))
+    };
+    Some(Excerpt {
+        offset: raw.as_ref().map_or(0, |found| found.start as i64),
+        ..in_field.or_else(outside)?
+    })
+}
+
+/// Returns the first occurrence in the value of a field, or else in the text `PATH: VALUE`.
+fn in_fields(matcher: &Matcher, document: &Node<'_>, is_managed: bool) -> Option<Excerpt> {
+    let is_searched = |path: &str| path.starts_with("metadata.managedFields") == is_managed;
+    let mut path = String::new();
+    let in_value = document.find_leaf(&mut path, &mut |path, value| {
+        let mut found = excerpt(value, is_searched(path).then(|| matcher.find(value))??);
+        let path = &path[..char_start(path.as_bytes(), path.len().min(PATH_MAX))];
+        let cut = if found.offset as usize > BEFORE { "…" } else { "" };
+        found.before = format!("{path}: {cut}{}", found.before);
+        Some(found)
+    });
+    let mut line = Vec::new();
+    in_value.or_else(|| {
+        document.find_leaf(&mut path, &mut |path, value| {
+            line.clear();
+            for part in [&path.as_bytes()[..path.len().min(PATH_MAX)], b": ", value] {
+                line.extend_from_slice(part);
+            }
+            Some(excerpt(&line, is_searched(path).then(|| matcher.find(&line))??))
+        })
+    })
+}
 
 /// Returns the match with its surroundings.
 pub(crate) fn excerpt(text: &[u8], found: Range<usize>) -> Excerpt {

@@ -11,7 +11,11 @@ pub(crate) fn is_json(text: &str) -> bool {
 /// Writes valid JSON with a line per value. Copies all tokens, because a parsed document would lose the digits of large
 /// numbers, the order of fields, and repeated fields.
 pub(crate) fn indent(json: &str, out: &mut BoundedText) {
-    let mut level = 0usize;
+    indent_at(json, out, 0);
+}
+
+/// Like [`indent`], for a value that begins on a line of this level.
+pub(crate) fn indent_at(json: &str, out: &mut BoundedText, mut level: usize) {
     let mut rest = json.trim_start();
     while let Some(first) = rest.chars().next() {
         if out.is_truncated() {

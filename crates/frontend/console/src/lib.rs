@@ -8,6 +8,7 @@ mod cursor;
 mod decode;
 mod descriptors;
 mod diff;
+mod document;
 mod excerpt;
 mod history;
 mod json;
@@ -17,6 +18,7 @@ mod problems;
 mod protobuf;
 mod ranges;
 mod search;
+mod size;
 mod text;
 mod tree;
 
@@ -29,6 +31,7 @@ pub use matcher::{InvalidPattern, Matcher};
 pub use problems::problems;
 pub use ranges::{starting_at, with_prefix};
 pub use search::{Search, SearchSlice};
+pub use size::{SizeSlice, measure};
 pub use tree::{Tree, TreeSlice, count};
 
 /// Messages of the service.

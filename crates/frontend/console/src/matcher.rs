@@ -1,5 +1,7 @@
 //! Finds texts and patterns.
 
+use crate::excerpt;
+use crate::pb::Excerpt;
 use regex::bytes::{Regex, RegexBuilder};
 use std::ops::Range;
 use thiserror::Error;
@@ -62,6 +64,16 @@ impl Matcher {
     /// Returns whether the query is empty, so that everything matches.
     pub fn matches_everything(&self) -> bool {
         self.regex.is_none()
+    }
+
+    /// Returns the first occurrence in a key, with its surroundings.
+    pub fn in_key(&self, key: &[u8]) -> Option<Excerpt> {
+        self.find(key).map(|found| excerpt::excerpt(key, found))
+    }
+
+    /// Returns the first occurrence in a value, with its surroundings or its field.
+    pub fn in_value(&self, value: &[u8]) -> Option<Excerpt> {
+        excerpt::in_value(self, value)
     }
 
     /// Returns the first occurrence. An empty query occurs nowhere.

@@ -1,7 +1,7 @@
 //! Finds problems in the state of a cluster, and says what to do about them.
 
 use crate::pb::problem::Severity::{self, Critical, Warning};
-use crate::pb::{MemberOverview, MemberStatus, OverviewResponse, Problem};
+use crate::pb::{Certificate, MemberOverview, MemberStatus, OverviewResponse, Problem};
 use model::pb::etcdserverpb::AlarmType;
 
 /// Entries that a healthy member can lag behind under load.
@@ -10,6 +10,9 @@ const LAG_MAX: u64 = 5000;
 const DISK_FREE_PERCENT: i64 = 10;
 /// Used share of a limit, in percent, above which a problem is reported.
 const USED_PERCENT: i64 = 85;
+/// A certificate is a problem if it expires within this time, and within a quarter of its lifetime.
+const EXPIRY_MS: i64 = 21 * DAY_MS;
+const DAY_MS: i64 = 86_400_000;
 
 /// Returns the problems in the other fields of the response, most urgent first.
 pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
@@ -19,6 +22,7 @@ pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
     for member in &overview.members {
         match &member.status {
             Some(status) => check(member, status, &mut found),
+            None if member.runs_etcd => {}
             None => found.add(
                 Warning,
                 member.id,
@@ -28,7 +32,10 @@ pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
             ),
         }
     }
+    backup(overview, &mut found);
+    certificates(overview, &mut found);
     versions(overview, &mut found);
+    migration(overview, &mut found);
     // Stable, so that the order above decides among equals.
     found.0.sort_by_key(|problem| problem.severity != Critical as i32);
     found.0
@@ -58,14 +65,20 @@ fn quorum(overview: &OverviewResponse, found: &mut Found) {
     let voters = overview.members.iter().filter(|member| !member.is_learner);
     let (total, alive) = (
         voters.clone().count(),
-        voters.filter(|member| member.status.is_some()).count(),
+        // The state of a member that runs etcd is unknown, which `migration` reports.
+        voters
+            .filter(|member| member.status.is_some() || member.runs_etcd)
+            .count(),
     );
     let quorum = total / 2 + 1;
     if overview.leader == 0 {
         found.add(
             Critical,
             0,
-            format!("There is no leader: {alive} of {total} voting members respond, and {quorum} are needed."),
+            match overview.members.iter().any(|member| member.runs_etcd) {
+                true => format!("There is no leader: {quorum} of {total} voting members are needed."),
+                false => format!("There is no leader: {alive} of {total} voting members respond, and {quorum} are needed."),
+            },
             "Start the missing members, or repair the network between them. If a majority is lost forever, restore a \
              backup with `quorateutl snapshot restore`.",
         );
@@ -148,12 +161,74 @@ fn check(member: &MemberOverview, status: &MemberStatus, found: &mut Found) {
     }
 }
 
+/// Reports the backup once, because all members watch the same destination. The uploader knows the cause best.
+fn backup(overview: &OverviewResponse, found: &mut Found) {
+    let members = overview.members.iter();
+    let backups = members.filter_map(|member| Some((member, member.status.as_ref()?.backup.as_ref()?)));
+    let failing = backups.filter(|(_, backup)| !backup.problem.is_empty());
+    if let Some((member, backup)) = failing.max_by_key(|(_, backup)| backup.uploading) {
+        found.add(
+            Warning,
+            member.id,
+            format!("{} reports: {}.", name(member), backup.problem),
+            "Check that the members can reach the destination of the backup and write to it. `quorateutl backup list` \
+             shows what can be restored.",
+        );
+    }
+}
+
+/// Reports the certificate of each member that expires first, if it does so soon.
+fn certificates(overview: &OverviewResponse, found: &mut Found) {
+    for member in &overview.members {
+        let mut certificates = member.status.iter().flat_map(|status| &status.certificates);
+        let remaining = |certificate: &Certificate| certificate.not_after_ms.saturating_sub(overview.time_ms);
+        // Spares certificates that are renewed every few days.
+        let expiring = certificates.find(|certificate| {
+            let lifetime = certificate.not_after_ms.saturating_sub(certificate.not_before_ms);
+            remaining(certificate) < EXPIRY_MS.min(lifetime / 4)
+        });
+        let Some(certificate) = expiring else { continue };
+        let (severity, when) = match remaining(certificate) {
+            ..=0 => (Critical, "has expired".to_owned()),
+            ms if ms < 2 * DAY_MS => (Critical, format!("expires in {} h", ms / 3_600_000)),
+            ms => (Warning, format!("expires in {} days", ms / DAY_MS)),
+        };
+        let Certificate { subject, file, .. } = certificate;
+        found.add(
+            severity,
+            member.id,
+            format!(
+                "{} uses a certificate that {when}: {subject} in {file}.",
+                name(member)
+            ),
+            "Replace the file. The member reloads it without a restart.",
+        );
+    }
+}
+
+fn migration(overview: &OverviewResponse, found: &mut Found) {
+    let total = overview.members.len();
+    let etcd = overview.members.iter().filter(|member| member.runs_etcd).count();
+    if etcd > 0 {
+        found.add(
+            Warning,
+            0,
+            format!("A migration is in progress: {etcd} of {total} members run etcd, and their health is not checked here."),
+            "`quoratectl migrate status` checks them, and names the next step.",
+        );
+    }
+}
+
 fn versions(overview: &OverviewResponse, found: &mut Found) {
     let status = overview
         .members
         .iter()
         .filter_map(|member| member.status.as_ref());
-    let mut versions: Vec<&str> = status.map(|status| &*status.version).collect();
+    let version = |status: &MemberStatus| match &*status.quorate_version {
+        "" => status.version.clone(),
+        own => format!("Quorate {own}"),
+    };
+    let mut versions: Vec<String> = status.map(version).collect();
     versions.sort();
     versions.dedup();
     if versions.len() > 1 {
@@ -232,6 +307,41 @@ mod tests {
         assert_eq!(
             descriptions(&overview)[0],
             "Critical There is no leader: 2 of 5 voting members respond, and 3 are needed."
+        );
+    }
+
+    #[test]
+    fn backups_certificates_and_migrations_are_checked() {
+        let mut overview = cluster(3);
+        overview.time_ms = 1000 * DAY_MS;
+        overview.members[2].status = None;
+        overview.members[2].runs_etcd = true;
+        let certificate = |from, to| Certificate {
+            file: "a.pem".into(),
+            subject: "CN=a".into(),
+            not_before_ms: from * DAY_MS,
+            not_after_ms: to * DAY_MS,
+        };
+        for (member, certificate) in overview
+            .members
+            .iter_mut()
+            .zip([certificate(999, 1002), certificate(0, 1005)])
+        {
+            let status = member.status.as_mut().unwrap();
+            status.certificates.push(certificate);
+            status.backup = Some(crate::pb::BackupStatus {
+                uploading: member.id == 1,
+                problem: "continuous backup is 70s behind".into(),
+                ..Default::default()
+            });
+        }
+        assert_eq!(
+            descriptions(&overview),
+            [
+                "Warning Member m1 reports: continuous backup is 70s behind.",
+                "Warning Member m2 uses a certificate that expires in 5 days: CN=a in a.pem.",
+                "Warning A migration is in progress: 1 of 3 members run etcd, and their health is not checked here.",
+            ]
         );
     }
 

@@ -1,11 +1,11 @@
 //! Protobuf messages of unknown types, as JSON with field numbers as names.
 
-use crate::text::BoundedText;
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
+use crate::document::{Members, Node};
 
 /// Levels of nested messages that are decoded. Deeper ones are shown as bytes.
 const DEPTH_MAX: usize = 32;
+/// Fields of a value that are decoded. A tree takes up to thirty times the memory of its message.
+const FIELDS_MAX: usize = 500_000;
 /// Highest number that a field can have.
 const NUMBER_MAX: u64 = (1 << 29) - 1;
 
@@ -72,169 +72,62 @@ pub(crate) fn as_text(bytes: &[u8]) -> Option<&str> {
     text.chars().all(is_readable).then_some(text)
 }
 
-/// Name and type of a field that is known.
-pub(crate) struct KnownField {
-    pub number: u32,
-    pub name: &'static str,
-    pub shape: Shape,
-}
-
-/// Type of a known field, as far as the wire format does not determine it.
-pub(crate) enum Shape {
-    /// A number or a text.
-    Scalar,
-    /// Texts, also if there is only one.
-    Texts,
-    /// A map from text to text.
-    Map,
-    /// Seconds since 1970 in field 1.
-    Time,
-    /// A message with known fields.
-    Message(&'static [KnownField]),
-    /// Messages with known fields, also if there is only one.
-    Messages(&'static [KnownField]),
-}
-
-/// Writes messages as indented JSON.
-pub(crate) struct MessageWriter<'a> {
-    pub out: &'a mut BoundedText,
+/// Converts messages to trees of bounded size.
+pub(crate) struct Decoder {
+    /// Fields that may still be decoded.
+    remaining: usize,
     /// Whether to leave out empty texts and zeros, for encoders that write all fields.
-    pub omits_defaults: bool,
+    omits_defaults: bool,
 }
 
-impl MessageWriter<'_> {
-    /// Writes a JSON object with the fields. Repeated fields become arrays.
-    pub fn object(&mut self, fields: Vec<Field<'_>>, known: &[KnownField], level: usize) {
-        self.out.push("{");
-        let is_empty = !self.members(fields, known, level + 1, true);
-        if !is_empty {
-            self.out.new_line(level);
+impl Decoder {
+    pub fn new(omits_defaults: bool) -> Decoder {
+        Decoder {
+            remaining: FIELDS_MAX,
+            omits_defaults,
         }
-        self.out.push("}");
     }
 
-    /// Writes the members of an object, each on its own line. Returns whether there are any.
-    pub fn members(
-        &mut self,
-        mut fields: Vec<Field<'_>>,
-        known: &[KnownField],
-        level: usize,
-        is_first: bool,
-    ) -> bool {
+    /// Returns the fields of a message in order of numbers. Returns `None` if it is invalid, too deep or too large.
+    pub fn fields<'a>(&mut self, message: &'a [u8], depth: usize) -> Option<Vec<Field<'a>>> {
+        let mut fields = fields(message).filter(|_| depth <= DEPTH_MAX)?;
+        self.remaining = self.remaining.checked_sub(fields.len())?;
         fields.sort_by_key(|field| field.number);
-        let omits = |values: &&[Field<'_>]| {
-            !(self.omits_defaults && matches!(values, [one] if one.value.is_default()))
+        Some(fields)
+    }
+
+    /// Decodes a message of an unknown type.
+    pub fn message<'a>(&mut self, message: &'a [u8], depth: usize) -> Option<Node<'a>> {
+        let mut members = Members::new();
+        for values in self.fields(message, depth)?.chunk_by(|a, b| a.number == b.number) {
+            self.add_unknown(values, &mut members, depth);
+        }
+        Some(Node::Object(members))
+    }
+
+    /// Adds the values of one field, with its number as name. Repeated fields become lists.
+    pub fn add_unknown<'a>(&mut self, values: &[Field<'a>], members: &mut Members<'a>, depth: usize) {
+        let node = match values {
+            [one] if self.omits_defaults && one.value.is_default() => return,
+            [one] => self.value(one.value, depth),
+            _ => Node::List(values.iter().map(|one| self.value(one.value, depth)).collect()),
         };
-        let members: Vec<_> = fields
-            .chunk_by(|a, b| a.number == b.number)
-            .filter(omits)
-            .collect();
-        for (position, values) in members.iter().enumerate() {
-            if self.out.is_truncated() {
-                break;
-            }
-            if position > 0 || !is_first {
-                self.out.push(",");
-            }
-            self.out.new_line(level);
-            let number = values[0].number;
-            match known.iter().find(|field| field.number == number) {
-                Some(field) => {
-                    self.out.push(&format!("\"{}\": ", field.name));
-                    self.known(values, &field.shape, level);
-                }
-                None => {
-                    self.out.push(&format!("\"{number}\": "));
-                    match values {
-                        [single] => self.value(single.value, &[], level),
-                        _ => self.array(values, &[], level),
-                    }
-                }
-            }
-        }
-        !members.is_empty()
+        members.push((values[0].number.to_string().into(), node));
     }
 
-    fn known(&mut self, values: &[Field<'_>], shape: &Shape, level: usize) {
-        match (shape, values) {
-            (Shape::Texts, _) => self.array(values, &[], level),
-            (Shape::Messages(known), _) => self.array(values, known, level),
-            (Shape::Message(known), [single]) => self.value(single.value, known, level),
-            (Shape::Time, [single]) => match single.value.as_time() {
-                Some(time) => self.string(&time),
-                None => self.value(single.value, &[], level),
-            },
-            (Shape::Map, _) => self.map(values, level),
-            (_, [single]) => self.value(single.value, &[], level),
-            _ => self.array(values, &[], level),
-        }
-    }
-
-    fn array(&mut self, values: &[Field<'_>], known: &[KnownField], level: usize) {
-        self.out.push("[");
-        for (position, field) in values.iter().enumerate() {
-            if self.out.is_truncated() {
-                return;
+    fn value<'a>(&mut self, value: Value<'a>, depth: usize) -> Node<'a> {
+        let bytes = match value {
+            Value::Varint(number) | Value::Fixed64(number) => {
+                return Node::Literal(number.to_string().into());
             }
-            if position > 0 {
-                self.out.push(",");
-            }
-            self.out.new_line(level + 1);
-            self.value(field.value, known, level + 1);
-        }
-        self.out.new_line(level);
-        self.out.push("]");
-    }
-
-    /// Writes a map, whose entries are messages with a key and a value.
-    fn map(&mut self, entries: &[Field<'_>], level: usize) {
-        self.out.push("{");
-        for (position, entry) in entries.iter().enumerate() {
-            if self.out.is_truncated() {
-                return;
-            }
-            let text = |number| entry.value.field(number).and_then(|value| value.as_text());
-            if position > 0 {
-                self.out.push(",");
-            }
-            self.out.new_line(level + 1);
-            self.string(text(1).unwrap_or_default());
-            self.out.push(": ");
-            self.string(text(2).unwrap_or_default());
-        }
-        self.out.new_line(level);
-        self.out.push("}");
-    }
-
-    fn value(&mut self, value: Value<'_>, known: &[KnownField], level: usize) {
-        match value {
-            Value::Varint(number) | Value::Fixed64(number) => self.out.push(&number.to_string()),
-            Value::Fixed32(number) => self.out.push(&number.to_string()),
-            Value::Bytes(bytes) => self.bytes(bytes, known, level),
-        }
-    }
-
-    fn bytes(&mut self, bytes: &[u8], known: &[KnownField], level: usize) {
+            Value::Fixed32(number) => return Node::Literal(number.to_string().into()),
+            Value::Bytes(bytes) => bytes,
+        };
         let text = as_text(bytes);
         // A message often begins with a line feed, which is the key of a text in field 1. Texts hardly ever do.
-        let may_be_message = text.is_none() || bytes.starts_with(b"\n") || !known.is_empty();
-        let message = (may_be_message && level < DEPTH_MAX)
-            .then(|| fields(bytes))
-            .flatten();
-        match (message, text) {
-            (Some(fields), _) => self.object(fields, known, level),
-            (None, Some(text)) => self.string(text),
-            (None, None) => {
-                self.out.push("\"");
-                self.out.push(&BASE64_STANDARD.encode(bytes));
-                self.out.push("\"");
-            }
-        }
-    }
-
-    /// Writes a JSON string.
-    pub fn string(&mut self, text: &str) {
-        self.out.push(&serde_json::Value::from(text).to_string());
+        let may_be_message = text.is_none() || bytes.starts_with(b"\n");
+        let message = may_be_message.then(|| self.message(bytes, depth + 1)).flatten();
+        message.unwrap_or(text.map_or(Node::Bytes(bytes), |text| Node::Text(text.into())))
     }
 }
 
@@ -254,14 +147,7 @@ impl<'a> Value<'a> {
         found.map(|field| field.value)
     }
 
-    fn as_time(self) -> Option<String> {
-        let Some(Value::Varint(seconds)) = self.field(1) else {
-            return None;
-        };
-        Some(jiff::Timestamp::from_second(seconds as i64).ok()?.to_string())
-    }
-
-    fn is_default(self) -> bool {
+    pub fn is_default(self) -> bool {
         matches!(self, Value::Varint(0) | Value::Bytes([]))
     }
 }
@@ -269,16 +155,16 @@ impl<'a> Value<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::text::BoundedText;
     use model::pb::etcdserverpb::{Member, MemberListResponse, ResponseHeader};
     use prost::Message;
 
     fn json(message: &[u8]) -> String {
         let mut out = BoundedText::new(1 << 20);
-        let mut writer = MessageWriter {
-            out: &mut out,
-            omits_defaults: false,
-        };
-        writer.object(fields(message).unwrap(), &[], 0);
+        Decoder::new(false)
+            .message(message, 0)
+            .unwrap()
+            .write(&mut out, 0);
         let (text, _) = out.finish();
         serde_json::from_str::<serde_json::Value>(&text)
             .unwrap_or_else(|error| panic!("{error}: {text}"))

@@ -1,6 +1,5 @@
 //! Searches keys and values.
 
-use crate::excerpt::excerpt;
 use crate::matcher::Matcher;
 use crate::pb::SearchMatch;
 use crate::pb::search_request::Target;
@@ -12,8 +11,8 @@ use std::ops::ControlFlow;
 
 /// Keys per slice: some milliseconds of work.
 const SLICE_KEYS: usize = 5000;
-/// Bytes of values that are read per slice. A single value can be larger.
-const SLICE_BYTES: usize = 4 << 20;
+/// Bytes of values that are read and decoded per slice. A single value can be larger.
+const SLICE_BYTES: usize = 1 << 20;
 /// Bytes of matches per slice, for the size of a response.
 const MATCHES_BYTES: usize = 1 << 20;
 
@@ -80,10 +79,7 @@ impl Search {
         let everything = self.matcher.matches_everything();
         let in_key = match self.target {
             Target::Values => None,
-            _ => {
-                let found = self.matcher.find(version.key());
-                found.map(|found| excerpt(version.key(), found))
-            }
+            _ => self.matcher.in_key(version.key()),
         };
         if in_key.is_none() && self.target == Target::Keys && !everything {
             return Ok(None);
@@ -92,7 +88,7 @@ impl Search {
         let value = full.value()?;
         let in_value = match self.target {
             Target::Keys => None,
-            _ => self.matcher.find(value).map(|found| excerpt(value, found)),
+            _ => self.matcher.in_value(value),
         };
         if in_key.is_none() && in_value.is_none() && !everything {
             return Ok(None);

@@ -2,6 +2,7 @@
 
 use crate::pb::TreeNode;
 use crate::ranges;
+use crate::size::{self, SLICE_KEYS};
 use bytes::Bytes;
 use model::KeyRange;
 use mvcc::{FoundVersion, Read, Result, View};
@@ -9,13 +10,10 @@ use std::ops::ControlFlow;
 
 /// Keys of a node that are read. If there are more, the index of the store counts them.
 const NODE_KEYS_MAX: i64 = 256;
-/// Keys that a slice reads: some hundredths of a second.
-const SLICE_KEYS: usize = 50_000;
 /// Keys that counting a large node reads, roughly.
 const COUNT_KEYS: usize = 500;
-/// Places in a large node at which sizes are sampled, and keys per place.
-const SAMPLES: usize = 8;
-const SAMPLE_KEYS: usize = 32;
+/// Keys of a node whose size a slice measures. Larger nodes get an estimate, which reads about as many.
+const MEASURED_KEYS_MAX: i64 = 10_000;
 
 /// A query for the children of a prefix.
 pub struct Tree {
@@ -99,8 +97,7 @@ impl Tree {
             };
             let mut after = None;
             if let Some(node) = node {
-                self.complete(view, &ranges::within(&keys, &node.name), node)?;
-                read += COUNT_KEYS;
+                read += self.complete(view, &ranges::within(&keys, &node.name), node)?;
                 after = KeyRange::after_prefix(&node.name);
             }
             match after {
@@ -132,33 +129,18 @@ impl Tree {
         })
     }
 
-    /// Determines the number of keys in a large node, and estimates their size.
-    fn complete(&self, view: &View, keys: &[KeyRange], node: &mut TreeNode) -> Result<()> {
-        let (mut sampled, mut bytes) = (node.keys, node.bytes);
+    /// Determines the number and size of the keys in a large node. Returns about how many keys it has read.
+    fn complete(&self, view: &View, keys: &[KeyRange], node: &mut TreeNode) -> Result<usize> {
         node.keys = count(view, keys)?;
         if !self.with_bytes {
-            return Ok(());
+            return Ok(COUNT_KEYS);
         }
-        for range in keys {
-            for point in view.split_points(range, SAMPLES) {
-                let mut remaining = SAMPLE_KEYS;
-                for part in ranges::starting_at(std::slice::from_ref(range), &point) {
-                    view.visit(&part, 0, &mut |version| {
-                        sampled += 1;
-                        bytes += version.bytes() as i64;
-                        remaining -= 1;
-                        Ok(match remaining {
-                            0 => ControlFlow::Break(()),
-                            _ => ControlFlow::Continue(()),
-                        })
-                    })?;
-                }
-            }
-        }
-        let average = bytes as f64 / sampled.max(1) as f64;
-        node.bytes = (average * node.keys as f64) as i64;
-        node.estimated = true;
-        Ok(())
+        node.estimated = node.keys > MEASURED_KEYS_MAX;
+        node.bytes = match node.estimated {
+            true => size::estimate(view, keys)?,
+            false => size::measure(view, keys, &node.name, &Bytes::new())?.bytes,
+        };
+        Ok(COUNT_KEYS + node.keys.min(MEASURED_KEYS_MAX) as usize)
     }
 }
 

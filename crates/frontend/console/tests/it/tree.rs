@@ -75,7 +75,49 @@ fn large_nodes_are_counted_within_the_allowed_ranges() {
     let node = &slice.nodes[1];
     // A key of 6 bytes, a value of 10, and 10 for the other fields.
     assert!(
-        node.estimated && (25_000..32_000).contains(&node.bytes),
+        !node.estimated && (25_000..32_000).contains(&node.bytes),
         "{node:?}"
     );
+}
+
+/// Fault: a few large values stand for all keys of a node, and its size is many times too large.
+#[test]
+fn sizes_are_exact_or_close_wherever_the_large_values_are() {
+    let large = "x".repeat(300_000);
+    let mut fixture = Fixture::new();
+    for (group, count, every) in [
+        ("few", 3000, 1000),
+        ("many", 24_000, 24_000),
+        ("mixed", 24_000, 0),
+    ] {
+        let keys: Vec<String> = (0..count).map(|number| format!("{group}/{number:05}")).collect();
+        let value = |number: usize| match every {
+            0 if number % 21 == 0 => &large[..3000],
+            1.. if number % every < 3 => &large,
+            _ => "small",
+        };
+        fixture.put(
+            keys.iter()
+                .enumerate()
+                .map(|(number, key)| (&**key, value(number))),
+        );
+    }
+    let (view, all) = (fixture.view(), [KeyRange::all()]);
+    let tree = Tree {
+        prefix: Bytes::new(),
+        separator: bytes("/"),
+        with_bytes: true,
+    };
+    let nodes = tree.slice(&view, &all, &Bytes::new(), 9).unwrap().nodes;
+    let estimated: Vec<bool> = nodes.iter().map(|node| node.estimated).collect();
+    assert_eq!(estimated, [false, true, true]);
+    for (node, values) in nodes.iter().zip([9 * 300_000, 3 * 300_000, 1143 * 3000]) {
+        let exact = console::measure(&view, &all, &node.name, &Bytes::new()).unwrap();
+        assert!(exact.next.is_none() && (values..values + 40 * node.keys).contains(&exact.bytes));
+        let tolerance = if node.estimated { exact.bytes / 10 } else { 0 };
+        assert!(
+            (node.bytes - exact.bytes).abs() <= tolerance,
+            "{node:?} {exact:?}"
+        );
+    }
 }
