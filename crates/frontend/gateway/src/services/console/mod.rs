@@ -1,13 +1,17 @@
 //! Console service: read-only queries for the web console and quoratectl. The queries themselves are in the crate
 //! `console`.
 
+mod gauges;
 mod locks;
 mod queries;
 mod query_thread;
+mod recorder;
 mod scan;
 mod status;
 
 pub(crate) use query_thread::QueryThread;
+pub use recorder::record_log_message;
+pub(crate) use recorder::{Recorder, record};
 pub(crate) use status::member_status;
 
 use super::range_stream::read_error;
@@ -32,6 +36,8 @@ use tonic::{Request, Response, Status, async_trait};
 
 /// Time after which an incomplete list of nodes is returned.
 const TREE_TIME: Duration = Duration::from_millis(500);
+/// Time after which the remaining nodes keep their estimated sizes.
+const SIZE_TIME: Duration = Duration::from_secs(2);
 
 pub(crate) struct Console(pub Arc<Shared>);
 
@@ -70,6 +76,33 @@ impl Console {
             memory: request.extensions().get::<Arc<ConnectionMemory>>().cloned(),
             view: self.0.node.view(),
         })
+    }
+
+    /// Replaces estimated sizes by exact ones, as far as the time allows.
+    async fn measure(
+        &self,
+        view: &Arc<View>,
+        keys: &[KeyRange],
+        nodes: &mut [pb::TreeNode],
+    ) -> Result<(), Status> {
+        let started = Instant::now();
+        let mut estimated: Vec<_> = nodes.iter_mut().filter(|node| node.estimated).collect();
+        estimated.sort_by_key(|node| node.keys);
+        for node in estimated {
+            let (mut bytes, mut next) = (0, Some(Bytes::new()));
+            while let Some(start) = next {
+                if started.elapsed() >= SIZE_TIME {
+                    return Ok(());
+                }
+                let (view, keys, prefix) = (Arc::clone(view), keys.to_vec(), node.name.clone());
+                let slice = move || console::measure(&view, &keys, &prefix, &start);
+                let slice = self.0.queries.run(slice).await?.map_err(read_error)?;
+                bytes += slice.bytes;
+                next = slice.next;
+            }
+            (node.bytes, node.estimated) = (bytes, false);
+        }
+        Ok(())
     }
 
     fn form(&self, keys_only: bool, decode: bool) -> ChangeForm {
@@ -125,7 +158,7 @@ impl console_server::Console for Console {
         request: Request<pb::OverviewRequest>,
     ) -> Result<Response<pb::OverviewResponse>, Status> {
         let caller = self.0.caller(&request).await?;
-        let overview = status::overview(&self.0, &caller, request.get_ref().local).await?;
+        let overview = status::overview(&self.0, &caller, request.get_ref()).await?;
         Ok(Response::new(overview))
     }
 
@@ -164,6 +197,7 @@ impl console_server::Console for Console {
             response.nodes.extend(slice.nodes);
             next = slice.next;
         }
+        self.measure(&view, &keys, &mut response.nodes).await?;
         let revision = view.revision().0;
         response.cursor = next.map_or(Bytes::new(), |position| Cursor { revision, position }.encode());
         self.0.fill(&mut response.header);
@@ -269,6 +303,7 @@ impl console_server::Console for Console {
             changes: Vec::new(),
             revision,
             compact_revision: 0,
+            shared: Arc::clone(&self.0),
         };
         Ok(Response::new(scan::responses(
             &self.0,

@@ -1,6 +1,7 @@
 //! The streaming queries: search, history, differences.
 
 use super::scan::Query;
+use crate::shared::Shared;
 use bytes::Bytes;
 use console::pb::{Change, DiffResponse, HistoryResponse, SearchMatch, SearchResponse};
 use console::{Cursor, Diff, History, Search};
@@ -8,6 +9,7 @@ use model::pb::etcdserverpb::ResponseHeader;
 use model::{KeyRange, RevisionKey};
 use mvcc::{Read, View};
 use std::mem;
+use std::sync::Arc;
 
 /// A running search.
 pub(super) struct RunningSearch {
@@ -66,6 +68,7 @@ pub(super) struct RunningHistory {
     /// Revision of the query, for the cursor.
     pub revision: i64,
     pub compact_revision: i64,
+    pub shared: Arc<Shared>,
 }
 
 impl Query for RunningHistory {
@@ -91,6 +94,7 @@ impl Query for RunningHistory {
         let position = self.before.map(|before| Bytes::copy_from_slice(&before.encode()));
         HistoryResponse {
             header: Some(header),
+            times: self.shared.recorder.times(&self.changes),
             changes: mem::take(&mut self.changes),
             cursor: cursor(self.revision, position),
             compact_revision: self.compact_revision,

@@ -1,9 +1,10 @@
 //! State of this member and of the cluster.
 
+use super::recorder;
 use crate::options::StatusExchange;
 use crate::shared::Shared;
 use crate::status::status as to_status;
-use console::pb::{MemberOverview, MemberStatus, OverviewResponse};
+use console::pb::{MemberOverview, MemberStatus, OverviewRequest, OverviewResponse};
 use futures::future::join_all;
 use model::pb::etcdserverpb::Member;
 use model::{KeyRange, MemberId};
@@ -15,29 +16,28 @@ use tonic::Status;
 
 /// Time limit for the status of another member.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
+/// Entries that a member can be behind while the times at which it applies them still count as those of the writes.
+const CURRENT_LAG_MAX: u64 = 1000;
+/// Ends the error for the status of a member that runs etcd.
+const RUNS_ETCD: &str = "members that run etcd do not report their state";
 
-/// Returns the state of the cluster, or with `local` only that of this member.
+/// Returns the state of the cluster.
 pub(super) async fn overview(
     shared: &Shared,
     caller: &Caller,
-    local: bool,
+    request: &OverviewRequest,
 ) -> Result<OverviewResponse, Status> {
     let node = &shared.node;
     node.authorize_user(caller).map_err(to_status)?;
     let cluster = node.cluster();
-    let exchange = shared.options.console.exchange.as_deref();
-    let members = cluster
-        .members()
-        .filter(|member| !local || member.id == node.member_id());
-    let members = members.map(|member| async move {
-        let status = match member.id == node.member_id() {
-            true => Ok(member_status(shared)),
-            false => fetch(exchange, member.id).await,
-        };
-        describe(member.to_pb(), status)
-    });
-    let mut members = join_all(members).await;
-    set_lags(&mut members);
+    let mut members = members(shared, request.local).await;
+    let is_root = node.authorize_root(caller).is_ok();
+    for status in members.iter_mut().filter_map(|member| member.status.as_mut()) {
+        status.recent_events.clear();
+        if !is_root {
+            status.clients.clear();
+        }
+    }
     let view = node.view();
     let mut overview = OverviewResponse {
         header: Some(shared.header()),
@@ -53,11 +53,45 @@ pub(super) async fn overview(
         compact_revision: view.compacted().0.max(0),
         leases: node.lessor().lock().len() as i64,
         auth_enabled: node.auth().is_enabled(),
+        time_ms: recorder::time_ms(),
+        samples: Vec::new(),
+        events: Vec::new(),
     };
-    if !local {
+    if !request.local {
         overview.problems = console::problems(&overview);
     }
+    if request.with_timeline {
+        shared
+            .recorder
+            .add_to_overview(&mut overview, request.samples_after_ms);
+    }
     Ok(overview)
+}
+
+/// Returns all members with their status, or with `local` only this one.
+pub(super) async fn members(shared: &Shared, local: bool) -> Vec<MemberOverview> {
+    let node = &shared.node;
+    let cluster = node.cluster();
+    let exchange = shared.options.console.exchange.as_deref();
+    let members = cluster
+        .members()
+        .filter(|member| !local || member.id == node.member_id());
+    let members = members.map(|member| async move {
+        let status = match member.id == node.member_id() {
+            true => Ok(member_status(shared)),
+            false => fetch(exchange, member.id).await,
+        };
+        describe(member.to_pb(), status)
+    });
+    let mut members = join_all(members).await;
+    set_lags(&mut members);
+    members
+}
+
+/// Returns whether this member has applied nearly all entries that it knows to be committed.
+pub(super) fn is_current(shared: &Shared) -> bool {
+    let status = shared.node.status(&shared.node.root());
+    status.is_ok_and(|status| status.raft_index <= status.raft_applied_index + CURRENT_LAG_MAX)
 }
 
 async fn fetch(exchange: Option<&dyn StatusExchange>, member: MemberId) -> Result<MemberStatus, String> {
@@ -79,6 +113,7 @@ fn describe(member: Member, status: Result<MemberStatus, String>) -> MemberOverv
         peer_urls: member.peer_urls,
         client_urls: member.client_urls,
         is_learner: member.is_learner,
+        runs_etcd: error.ends_with(RUNS_ETCD),
         error,
         status,
     }
@@ -100,8 +135,9 @@ pub(crate) fn member_status(shared: &Shared) -> MemberStatus {
     // Fails only for callers without permission.
     let status = node.status(&node.root()).unwrap_or_default();
     let (disk_free_bytes, disk_total_bytes) = disk(&options.data_dir).unwrap_or_default();
-    MemberStatus {
+    let mut member = MemberStatus {
         version: status.version,
+        quorate_version: env!("CARGO_PKG_VERSION").to_owned(),
         raft_term: status.raft_term,
         raft_applied_index: status.raft_applied_index,
         lag: status.raft_index.saturating_sub(status.raft_applied_index),
@@ -119,7 +155,15 @@ pub(crate) fn member_status(shared: &Shared) -> MemberStatus {
         watchers: node.watch_hub().stats().watchers as i64,
         uptime_us: shared.started.elapsed().as_micros() as i64,
         calls: shared.metrics.calls(),
+        ..Default::default()
+    };
+    shared.recorder.add_to_status(node.member_id().0, &mut member);
+    if let Some(backup) = &mut member.backup {
+        // The other errors are about the leader and about alarms.
+        let problem = status.errors.into_iter().find(|error| error.contains("backup"));
+        backup.problem = problem.unwrap_or_default();
     }
+    member
 }
 
 /// Returns the space that the member can still use on a disk, and its size.

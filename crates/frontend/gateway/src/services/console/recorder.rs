@@ -1,0 +1,199 @@
+//! Feeds the timeline of the console with what this member observes.
+
+use super::gauges::Gauges;
+use super::status;
+use crate::shared::Shared;
+use console::pb::cluster_event::Kind;
+use console::pb::{Change, ClientLoad, ClusterEvent, MemberStatus, OverviewResponse, RevisionTime};
+use mvcc::Read;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+use timeline::{Changes, ClusterState, Events, RecentEvents, RevisionTimes, Series};
+use tokio::time::{Instant, MissedTickBehavior};
+
+/// Time between looks at this member's own state, which cost microseconds.
+const TICK: Duration = Duration::from_secs(1);
+/// Time between samples, for which all members are asked.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
+/// Number of clients that are shown.
+const CLIENTS_MAX: usize = 10;
+
+/// Events from the log, until the recorder takes them. There is one log per process, and it begins before the gateway.
+static LOGGED: Mutex<RecentEvents> = Mutex::new(RecentEvents::new());
+
+/// Passes a log message to the console's timeline. Only for a process that runs one member.
+pub fn record_log_message(message: &str, fields: &[(&str, String)]) {
+    if let Some(event) = timeline::event_of_log(message, fields) {
+        let time_ms = time_ms();
+        LOGGED.lock().add(ClusterEvent { time_ms, ..event });
+    }
+}
+
+/// Returns the time of day in milliseconds since 1970.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "an edge: the time of day is for people who compare events"
+)]
+pub(super) fn time_ms() -> i64 {
+    let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    time.unwrap_or_default().as_millis() as i64
+}
+
+/// Everything that has been recorded.
+#[derive(Default)]
+pub(crate) struct Recorder(Mutex<Recorded>);
+
+#[derive(Default)]
+struct Recorded {
+    series: Series,
+    events: Events,
+    changes: Changes,
+    revisions: RevisionTimes,
+    own_events: RecentEvents,
+    gauges: Gauges,
+    clients: Vec<ClientLoad>,
+}
+
+impl Recorded {
+    fn take_logged(&mut self, member: u64) {
+        let logged = LOGGED.lock().take();
+        for event in logged {
+            self.events.add(ClusterEvent {
+                member,
+                ..event.clone()
+            });
+            self.own_events.add(event);
+        }
+    }
+}
+
+impl Recorder {
+    /// Adds what was recorded about this member, whose ID is `own`.
+    pub(super) fn add_to_status(&self, own: u64, status: &mut MemberStatus) {
+        let mut recorded = self.0.lock();
+        // A member that has just seen an election asks for its reason.
+        recorded.take_logged(own);
+        status.backup.clone_from(&recorded.gauges.backup);
+        status.certificates.clone_from(&recorded.gauges.certificates);
+        status.clients.clone_from(&recorded.clients);
+        status.recent_events = recorded.own_events.recent(time_ms());
+    }
+
+    /// Adds samples and events.
+    pub(super) fn add_to_overview(&self, overview: &mut OverviewResponse, samples_after_ms: i64) {
+        let recorded = self.0.lock();
+        overview.samples = recorded.series.after(samples_after_ms);
+        overview.events = recorded.events.all().to_vec();
+    }
+
+    /// Returns the times of changes, as far as they are known.
+    pub(super) fn times(&self, changes: &[Change]) -> Vec<RevisionTime> {
+        let (recorded, now_ms) = (self.0.lock(), time_ms());
+        let time = |change: &Change| {
+            let revision = mvcc::Kv::decode(change.event.as_ref()?.kv.clone()).ok()?.modified;
+            let (time_ms, error_ms) = recorded.revisions.time(revision, now_ms)?;
+            Some(RevisionTime {
+                revision,
+                time_ms,
+                error_ms,
+            })
+        };
+        let mut times: Vec<RevisionTime> = changes.iter().filter_map(time).collect();
+        times.dedup();
+        times
+    }
+}
+
+/// Records until it is dropped.
+pub(crate) async fn record(shared: Arc<Shared>) {
+    if shared.options.console.enabled {
+        // Separate, because a disk that hangs can block the metrics.
+        tokio::join!(observe_cluster(&shared), observe_member(&shared));
+    }
+}
+
+fn interval(period: Duration) -> tokio::time::Interval {
+    let mut interval = tokio::time::interval(period);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    interval
+}
+
+async fn observe_cluster(shared: &Shared) {
+    let (mut ticks, mut samples) = (interval(TICK), interval(SAMPLE_INTERVAL));
+    loop {
+        let is_sample = tokio::select! {
+            _ = ticks.tick() => false,
+            _ = samples.tick() => true,
+        };
+        if observe(shared) || is_sample {
+            let time_ms = time_ms();
+            let members = status::members(shared, false).await;
+            let recorded = &mut *shared.recorder.0.lock();
+            recorded.changes.polled(time_ms, &members, &mut recorded.events);
+            if is_sample {
+                recorded.series.record(time_ms, &members);
+            }
+        }
+    }
+}
+
+/// Records what this member knows by itself. Returns whether the others should be asked at once.
+fn observe(shared: &Shared) -> bool {
+    let node = &shared.node;
+    let view = node.view();
+    let state = ClusterState {
+        own: node.member_id().0,
+        leader: node.leader().map_or(0, |leader| leader.0),
+        term: shared.header().raft_term,
+        members: node.cluster().members().map(|member| member.to_pb()).collect(),
+        alarms: node.alarms().list(0),
+        compact_revision: view.compacted().0.max(0),
+    };
+    let time_ms = time_ms();
+    let is_current = state.leader != 0 && status::is_current(shared);
+    let recorded = &mut *shared.recorder.0.lock();
+    recorded.take_logged(state.own);
+    if is_current {
+        recorded.revisions.record(time_ms, view.revision().0);
+    }
+    recorded.changes.observe(time_ms, state, &mut recorded.events)
+}
+
+async fn observe_member(shared: &Shared) {
+    let mut ticks = interval(SAMPLE_INTERVAL);
+    let mut counted = Instant::now();
+    loop {
+        ticks.tick().await;
+        let seconds = std::mem::replace(&mut counted, Instant::now())
+            .elapsed()
+            .max(TICK);
+        let mut clients = shared.memory.take_calls();
+        clients.sort_by_key(|client| std::cmp::Reverse((client.calls, client.connections)));
+        let clients = clients.iter().take(CLIENTS_MAX).map(|client| ClientLoad {
+            address: client
+                .address
+                .map(|address| address.to_string())
+                .unwrap_or_default(),
+            calls_per_second: client.calls as f32 / seconds.as_secs_f32(),
+            connections: client.connections as i64,
+        });
+        shared.recorder.0.lock().clients = clients.collect();
+        let registry = shared.registry.clone();
+        let read = move || Gauges::read(&registry.gather());
+        let Ok(gauges) = tokio::task::spawn_blocking(read).await else {
+            continue;
+        };
+        let mut recorded = shared.recorder.0.lock();
+        if gauges.slow_syncs > recorded.gauges.slow_syncs {
+            recorded.own_events.add(ClusterEvent {
+                time_ms: time_ms(),
+                kind: Kind::Disk as i32,
+                member: 0,
+                description: "The disk is slow: an fsync of the log took more than 0.5 s.".into(),
+                is_warning: true,
+            });
+        }
+        recorded.gauges = gauges;
+    }
+}

@@ -1,0 +1,19 @@
+//! The recent past of a cluster, as one member has observed it: an hour of load, the latest events, and the times of
+//! revisions.
+//!
+//! Everything is in memory and has a fixed limit. The crate reads no clock and does no I/O: the member passes in what it
+//! observes, with the time in milliseconds since 1970.
+
+mod changes;
+mod events;
+mod log;
+mod revisions;
+mod series;
+
+pub use changes::{Changes, ClusterState};
+pub use events::Events;
+pub use log::{RecentEvents, event_of_log};
+pub use revisions::RevisionTimes;
+pub use series::Series;
+
+use model::pb::quorate::console::v1 as pb;

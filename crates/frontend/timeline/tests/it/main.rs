@@ -1,0 +1,146 @@
+//! Events that follow from a series of observations.
+
+use model::pb::etcdserverpb::{AlarmMember, AlarmType, Member};
+use model::pb::quorate::console::v1::{ClusterEvent, MemberOverview, MemberStatus};
+use timeline::{Changes, ClusterState, Events, event_of_log};
+
+/// Three members that have run for an hour, as member 1 sees them. Member 3 leads.
+struct Cluster {
+    time_ms: i64,
+    state: ClusterState,
+    members: Vec<MemberOverview>,
+    changes: Changes,
+    events: Events,
+}
+
+impl Cluster {
+    fn new() -> Cluster {
+        let member = |id| Member {
+            id,
+            name: format!("m{id}"),
+            peer_urls: vec![format!("http://m{id}")],
+            ..Default::default()
+        };
+        let overview = |id| MemberOverview {
+            id,
+            name: format!("m{id}"),
+            error: "refused".into(),
+            status: Some(MemberStatus {
+                uptime_us: 3_600_000_000,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let mut cluster = Cluster {
+            time_ms: 3_600_000,
+            state: ClusterState {
+                own: 1,
+                leader: 3,
+                term: 2,
+                members: (1..=3).map(member).collect(),
+                ..Default::default()
+            },
+            members: (1..=3).map(overview).collect(),
+            changes: Changes::default(),
+            events: Events::default(),
+        };
+        assert_eq!(
+            cluster.second(),
+            ["1 Started. This list begins here.", "3 Leads in term 2."]
+        );
+        cluster
+    }
+
+    /// Lets a second pass, and returns the new events. Warnings have a mark.
+    fn second(&mut self) -> Vec<String> {
+        let before = self.events.all().to_vec();
+        self.time_ms += 1000;
+        if self
+            .changes
+            .observe(self.time_ms, self.state.clone(), &mut self.events)
+        {
+            self.changes.polled(self.time_ms, &self.members, &mut self.events);
+        }
+        let new = self.events.all().iter().filter(|event| !before.contains(event));
+        let mark = |event: &ClusterEvent| if event.is_warning { "!" } else { "" };
+        new.map(|event| format!("{}{} {}", event.member, mark(event), event.description))
+            .collect()
+    }
+
+    fn elect(&mut self, leader: u64) -> Vec<String> {
+        (self.state.leader, self.state.term) = (leader, self.state.term + 1);
+        self.second()
+    }
+
+    fn leader_status(&mut self) -> &mut MemberStatus {
+        self.members[2].status.as_mut().unwrap()
+    }
+}
+
+#[test]
+fn elections_have_their_reason() {
+    let mut cluster = Cluster::new();
+    cluster.members[2].status = None;
+    let reason = "2! Leads in term 3. The previous leader m3 has stopped or is cut off.";
+    assert_eq!(cluster.elect(2), ["3! Does not respond: refused.", reason]);
+
+    let mut cluster = Cluster::new();
+    cluster.leader_status().uptime_us = 500_000;
+    let reason = "2! Leads in term 3. The previous leader m3 has restarted.";
+    assert_eq!(cluster.elect(2), ["3! Restarted.", reason]);
+
+    let mut cluster = Cluster::new();
+    let handover = ClusterEvent {
+        time_ms: cluster.time_ms + 500,
+        ..event_of_log("leadership transfer starting", &[]).unwrap()
+    };
+    cluster.leader_status().recent_events.push(handover);
+    let reason = "2 Leads in term 3. The previous leader m3 handed over.";
+    assert_eq!(cluster.elect(2), ["3 Hands over the leadership.", reason]);
+
+    // An old handover does not explain a later election.
+    cluster.elect(3);
+    cluster.time_ms += 60_000;
+    cluster.second();
+    assert!(cluster.elect(1)[0].contains("m3 still runs"));
+}
+
+#[test]
+fn only_a_long_time_without_a_leader_is_an_event() {
+    let mut cluster = Cluster::new();
+    cluster.state.leader = 0;
+    let events: Vec<usize> = (0..5).map(|_| cluster.second().len()).collect();
+    assert_eq!(events, [0, 1, 0, 0, 0]);
+    cluster.state.leader = 3;
+    assert!(cluster.second()[0].starts_with("1 Hears the leader again"));
+}
+
+#[test]
+fn members_alarms_and_compactions_are_reported_once() {
+    let mut cluster = Cluster::new();
+    let old = cluster.state.members.remove(1);
+    cluster.state.members.push(Member {
+        id: 4,
+        is_learner: true,
+        ..old
+    });
+    cluster.state.alarms.push(AlarmMember {
+        member_id: 1,
+        alarm: AlarmType::Nospace as i32,
+    });
+    cluster.state.compact_revision = 7;
+    let expected = [
+        "2 Was removed from the cluster: m2 http://m2",
+        "4 Was added as a learner: http://m2",
+        "1! The alarm NOSPACE was raised.",
+        "0 The history before revision 7 was compacted.",
+    ];
+    assert_eq!(cluster.second(), expected);
+    assert!(cluster.second().is_empty());
+    cluster.state.members[2].is_learner = false;
+    cluster.state.alarms.clear();
+    assert_eq!(
+        cluster.second(),
+        ["4 Was promoted to a voter.", "1 The alarm NOSPACE was cleared."]
+    );
+}
