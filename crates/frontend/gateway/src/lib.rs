@@ -109,6 +109,7 @@ pub use options::{
 };
 pub use serve::serve;
 pub use serve_service::serve_service;
+pub use services::record_log_message;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};
 pub use transport::preface_timeout::PrefaceTimeout;

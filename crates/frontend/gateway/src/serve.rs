@@ -51,6 +51,7 @@ pub async fn serve(
         snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
         discovery_waiters: Waiters::new(),
         queries: QueryThread::default(),
+        recorder: Default::default(),
         slow_requests: SlowRequests::default(),
         started: Instant::now(),
         options,
@@ -67,6 +68,7 @@ pub async fn serve(
     }
     let mut tasks = JoinSet::new();
     tasks.spawn(monitor_leader(Arc::clone(&shared), leaderless_sender));
+    tasks.spawn(crate::services::record(Arc::clone(&shared)));
     if let Some(timeout) = shared.options.leader_loss_timeout {
         tasks.spawn(quorum_loss::monitor(Arc::clone(&shared), timeout));
     }

@@ -5,7 +5,7 @@ use crate::http::discovery::waiters::Waiters;
 use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::quorum_loss::QuorumLoss;
-use crate::services::QueryThread;
+use crate::services::{QueryThread, Recorder};
 use crate::slow_requests::SlowRequests;
 use crate::transport::client::Phase;
 use admission::memory::MemoryAccount;
@@ -36,6 +36,8 @@ pub(crate) struct Shared {
     pub discovery_waiters: Waiters,
     /// Runs the queries of the console.
     pub queries: QueryThread,
+    /// Keeps the recent past for the console.
+    pub recorder: Recorder,
     pub slow_requests: SlowRequests,
     /// `None` unless clients have limits, or requests are recorded.
     pub accounting: Option<Accounting>,

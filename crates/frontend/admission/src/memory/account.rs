@@ -24,6 +24,18 @@ struct Ledger {
     reserved: usize,
     next_id: u64,
     connections: HashMap<u64, Entry>,
+    /// Calls of connections that have been closed since [`MemoryAccount::take_calls`].
+    closed_calls: HashMap<Option<IpAddr>, usize>,
+}
+
+/// Limit for the clients in [`Ledger::closed_calls`].
+const CLOSED_CLIENTS_MAX: usize = 1000;
+
+/// Recent calls and open connections of one address.
+pub(crate) struct ClientCalls {
+    pub address: Option<IpAddr>,
+    pub calls: usize,
+    pub connections: usize,
 }
 
 struct Entry {
@@ -110,6 +122,24 @@ impl MemoryAccount {
         self.ledger.lock().connections.len()
     }
 
+    /// Returns the calls of each client since the last time.
+    pub fn take_calls(&self) -> Vec<ClientCalls> {
+        let mut ledger = self.ledger.lock();
+        let closed = ledger.closed_calls.drain();
+        let mut clients: HashMap<_, _> = closed.map(|(client, calls)| (client, (calls, 0))).collect();
+        for entry in ledger.connections.values() {
+            let (calls, connections) = clients.entry(entry.client).or_default();
+            *calls += entry.activity.take_calls();
+            *connections += 1;
+        }
+        let client = |(address, (calls, connections))| ClientCalls {
+            address,
+            calls,
+            connections,
+        };
+        clients.into_iter().map(client).collect()
+    }
+
     /// Returns the bytes that are reserved.
     pub fn reserved(&self) -> usize {
         self.ledger.lock().reserved
@@ -137,6 +167,9 @@ impl Ledger {
     fn remove(&mut self, id: u64) -> Option<Entry> {
         let entry = self.connections.remove(&id)?;
         self.reserved -= entry.reserved;
+        if self.closed_calls.len() < CLOSED_CLIENTS_MAX {
+            *self.closed_calls.entry(entry.client).or_default() += entry.activity.take_calls();
+        }
         Some(entry)
     }
 

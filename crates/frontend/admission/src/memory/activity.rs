@@ -18,6 +18,8 @@ pub(super) struct Activity {
     calls_to_end: AtomicUsize,
     /// Last time at which all calls that were open once had been replaced by others.
     calls_progress: Mutex<Option<Instant>>,
+    /// Calls since [`Activity::take_calls`].
+    calls: AtomicUsize,
     is_evicted: AtomicBool,
     evicted: Notify,
 }
@@ -54,9 +56,15 @@ impl Activity {
 
     /// Counts a new call.
     pub fn begin_call(&self, now: impl FnOnce() -> Instant) {
+        self.calls.fetch_add(1, Ordering::Relaxed);
         if self.open_calls.fetch_add(1, Ordering::Relaxed) == UNCHECKED_CALLS {
             self.renew_progress(now());
         }
+    }
+
+    /// Returns the number of calls that have begun since the last time.
+    pub fn take_calls(&self) -> usize {
+        self.calls.swap(0, Ordering::Relaxed)
     }
 
     /// Counts the end of a call.

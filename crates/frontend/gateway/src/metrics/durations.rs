@@ -65,11 +65,15 @@ impl Durations {
                 method,
                 ..Default::default()
             });
-            match label("success") {
-                "true" => found.succeeded += count,
-                _ => found.failed += count,
+            let us = (histogram.get_sample_sum() * 1e6) as i64;
+            if label("success") == "true" {
+                found.succeeded += count;
+            } else {
+                found.failed += count;
+                found.failed_us += us;
+                add_latencies(&mut found.failed_latencies, histogram);
             }
-            found.total_us += (histogram.get_sample_sum() * 1e6) as i64;
+            found.total_us += us;
             add_latencies(&mut found.latencies, histogram);
         }
         let called = calls.into_values();

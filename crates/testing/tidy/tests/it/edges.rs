@@ -91,6 +91,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         ],
     ),
     ("watch", &["model", "mvcc", "seeded-bugs"]),
+    ("timeline", &["model"]),
     ("console", &["model", "mvcc"]),
     (
         "node",
@@ -158,6 +159,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "apply",
             "auth",
             "console-ui",
+            "timeline",
             "http2",
             "lease",
             "mvcc",
