@@ -47,7 +47,7 @@ fn run_command() -> ExitCode {
         Ok(Request::Print(text)) => return command_line::print(&text),
         Err(error) => return error.report(),
     };
-    if let Err(error) = logging::init(&config.log) {
+    if let Err(error) = logging::init_with_observer(&config.log, member::record_log_message) {
         eprintln!("{error}");
         return ExitCode::FAILURE;
     }

@@ -46,3 +46,5 @@ mod traces;
 pub use config::Config;
 pub use embedded::{Member, configure};
 pub use node::StoreOpener;
+
+pub use gateway::record_log_message;

@@ -364,5 +364,14 @@ fn log_listeners(config: &Config) {
                 "serving client traffic insecurely; this is strongly discouraged!"
             );
         }
+        if config.console && config.json_gateway && traffic != "grpc" && address_text.starts_with("http") {
+            let url = address_text
+                .replace("://0.0.0.0:", "://localhost:")
+                .replace("://[::]:", "://localhost:");
+            info!(
+                url = format!("{url}/console/"),
+                "serving the console; with client certificates, use `quoratectl console`"
+            );
+        }
     }
 }
