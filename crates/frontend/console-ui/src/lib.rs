@@ -1,4 +1,5 @@
-//! The web pages of the console, compiled into the program. Does not know HTTP: `gateway` serves them.
+//! The web pages of the console, compiled into the program. Does not know HTTP: `gateway` and `ctl`
+//! serve them.
 //!
 //! `web/` contains plain ES modules, which browsers load without a build step. `main.js` is the entry point, and `dom.js`
 //! the rendering. All requests go through `api.js`. The pages use no other libraries.
@@ -18,6 +19,23 @@ pub struct Page {
     pub is_immutable: bool,
 }
 
+/// Headers of all pages. Even if a page had a fault that let a key or value insert markup, the browser would run no script
+/// that is not a file of this server, and send no data to another one.
+pub const SECURITY_HEADERS: &[(&str, &str)] = &[
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    // For browsers without `frame-ancestors`.
+    ("x-frame-options", "DENY"),
+    // Addresses of pages contain keys.
+    ("referrer-policy", "no-referrer"),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+];
+
 macro_rules! files {
     ($($path:literal,)*) => {
         /// Files of `web/` with their paths.
@@ -35,13 +53,18 @@ files! {
     "connection.js",
     "dom.js",
     "edit.js",
+    "editor.js",
     "failure.js",
     "format.js",
     "icon.svg",
+    "importfile.js",
+    "jsoncheck.js",
     "linediff.js",
+    "lineends.js",
     "login.js",
     "main.js",
     "pages/access.js",
+    "pages/events.js",
     "pages/key.js",
     "pages/keys.js",
     "pages/leases.js",
@@ -55,6 +78,8 @@ files! {
     "session.js",
     "settings.js",
     "shortcuts.js",
+    "space.js",
+    "state.js",
     "style.css",
     "transfer.js",
     "tree.js",
@@ -105,6 +130,13 @@ pub fn find(path: &str) -> Option<Page> {
         content: Cow::Borrowed(content),
         is_immutable: true,
     })
+}
+
+/// Returns the first page for a server that has logged in for the user. `user` is the name in base64, and empty if the
+/// server does not know it.
+pub fn index_with_login(user: &str) -> String {
+    let user = user.replace(|c: char| !c.is_ascii_alphanumeric() && !"+/=".contains(c), "");
+    index().replace("<body>", &format!("<body data-login=\"{user}\">"))
 }
 
 /// Returns the first page. It names all modules, so that the browser does not discover them one after the other.

@@ -6,6 +6,7 @@ const encoder = new TextEncoder();
 
 // Characters that are invisible or change the order of the text around them. A hostile key could use them to look like
 // another one.
+/* eslint-disable no-misleading-character-class -- Combining marks are meant to match alone. */
 const UNSAFE = new RegExp(
   '[\\u0000-\\u001f\\u007f-\\u009f\\u00ad\\u034f\\u061c\\u115f\\u1160\\u17b4\\u17b5\\u180b-\\u180f\\u200b-\\u200f' +
     '\\u2028-\\u202e\\u2060-\\u206f\\u3164\\ufe00-\\ufe0f\\ufeff\\uffa0\\ufff0-\\ufffb]',

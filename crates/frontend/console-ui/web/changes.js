@@ -3,7 +3,7 @@
 
 import * as api from './api.js';
 import { h, redraw } from './dom.js';
-import { count } from './format.js';
+import { count, duration, time } from './format.js';
 import { diffView } from './linediff.js';
 import { leaseLink } from './ttl.js';
 import { badge, button, bytesText, empty, failureView, keyLink } from './ui.js';
@@ -18,6 +18,8 @@ const PART = 50;
  */
 export function changeList(path, request, { showsKeys, revisions = ofHistory, actions, nothing }) {
   const changes = [];
+  /** Approximate times, by revision. */
+  const times = new Map();
   let cursor;
   let failure = null;
   let isLoading = false;
@@ -36,6 +38,7 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
       const body = { ...request, limit: PART, keys_only: true, cursor };
       await api.stream(path, body, controller.signal, (response) => {
         changes.push(...(response.changes ?? []));
+        for (const known of response.times ?? []) times.set(known.revision, known);
         next = response.cursor ?? '';
         compacted = response.compact_revision ?? compacted;
         isRestricted ||= response.restricted;
@@ -92,6 +95,8 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
         showsKeys
           ? h('span', { class: 'change-key' }, bytesText(kv.key, 300))
           : kv.version && h('span', { class: 'muted' }, `version ${count(kv.version)}`),
+        times.has(kv.mod_revision) &&
+          h('span', { class: 'muted change-time' }, approximateTime(times.get(kv.mod_revision))),
       ),
       values &&
         h(
@@ -129,6 +134,10 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
   };
 }
 
+function approximateTime({ time_ms: ms, error_ms: error }) {
+  return Number(error ?? 0) < 2000 ? `about ${time(ms)}` : `${time(ms)} ± ${duration(error / 1000)}`;
+}
+
 function ofHistory({ event }) {
   const revision = BigInt(event.kv.mod_revision);
   return [String(revision - 1n), String(revision)];
@@ -149,6 +158,12 @@ function comparison({ before, after }) {
   if (hasBytes(before) || hasBytes(after)) {
     const isSame = (before.kv?.value ?? '') === (after.kv?.value ?? '');
     return h('p', { class: 'muted' }, isSame ? 'The value is the same.' : 'The values are binary, and differ.');
+  }
+  if (before.decoded?.text === after.decoded?.text && before.decoded?.managed_fields !== after.decoded?.managed_fields) {
+    return [
+      h('p', { class: 'muted' }, 'Only metadata.managedFields differs:'),
+      diffView(before.decoded.managed_fields ?? '', after.decoded.managed_fields ?? ''),
+    ];
   }
   return [
     diffView(before.decoded?.text ?? '', after.decoded?.text ?? ''),

@@ -1,7 +1,7 @@
-// Line charts over the last minutes.
+// Line charts over the last hour.
 
 import { h, redraw } from './dom.js';
-import { count } from './format.js';
+import { count, time } from './format.js';
 
 const WIDTH = 560;
 const NARROW_WIDTH = 340;
@@ -10,30 +10,31 @@ const LEFT = 44;
 const BOTTOM = 18;
 const TOP = 8;
 const SPAN_MS_MIN = 60_000;
-const SPAN_MS_MAX = 5 * 60_000;
-// A longer gap between two samples is not bridged by a line: the page was hidden.
+// Seconds between the labels of the time axis, of which the first is used that needs at most five.
+const STEPS = [15, 30, 60, 120, 300, 600, 900];
+// A longer gap between two samples is not bridged by a line: the member did not run.
 const GAP_MS = 25_000;
 
-/** The sample under the pointer, by chart. */
+/** The time of the sample under the pointer, by chart. */
 const pointed = new Map();
 
 /**
  * Returns a chart. `lines` are `{ name, value(sample), kind }`, where a value can be `null`. `format` writes a value
- * with its unit.
+ * with its unit. The chart shows at most the last `spanMax` milliseconds, with a line at each time in `marks`.
  */
-export function chart(title, samples, lines, format) {
+export function chart(title, samples, lines, format, { spanMax, marks }) {
   // The drawing is scaled to the page. On small screens, its text would become too small.
   const width = innerWidth < 760 ? NARROW_WIDTH : WIDTH;
   const now = samples.at(-1)?.time ?? Date.now();
-  // Grows with the time that the page is open.
-  const span = Math.min(SPAN_MS_MAX, Math.max(SPAN_MS_MIN, now - (samples[0]?.time ?? now)));
+  // Grows with the time that the member has run.
+  const span = Math.min(spanMax, Math.max(SPAN_MS_MIN, now - (samples[0]?.time ?? now)));
   const shown = samples.filter((sample) => sample.time >= now - span);
   const highest = Math.max(0, ...shown.flatMap((sample) => lines.map((line) => line.value(sample) ?? 0)));
   const top = ceiling(highest);
   const x = (sample) => width - ((now - sample.time) / span) * (width - LEFT);
   const y = (value) => HEIGHT - BOTTOM - (value / top) * (HEIGHT - BOTTOM - TOP);
 
-  const marked = shown.find((sample) => sample === pointed.get(title));
+  const marked = shown.find((sample) => sample.time === pointed.get(title));
   const sample = marked ?? shown.at(-1);
   const values = lines.map((line) => {
     const value = sample ? line.value(sample) : null;
@@ -51,8 +52,13 @@ export function chart(title, samples, lines, format) {
     h('line', { class: 'grid', x1: LEFT, x2: width, y1: y(part * top), y2: y(part * top) }),
     h('text', { x: LEFT - 6, y: y(part * top) + 4, 'text-anchor': 'end' }, axisLabel(part * top)),
   ]);
-  const isShort = span < 2 * 60_000;
-  const times = (isShort ? [15, 30, 45, 60, 75, 90, 105] : [60, 120, 180, 240]).map((seconds) => {
+  const step = STEPS.find((seconds) => 5000 * seconds >= span) ?? STEPS.at(-1);
+  const isShort = step < 60;
+  const events = marks
+    .filter((time) => time >= now - span && time <= now)
+    .map((time) => h('line', { class: 'event', x1: x({ time }), x2: x({ time }), y1: TOP, y2: HEIGHT - BOTTOM }));
+  const times = [1, 2, 3, 4].map((number) => {
+    const seconds = number * step;
     const at = width - ((1000 * seconds) / span) * (width - LEFT);
     const text = isShort ? `−${seconds} s` : `−${seconds / 60} min`;
     return at > LEFT + 16 && h('text', { x: at, y: HEIGHT - 3, 'text-anchor': 'middle' }, text);
@@ -65,7 +71,7 @@ export function chart(title, samples, lines, format) {
     const at = ((event.clientX - box.left) / box.width) * width;
     const distance = (other) => Math.abs(x(other) - at);
     const nearest = shown.reduce((best, other) => (!best || distance(other) < distance(best) ? other : best), null);
-    pointed.set(title, nearest);
+    pointed.set(title, nearest?.time);
     redraw();
   };
   const leave = () => {
@@ -80,7 +86,7 @@ export function chart(title, samples, lines, format) {
     'section',
     { class: 'card chart' },
     h('h2', {}, title),
-    h('div', { class: 'chart-values' }, values),
+    h('div', { class: 'chart-values' }, values, marked && h('span', { class: 'muted' }, time(marked.time))),
     h(
       'svg',
       {
@@ -92,6 +98,7 @@ export function chart(title, samples, lines, format) {
       },
       grid,
       times,
+      events,
       paths,
       marker,
     ),

@@ -5,23 +5,59 @@ import { resource } from './resource.js';
 
 const FAST_MS = 2000;
 const SLOW_MS = 10_000;
-const SAMPLES_MAX = 150;
-const WRITES = new Set(['Put', 'DeleteRange', 'Txn', 'Compact', 'LeaseGrant', 'LeaseRevoke']);
-const READS = new Set(['Range', 'RangeStream']);
+const LIVE_MS = 5 * 60_000;
+const KEPT_MS = 60 * 60_000;
+const WRITES = new Set(['Put', 'DeleteRange', 'Txn', 'Compaction', 'LeaseGrant', 'LeaseRevoke']);
+const READS = new Set(['Range']);
 
 /** `data` is the latest response of `console/overview`. */
 export const overview = resource(async (signal) => {
-  const response = await api.read('console/overview', {}, signal);
+  const request = { with_timeline: interval === FAST_MS, samples_after_ms: String(recorded.at(-1)?.time ?? 0) };
+  const response = await api.read('console/overview', request, signal);
   record(response);
+  if (request.with_timeline) keepTimeline(response);
   return response;
 });
 
-/**
- * Samples `{ time, reads, writes, p50, p99 }`: calls per second, and latencies in milliseconds, `null` without calls.
- */
-export const samples = [];
+// Samples are `{ time, reads, writes, errors, p50, p99, store, memory }`: successful and failed calls per second,
+// latencies of the successful ones in milliseconds (`null` without any), and the largest sizes of any member.
+
+/** The samples that the member has recorded. */
+let recorded = [];
+/** The samples of this page since its last pause, which are finer. */
+let live = [];
+let latestEvents = [];
+
+/** Returns the samples for a chart of the last `span` milliseconds, oldest first. */
+export function samples(span) {
+  const isFine = span <= LIVE_MS && live.length > 0;
+  const from = isFine ? live[0].time : (recorded.at(-1)?.time ?? 0) + 1;
+  return [...recorded.filter(({ time }) => time < from), ...live.filter(({ time }) => time >= from)];
+}
+
+/** Returns the events of the cluster, oldest first. */
+export function events() {
+  return latestEvents;
+}
+
+function keepTimeline(response) {
+  latestEvents = response.events ?? [];
+  const next = (response.samples ?? []).map((sample) => ({
+    time: Number(sample.time_ms),
+    reads: sample.reads ?? 0,
+    writes: sample.writes ?? 0,
+    errors: sample.errors ?? 0,
+    p50: sample.median_ms ?? null,
+    p99: sample.p99_ms ?? null,
+    store: Number(sample.db_bytes ?? 0),
+    memory: Number(sample.memory_bytes ?? 0),
+  }));
+  const now = Number(response.time_ms);
+  recorded = [...recorded, ...next].filter(({ time }) => time >= now - KEPT_MS && time <= now);
+}
 
 let previous = new Map();
+let recordedAt = 0;
 let timer = null;
 let interval = SLOW_MS;
 
@@ -52,6 +88,11 @@ export function hasNoLeader() {
   return Boolean(overview.data) && !Number(overview.data.leader);
 }
 
+/** Returns whether the cluster lacks the console service, so that `quoratectl console` replaces a part of it. */
+export function hasNoService() {
+  return Boolean(overview.data) && !overview.data.members?.some(({ status }) => status?.uptime_us);
+}
+
 /** Returns the member that served this page. */
 export function ownMember() {
   const id = overview.data?.header?.member_id;
@@ -62,13 +103,16 @@ function record(response) {
   const own = response.members?.find((member) => member.id === response.header?.member_id);
   api.setLocal(!Number(response.leader) || Boolean(own?.is_learner));
   const next = new Map();
-  let [reads, writes] = [0, 0];
+  const time = Number(response.time_ms ?? Date.now());
+  const sample = { time, reads: 0, writes: 0, errors: 0, store: 0, memory: 0 };
   const latencies = [];
   let isComplete = false;
   for (const member of response.members ?? []) {
     const { status } = member;
     if (!status) continue;
     next.set(member.id, status);
+    sample.store = Math.max(sample.store, Number(status.db_bytes ?? 0));
+    sample.memory = Math.max(sample.memory, Number(status.memory_bytes ?? 0));
     const before = previous.get(member.id);
     const seconds = (Number(status.uptime_us) - Number(before?.uptime_us)) / 1e6;
     // Less than the time before: the member was restarted, and its counters began again.
@@ -76,25 +120,28 @@ function record(response) {
     isComplete = true;
     const known = new Map((before.calls ?? []).map((calls) => [calls.method, calls]));
     for (const calls of status.calls ?? []) {
+      const old = known.get(calls.method);
+      const rate = (name) => (Number(calls[name] ?? 0) - Number(old?.[name] ?? 0)) / seconds;
+      sample.errors += rate('failed');
       const isWrite = WRITES.has(calls.method);
       if (!isWrite && !READS.has(calls.method)) continue;
-      const old = known.get(calls.method);
-      const rate = (total(calls) - total(old)) / seconds;
-      if (isWrite) writes += rate;
-      else reads += rate;
-      calls.latencies?.forEach((number, i) => {
-        latencies[i] = (latencies[i] ?? 0) + Number(number) - Number(old?.latencies?.[i] ?? 0);
+      sample[isWrite ? 'writes' : 'reads'] += rate('succeeded');
+      calls.latencies?.forEach((_, i) => {
+        latencies[i] = (latencies[i] ?? 0) + succeeded(calls, i) - succeeded(old, i);
       });
     }
   }
   previous = next;
-  if (!isComplete) return;
-  samples.push({ time: Date.now(), reads, writes, p50: quantile(latencies, 0.5), p99: quantile(latencies, 0.99) });
-  if (samples.length > SAMPLES_MAX) samples.shift();
+  // After a pause, the member's samples are better than one average.
+  const isContinued = time - recordedAt < SLOW_MS && time > recordedAt;
+  recordedAt = time;
+  live = isContinued ? live.filter((old) => old.time >= time - LIVE_MS) : [];
+  if (isComplete && isContinued) live.push({ ...sample, p50: quantile(latencies, 0.5), p99: quantile(latencies, 0.99) });
 }
 
-function total(calls) {
-  return Number(calls?.succeeded ?? 0) + Number(calls?.failed ?? 0);
+/** Returns the number of successful calls in a bucket of latencies. */
+function succeeded(calls, i) {
+  return Number(calls?.latencies?.[i] ?? 0) - Number(calls?.failed_latencies?.[i] ?? 0);
 }
 
 /** Returns a quantile in milliseconds. Bucket `i` has the calls up to 2^i ms, and is assumed to be evenly filled. */

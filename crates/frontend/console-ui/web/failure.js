@@ -45,6 +45,10 @@ export function explain(failure) {
   if (!(failure instanceof Failure)) {
     return { title: 'This page has a fault', text: 'Reload the page. If it happens again, please report it.', detail };
   }
+  if (failure.needsLogin && 'login' in document.body.dataset) {
+    const text = 'The cluster accepts requests of known users only. Start “quoratectl console” again with --user.';
+    return { title: 'The login is missing or has expired', text, detail };
+  }
   if (failure.needsLogin) {
     return { title: 'Log in to see this', text: 'The cluster accepts requests of known users only.', detail };
   }
@@ -54,8 +58,8 @@ export function explain(failure) {
   }
   if (/CommonName of client/.test(detail)) {
     const text =
-      'Your browser sent a certificate with a common name. With authentication, the member accepts only certificates ' +
-      'without one here. Use such a certificate, and log in with a password.';
+      'Your browser sent a certificate with a common name, which a member does not accept from browsers. Run ' +
+      '“quoratectl console” with your --cacert, --cert and --key, and open the address that it prints.';
     return { title: 'The certificate is not accepted', text, detail };
   }
   if (failure.isCompacted) {
@@ -66,7 +70,8 @@ export function explain(failure) {
     return { title: 'The revision does not exist yet', text: 'Choose a revision up to the latest one.', detail };
   }
   if (failure.code === Code.unimplemented || failure.code === Code.notFound) {
-    const text = 'The member does not have this function. It may be older than the page: reload it.';
+    const advice = /--enable-console/.test(detail) ? '' : ' It may be older than the page: reload it.';
+    const text = `The member does not have this function.${advice}`;
     return { title: 'Not available on this member', text, detail };
   }
   if (/NOSPACE|space exceeded/.test(detail)) {

@@ -6,6 +6,7 @@ import * as connection from './connection.js';
 import { h, mount, redraw } from './dom.js';
 import { loginDialog } from './login.js';
 import { accessPage } from './pages/access.js';
+import { eventsPage } from './pages/events.js';
 import { keysPage } from './pages/keys.js';
 import { leasesPage } from './pages/leases.js';
 import { locksPage } from './pages/locks.js';
@@ -16,7 +17,7 @@ import { settings, setTheme, THEMES } from './settings.js';
 import { shortcuts, shortcutsDialog } from './shortcuts.js';
 import { announce, badge, button, icon, iconButton, messageView } from './ui.js';
 
-// Each page has `open(address)`, `close()` and `view()`.
+// Each page has `open(address)`, `close()` and `view()`, and can have `isUnsaved()`.
 const PAGES = {
   overview: { title: 'Overview', page: overviewPage },
   keys: { title: 'Keys', page: keysPage },
@@ -24,12 +25,23 @@ const PAGES = {
   locks: { title: 'Locks', page: locksPage },
   access: { title: 'Access', page: accessPage },
   requests: { title: 'Slow requests', short: 'Slow', page: requestsPage },
+  events: { title: 'Events', page: eventsPage },
 };
 
 let current = null;
 let isHelpOpen = false;
+let shownHash = null;
+
+function isUnsaved() {
+  return Boolean(current && PAGES[current].page.isUnsaved?.());
+}
 
 function route() {
+  if (location.hash !== shownHash && isUnsaved() && !confirm('Discard the text that you have not saved?')) {
+    history.replaceState(null, '', shownHash || '#');
+    return;
+  }
+  shownHash = location.hash;
   const [, name, ...rest] = location.hash.split('/');
   const next = name in PAGES ? name : 'overview';
   if (next !== current) {
@@ -37,7 +49,7 @@ function route() {
     const isFirst = current === null;
     current = next;
     document.title = `${PAGES[next].title} · Quorate`;
-    cluster.setFast(next === 'overview');
+    cluster.setFast(next === 'overview' || next === 'events');
     // Screen readers continue with the new page instead of the link.
     if (!isFirst) {
       requestAnimationFrame(() => {
@@ -111,12 +123,15 @@ function header() {
       h('input', { type: 'checkbox', role: 'switch', checked: isEditing, onchange: toggleEditing }),
       'Editing',
     ),
-    user
-      ? button(h('span', {}, 'Log out ', h('b', {}, user)), logout, { class: 'quiet' })
-      : needsUser && button('Log in', session.open, { class: 'quiet' }),
+    session.isFixed ? user && h('span', { class: 'muted' }, user) : loginButton(user, needsUser),
     iconButton('theme', `Colours: ${settings.theme}`, nextTheme),
     iconButton('help', 'Keyboard shortcuts', toggleHelp, { class: 'icon-button desktop' }),
   );
+}
+
+function loginButton(user, needsUser) {
+  if (user) return button(h('span', {}, 'Log out ', h('b', {}, user)), logout, { class: 'quiet' });
+  return needsUser && button('Log in', session.open, { class: 'quiet' });
 }
 
 function logout() {
@@ -163,8 +178,8 @@ function connectionNotice() {
   if (!failure) return null;
   const seconds = Math.max(0, Math.ceil((retryAt - Date.now()) / 1000));
   redrawInASecond();
-  const own = cluster.ownMember();
-  const others = (cluster.overview.data?.members ?? []).filter((member) => member !== own);
+  const own = session.isFixed ? { name: 'quoratectl' } : cluster.ownMember();
+  const others = session.isFixed ? [] : (cluster.overview.data?.members ?? []).filter((member) => member !== own);
   const links = others.map((member) => {
     const url = member.client_urls?.find((url) => /^https?:\/\//.test(url));
     return url && [' ', h('a', { href: `${url}/console/${location.hash}` }, member.name)];
@@ -209,6 +224,7 @@ connection.whenRestored(() => announce('The member responds again'));
 shortcuts({ pages: Object.keys(PAGES), toggleHelp, toggleEditing });
 setTheme(settings.theme);
 addEventListener('hashchange', route);
+addEventListener('beforeunload', (event) => isUnsaved() && event.preventDefault());
 addEventListener('resize', redraw);
 current = null;
 route();

@@ -1,6 +1,7 @@
 // The user of this page. The token is only in memory: it ends with the page, and no other page can read it.
 
 import { once } from './api.js';
+import { decode } from './bytes.js';
 import { redraw } from './dom.js';
 import { Code, Failure } from './failure.js';
 
@@ -9,6 +10,10 @@ import { Code, Failure } from './failure.js';
  */
 export const state = { user: null, token: null, isEditing: false, request: null, error: null, isBusy: false };
 
+/** Whether `quoratectl console` serves the page. It has logged in, and the page cannot. */
+export const isFixed = 'login' in document.body.dataset;
+if (isFixed) state.user = decode(document.body.dataset.login) || null;
+
 let waiting = [];
 
 /**
@@ -16,6 +21,7 @@ let waiting = [];
  * resolves at once.
  */
 export function login(failure, token) {
+  if (isFixed) return Promise.reject(failure);
   if (token !== state.token) return Promise.resolve();
   if (!state.request) {
     state.request = failure;

@@ -1,16 +1,23 @@
 // Preferences of this browser. Nothing else is stored.
 
+import { encode } from './bytes.js';
 import { redraw } from './dom.js';
 
 const NAME = 'quorate-console';
 export const THEMES = ['automatic', 'light', 'dark'];
 
-export const settings = { theme: 'automatic', hasShortcuts: true, ...stored() };
+export const SEPARATORS = ['/', ':', '.'];
+
+export const settings = { theme: 'automatic', hasShortcuts: true, separator: '/', ...stored() };
 
 function stored() {
   try {
-    const { theme, hasShortcuts } = JSON.parse(localStorage.getItem(NAME)) ?? {};
-    return { theme: THEMES.includes(theme) ? theme : 'automatic', hasShortcuts: hasShortcuts !== false };
+    const { theme, hasShortcuts, separator } = JSON.parse(localStorage.getItem(NAME)) ?? {};
+    return {
+      theme: THEMES.includes(theme) ? theme : 'automatic',
+      hasShortcuts: hasShortcuts !== false,
+      separator: SEPARATORS.includes(separator) ? separator : '/',
+    };
   } catch {
     return {};
   }
@@ -24,6 +31,11 @@ export function change(name, value) {
     // The browser stores nothing for this page: the choice ends with it.
   }
   redraw();
+}
+
+/** Returns the text between the levels of the tree, in base64. */
+export function separator() {
+  return encode(settings.separator);
 }
 
 export function setTheme(theme) {

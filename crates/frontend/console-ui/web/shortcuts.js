@@ -8,7 +8,7 @@ const LIST = [
   [
     'Everywhere',
     [
-      ['1 – 6', 'Open a page'],
+      ['1 – 7', 'Open a page'],
       ['/', 'Search keys and values'],
       ['e', 'Switch editing on or off'],
       ['?', 'Show this list'],

@@ -5,6 +5,7 @@ import { fromBase64, prefixRange, size, toBase64 } from './bytes.js';
 import { h, redraw } from './dom.js';
 import { changeAll } from './edit.js';
 import { bytes, count, plural } from './format.js';
+import { fileText, parseImport } from './importfile.js';
 import { announce, badge, button, bytesText, dialog, download, failureView, fileName } from './ui.js';
 
 const PART = 500;
@@ -12,7 +13,6 @@ const READS = 100;
 // All of it is in the memory of the browser.
 const EXPORT_BYTES_MAX = 500_000_000;
 const DELETE_KEYS_MAX = 100_000;
-const IMPORT_KEYS_MAX = 100_000;
 const SHOWN = 200;
 
 /** Calls `receive(kvs)` for all keys with the prefix, at one revision. */
@@ -38,7 +38,8 @@ export async function exportKeys(prefix) {
     await eachPart(prefix, {}, undefined, (kvs, _, revision) => {
       if (keys === 0) at = revision;
       for (const kv of kvs) {
-        const text = `${keys++ ? ',\n' : ''}${JSON.stringify(kv)}`;
+        // An import rejects a file without any value.
+        const text = `${keys++ ? ',\n' : ''}${JSON.stringify({ ...kv, value: kv.value ?? '' })}`;
         length += text.length;
         parts.push(text);
       }
@@ -83,28 +84,9 @@ export function deletion(prefix, close) {
 export function importing(file, close) {
   return preview({
     title: 'Import these keys?',
-    prepare: async (signal) => compare(parse(await file.text()), signal),
+    prepare: async (signal) => compare(parseImport(fileText(new Uint8Array(await file.arrayBuffer()))), signal),
     action: (changes) => `Write ${plural(changes.length, 'key')}`,
     close,
-  });
-}
-
-function parse(text) {
-  const wrong = 'The file must have the format of an export, or of "quoratectl get --prefix -w json".';
-  let kvs;
-  try {
-    ({ kvs } = JSON.parse(text));
-  } catch {
-    throw new Error(`This is not JSON. ${wrong}`);
-  }
-  if (!Array.isArray(kvs)) throw new Error(`The list "kvs" is missing. ${wrong}`);
-  if (kvs.length > IMPORT_KEYS_MAX) throw new Error(`The file has more than ${count(IMPORT_KEYS_MAX)} keys.`);
-  return kvs.map(({ key, value = '' }, i) => {
-    try {
-      return { key: toBase64(fromBase64(key)), value: toBase64(fromBase64(value)) };
-    } catch {
-      throw new Error(`Key and value of entry ${i + 1} must be base64. ${wrong}`);
-    }
   });
 }
 

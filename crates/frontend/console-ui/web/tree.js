@@ -4,6 +4,7 @@ import * as api from './api.js';
 import { h, redraw } from './dom.js';
 import { plain, size, toBase64, fromBase64 } from './bytes.js';
 import { count } from './format.js';
+import { separator } from './settings.js';
 import { bytesText, icon } from './ui.js';
 
 const ROW_HEIGHT = 28;
@@ -41,7 +42,8 @@ export function keyTree(select) {
     redraw();
     const cursor = isRefresh ? undefined : node.cursor || undefined;
     try {
-      const response = await api.read('console/tree', { prefix: node.name, limit: PAGE, cursor }, signal);
+      const request = { prefix: node.name, separator: separator(), limit: PAGE, cursor };
+      const response = await api.read('console/tree', request, signal);
       const nodes = response.nodes ?? [];
       node.children = isRefresh ? merge(node, nodes) : [...node.children, ...nodes.map((child) => branch(child, node))];
       node.cursor = response.cursor ?? '';

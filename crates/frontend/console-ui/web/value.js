@@ -9,6 +9,8 @@ const TEXT_MAX = 100_000;
 const DUMP_MAX = 4096;
 const JSON_TOKENS = /("(?:[^"\\]|\\.)*")(\s*:)?|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?|\b(?:true|false|null)\b/g;
 
+const YAML_TOKENS = /^([ -]*)([^\s#:-][^\n#:]*)(:)(?=\s|$)|(?<=^|\s)#.*/gm;
+
 const NAMES = { TEXT: 'Text', JSON: 'JSON', YAML: 'YAML', PROTOBUF: 'Protobuf', KUBERNETES: 'Kubernetes' };
 
 export function formatName(decoded, value) {
@@ -32,15 +34,17 @@ export function valueView(value, decoded, showAll, onShowAll) {
   const { text = '', format, truncated } = decoded;
   const isLong = text.length > TEXT_MAX && !showAll;
   const shown = isLong ? text.slice(0, TEXT_MAX) : text;
-  const hasColours = format !== 'TEXT' && format !== 'YAML' && shown.length <= TEXT_MAX;
+  const hasColours = format !== 'TEXT' && shown.length <= TEXT_MAX;
   const code = h(
     'pre',
     { class: 'value mono', tabindex: 0, 'aria-label': 'Value' },
-    hasColours ? coloured(shown) : shown,
+    hasColours ? coloured(shown, format) : shown,
   );
-  if (!isLong && !truncated) return code;
+  const managed = decoded.managed_fields && folded(decoded.managed_fields);
+  if (!isLong && !truncated) return [code, managed];
   return [
     code,
+    managed,
     h(
       'p',
       { class: 'muted small' },
@@ -52,7 +56,34 @@ export function valueView(value, decoded, showAll, onShowAll) {
   ];
 }
 
-function coloured(text) {
+function folded(managedFields) {
+  return h(
+    'details',
+    { class: 'folded' },
+    h('summary', {}, 'metadata.managedFields'),
+    h('pre', { class: 'value mono', tabindex: 0 }, managedFields.length <= TEXT_MAX ? coloured(managedFields) : managedFields),
+  );
+}
+
+/** Returns JSON or YAML as parts with colours. */
+export function coloured(text, format = 'JSON') {
+  return format === 'YAML' ? colouredYaml(text) : colouredJson(text);
+}
+
+function colouredYaml(text) {
+  const parts = [];
+  let end = 0;
+  for (const match of text.matchAll(YAML_TOKENS)) {
+    const [token, indent, name, colon] = match;
+    parts.push(text.slice(end, match.index));
+    if (name) parts.push(indent, h('span', { class: 'json-name' }, name), colon);
+    else parts.push(h('span', { class: 'muted' }, token));
+    end = match.index + token.length;
+  }
+  return [...parts, text.slice(end)];
+}
+
+function colouredJson(text) {
   const parts = [];
   let end = 0;
   for (const match of text.matchAll(JSON_TOKENS)) {

@@ -5,6 +5,7 @@ import { decode, encode, fromBase64, plain, size } from '../bytes.js';
 import { changeList } from '../changes.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
+import { textEditor } from '../editor.js';
 import { bytes, count } from '../format.js';
 import { diffView } from '../linediff.js';
 import { resource } from '../resource.js';
@@ -34,7 +35,7 @@ export function keyPanel(key, onChanged) {
   let changedAt = 0;
   let endWatch = null;
   let watchFailure = null;
-  /** The edited text with the revision that it is based on: `{ text, revision, isBusy, conflict }`. */
+  /** The edited text with the revision that it is based on: `{ editor, revision, isBusy, conflict }`. */
   let draft = null;
   let isDeleting = false;
   let valueNode = null;
@@ -64,18 +65,23 @@ export function keyPanel(key, onChanged) {
     redraw();
   }
 
-  function startEdit(kv) {
+  function startEdit(kv, decoded) {
     hasEdited = true;
-    draft = { text: decode(kv.value) ?? '', revision: kv.mod_revision, isBusy: false, conflict: null };
+    const editor = textEditor(decode(kv.value) ?? '', decoded?.format);
+    draft = { editor, revision: kv.mod_revision, isBusy: false, conflict: null };
     redraw();
   }
 
-  async function save() {
+  async function save(acceptsError = false) {
     if (draft.isBusy) return;
+    if (draft.editor.error() && !acceptsError) {
+      announce('Not saved: the value was JSON, and the text is not.', true);
+      return;
+    }
     draft.isBusy = true;
     redraw();
     try {
-      const revision = await edit.put(key, encode(draft.text), draft.revision);
+      const revision = await edit.put(key, encode(draft.editor.text()), draft.revision);
       if (revision) {
         draft = null;
         announce(`Saved as revision ${count(revision)}`);
@@ -173,7 +179,7 @@ export function keyPanel(key, onChanged) {
         ),
         session.state.isEditing &&
           isText &&
-          button('Edit', () => startEdit(kv), {
+          button('Edit', () => startEdit(kv, decoded), {
             created: (node) => hasEdited && node.focus(),
           }),
         session.state.isEditing &&
@@ -223,25 +229,15 @@ export function keyPanel(key, onChanged) {
               : 'The key was deleted while you edited it',
           ),
           h('p', {}, 'Your text is not saved. Compared with the new value:'),
-          diffView(decode(conflict.value) ?? '(binary)', draft.text),
+          diffView(decode(conflict.value) ?? '(binary)', draft.editor.text()),
           h('div', { class: 'actions' }, button('Save my text anyway', keepMine), button('Discard my text', discard)),
         ),
-      h('textarea', {
-        class: 'mono',
-        'aria-label': 'Value',
-        spellcheck: 'false',
-        value: draft.text,
-        rows: 14,
-        created: (node) => node.focus(),
-        oninput: (event) => (draft.text = event.target.value),
-        onkeydown: (event) => {
-          if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) save();
-        },
-      }),
+      draft.editor.view(() => save()),
       h(
         'div',
         { class: 'actions' },
         h('button', { type: 'submit', class: 'primary', disabled: draft.isBusy }, draft.isBusy ? 'Saving…' : 'Save'),
+        draft.editor.error() && button('Save as it is', () => save(true), { class: 'danger', disabled: draft.isBusy }),
         button('Cancel', discard),
         h(
           'span',
@@ -268,7 +264,7 @@ export function keyPanel(key, onChanged) {
 
   value.reload();
   return {
-    isUnsaved: () => draft !== null,
+    isUnsaved: () => Boolean(draft?.editor.isChanged()),
     close() {
       value.close();
       history?.close();

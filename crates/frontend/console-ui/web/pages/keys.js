@@ -5,6 +5,7 @@ import * as cluster from '../cluster.js';
 import { h, redraw } from '../dom.js';
 import { plural } from '../format.js';
 import { search } from '../search.js';
+import { change, SEPARATORS, settings } from '../settings.js';
 import { button, bytesText, empty, failureView, icon, iconButton } from '../ui.js';
 import { keyTree } from '../tree.js';
 import { keyPanel } from './key.js';
@@ -36,10 +37,6 @@ export const keysPage = {
       tree.reload(controller.signal).then(() => tree.selected && tree.reveal(tree.selected));
     }
     if (next === address) return;
-    if (panel?.isUnsaved() && !confirm('Discard the text that you have not saved?')) {
-      history.replaceState(null, '', `#/keys/${address}`);
-      return;
-    }
     panel?.close();
     address = next;
     const isPrefix = address === '' || address.endsWith(PREFIX_MARK);
@@ -52,6 +49,7 @@ export const keysPage = {
       : keyPanel(selected, onChanged);
     if (tree.top.isLoaded && tree.selected) tree.reveal(selected);
   },
+  isUnsaved: () => Boolean(panel?.isUnsaved()),
   close() {
     controller?.abort();
     controller = null;
@@ -98,9 +96,20 @@ function treeView() {
       { class: 'side-foot' },
       h('span', {}, plural(top.total, 'key')),
       top.isRestricted && h('span', { class: 'muted' }, 'Only those that you may read'),
+      separatorChoice(),
       button('Refresh', () => tree.reload(), { class: 'quiet' }),
     ),
   ];
+}
+
+function separatorChoice() {
+  const choose = (event) => {
+    change('separator', event.target.value);
+    tree.reload();
+  };
+  const options = SEPARATORS.map((value) => h('option', { value }, value));
+  const select = h('select', { class: 'mono', value: settings.separator, onchange: choose }, options);
+  return h('label', { class: 'check' }, 'Separator', select);
 }
 
 function searchForm() {

@@ -2,18 +2,34 @@
 
 import { chart } from '../chart.js';
 import * as cluster from '../cluster.js';
-import { h } from '../dom.js';
+import { h, redraw } from '../dom.js';
 import { bytes, count, duration, measured, percent } from '../format.js';
-import { badge, loaded, meter, table } from '../ui.js';
+import { clientsCard, stateCard } from '../state.js';
+import { badge, button, loaded, meter, table } from '../ui.js';
+import { eventTable } from './events.js';
+import { beginWithSpace } from './prefix.js';
 
 const RATES = [
   { name: 'Reads', kind: 'first', value: (sample) => sample.reads },
   { name: 'Writes', kind: 'second', value: (sample) => sample.writes },
+  { name: 'Errors', kind: 'errors', value: (sample) => sample.errors },
 ];
 const LATENCIES = [
   { name: 'Median', kind: 'first', value: (sample) => sample.p50 },
   { name: '99 %', kind: 'second', value: (sample) => sample.p99 },
 ];
+const MIB = 2 ** 20;
+const STORE = [{ name: 'Largest', kind: 'first', value: (sample) => sample.store / MIB }];
+const MEMORY = [{ name: 'Largest', kind: 'first', value: (sample) => sample.memory / MIB }];
+const SPANS = [
+  ['5 minutes', 5 * 60_000],
+  ['1 hour', 60 * 60_000],
+];
+const EVENTS_SHOWN = 5;
+// Columns of the members that the status in etcd's API fills.
+const BASIC_COLUMNS = 5;
+
+let spanMax = SPANS[1][1];
 
 export const overviewPage = {
   open() {},
@@ -28,8 +44,16 @@ function overview(data) {
   const leader = members.find((member) => member.id === data.leader);
   const voters = members.filter((member) => !member.is_learner);
   const running = voters.filter((member) => member.status);
+  const samples = cluster.samples(spanMax);
+  const marks = cluster.events().flatMap((event) => (event.is_warning ? [Number(event.time_ms)] : []));
+  const lines = (title, series, format) => chart(title, samples, series, format, { spanMax, marks });
+  const mebibytes = (value) => bytes(value * MIB);
+  const versions = [...new Set(members.flatMap(({ status }) => status?.quorate_version ?? []))];
+  const api = `API ${data.cluster_version || 'undecided'}`;
+  const hasService = !cluster.hasNoService();
+  const known = (number) => (Number(number) < 0 ? 'unknown' : count(number));
   return [
-    h('h1', {}, 'Overview'),
+    h('div', { class: 'page-head' }, h('h1', {}, 'Overview'), hasService && spanChoice()),
     (data.problems ?? []).length > 0
       ? h(
           'section',
@@ -47,29 +71,53 @@ function overview(data) {
       'dl',
       { class: 'figures card' },
       figure('Leader', leader?.name ?? 'none'),
-      figure('Voters running', `${running.length} of ${voters.length}`),
-      figure('Keys', count(data.keys)),
+      figure('Voters running', `${running.length} of ${voters.length}`, voters.some((member) => member.runs_etcd) && 'etcd not counted'),
+      figure('Keys', known(data.keys)),
       figure('Revision', count(data.header?.revision)),
-      figure('Leases', count(data.leases)),
-      figure('Version', data.cluster_version || 'undecided'),
+      figure('Leases', known(data.leases)),
+      versions.length > 0 ? figure('Version', versions.join(', '), api) : figure('Version', api),
     ),
-    h(
-      'div',
-      { class: 'charts' },
-      chart('Requests per second', cluster.samples, RATES, measured),
-      chart('Latency in milliseconds', cluster.samples, LATENCIES, (value) => `${measured(value)} ms`),
-    ),
+    hasService
+      ? h(
+          'div',
+          { class: 'charts' },
+          lines('Requests per second', RATES, measured),
+          lines('Latency of successful requests, in milliseconds', LATENCIES, (value) => `${measured(value)} ms`),
+        )
+      : h('p', { class: 'muted' }, 'Load, events, disks and backups are not checked: they need the console service.'),
     h(
       'section',
       { class: 'card' },
       h('h2', {}, 'Members'),
-      table('Members', columns(data), members, (member) => member.id),
+      table('Members', columns(data).slice(0, hasService ? undefined : BASIC_COLUMNS), members, (member) => member.id),
     ),
+    hasService && [
+      h('div', { class: 'columns' }, stateCard(members, Number(data.time_ms)), clientsCard(members, data.auth_enabled)),
+      h(
+        'section',
+        { class: 'card' },
+        h('div', { class: 'page-head' }, h('h2', {}, 'Latest events'), h('a', { href: '#/events' }, 'All events')),
+        eventTable(cluster.events().slice(-EVENTS_SHOWN), data),
+      ),
+      h('div', { class: 'charts' }, lines('Store in MiB', STORE, mebibytes), lines('Memory in MiB', MEMORY, mebibytes)),
+      h('p', {}, h('a', { href: '#/keys/', onclick: beginWithSpace }, 'Which prefixes take the space?')),
+    ],
   ];
 }
 
-function figure(name, value) {
-  return h('div', {}, h('dt', {}, name), h('dd', {}, value));
+function spanChoice() {
+  const choice = ([label, span]) => {
+    const choose = () => {
+      spanMax = span;
+      redraw();
+    };
+    return button(label, choose, { 'aria-pressed': span === spanMax });
+  };
+  return h('div', { class: 'choice', role: 'group', 'aria-label': 'Period of the charts' }, SPANS.map(choice));
+}
+
+function figure(name, value, note) {
+  return h('div', {}, h('dt', {}, name), h('dd', {}, value, note && h('span', { class: 'note' }, ` ${note}`)));
 }
 
 function problem({ severity, member, description, advice }, members) {
@@ -103,10 +151,17 @@ function columns(data) {
         ' ',
         member.id === data.leader && badge('Leader', 'accent'),
         member.is_learner && badge('Learner'),
-        !member.status && badge('No response', 'critical'),
+        !member.status && (member.runs_etcd ? badge('Runs etcd') : badge('No response', 'critical')),
       ],
     },
-    { title: 'Version', cell: known((status) => status.version) },
+    {
+      title: 'Addresses',
+      cell: (member) => [
+        h('div', { class: 'mono' }, (member.client_urls ?? []).join(' ')),
+        h('div', { class: 'mono muted', title: 'Peer URLs' }, (member.peer_urls ?? []).join(' ')),
+      ],
+    },
+    { title: 'Version', cell: known((status) => status.quorate_version || `API ${status.version}`) },
     { title: 'Lag', isNumber: true, cell: known((status) => count(status.lag)) },
     {
       title: 'Store',
@@ -114,11 +169,15 @@ function columns(data) {
       cell: known((status) => share(status.db_bytes, status.db_quota_bytes, 'Part of the quota')),
     },
     {
-      title: 'Disk free',
+      title: 'Disk used',
       isNumber: true,
       cell: known(({ disk_free_bytes: free, disk_total_bytes: total }) =>
         Number(total) > 0
-          ? [bytes(free), meter(total - (free ?? 0), Number(total), `Disk used, ${percent(free, total)} free`)]
+          ? [
+              percent(total - (free ?? 0), total),
+              h('span', { class: 'muted' }, `, ${bytes(free)} free`),
+              meter(total - (free ?? 0), Number(total), 'Disk used'),
+            ]
           : '–',
       ),
     },

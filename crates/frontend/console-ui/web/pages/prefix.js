@@ -6,24 +6,35 @@ import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { bytes, count, plural } from '../format.js';
 import * as session from '../session.js';
+import { spaceList } from '../space.js';
 import { deletion, exportKeys, importing } from '../transfer.js';
 import { announce, badge, button, bytesText, dialog, empty, field, keyLink, tabs } from '../ui.js';
 import { watch } from '../watch.js';
 
 const EVENTS_MAX = 500;
 
+/** The first tab of the next panel. The search for what takes the space goes from prefix to prefix. */
+let lastTab = 'changes';
+
+/** Makes the next panel begin with the space. */
+export function beginWithSpace() {
+  lastTab = 'space';
+}
+
 /** Returns the panel of a prefix. `revision()` returns the latest revision, and `onChanged` is called after changes. */
 export function prefixPanel(prefix, { revision, onChanged }) {
-  let tab = 'changes';
+  let tab = lastTab;
   let list = null;
   let compared = null;
   let live = null;
+  let space = null;
   let open = null;
   let from = '';
   let to = '';
 
   function select(next) {
     tab = next;
+    lastTab = next === 'space' ? next : 'changes';
     if (tab === 'live') live ??= liveChanges(prefix, revision());
     redraw();
   }
@@ -38,6 +49,11 @@ export function prefixPanel(prefix, { revision, onChanged }) {
       },
     );
     return list.view();
+  }
+
+  function spaceTab() {
+    space ??= spaceList(prefix);
+    return space.view();
   }
 
   function compareTab() {
@@ -106,16 +122,19 @@ export function prefixPanel(prefix, { revision, onChanged }) {
       onChanged();
       list?.close();
       list = null;
+      space?.close();
+      space = null;
     }
     redraw();
   }
 
   return {
-    isUnsaved: () => false,
+    isUnsaved: () => Boolean(open?.isUnsaved?.()),
     close() {
       list?.close();
       compared?.close();
       live?.close();
+      space?.close();
     },
     view: () => [
       h(
@@ -147,12 +166,13 @@ export function prefixPanel(prefix, { revision, onChanged }) {
         'Prefix',
         [
           ['changes', 'Changes'],
+          ['space', 'Space'],
           ['live', 'Live'],
           ['compare', 'Compare revisions'],
         ],
         tab,
         select,
-        { changes: changesTab, live: () => live.view(), compare: compareTab }[tab](),
+        { changes: changesTab, space: spaceTab, live: () => live.view(), compare: compareTab }[tab](),
       ),
       open?.view(),
     ],
@@ -209,6 +229,7 @@ function liveChanges(prefix, revision) {
 /** Returns the dialog that creates a key. */
 function newKey(prefix, close) {
   let error = null;
+  let hasValue = false;
   const submit = async (event) => {
     event.preventDefault();
     const { key, value } = event.currentTarget.elements;
@@ -228,13 +249,18 @@ function newKey(prefix, close) {
     redraw();
   };
   return {
+    isUnsaved: () => hasValue,
     view: () =>
       dialog(
         'New key',
         () => close(false),
         h(
           'form',
-          { class: 'login', onsubmit: submit },
+          {
+            class: 'login',
+            onsubmit: submit,
+            oninput: (event) => (hasValue = event.currentTarget.elements.value.value !== ''),
+          },
           field(
             'Key',
             h('input', {

@@ -2,32 +2,15 @@
 
 use crate::call::response_body::ResponseBody;
 use crate::http_message::{body, method_not_allowed, not_found, text};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 
 const PATH: &str = "/console";
 
-/// Headers of all pages. Even if a page had a fault that let a key or value insert markup, the browser would run no script
-/// that is not a file of this server, and send no data to another one.
-const SECURITY: [(HeaderName, &str); 6] = [
-    (
-        header::CONTENT_SECURITY_POLICY,
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-         base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
-    ),
-    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    // For browsers without `frame-ancestors`.
-    (header::X_FRAME_OPTIONS, "DENY"),
-    // Addresses of pages contain keys.
-    (header::REFERRER_POLICY, "no-referrer"),
-    (
-        HeaderName::from_static("cross-origin-opener-policy"),
-        "same-origin",
-    ),
-    (
-        HeaderName::from_static("cross-origin-resource-policy"),
-        "same-origin",
-    ),
-];
+/// Returns whether a browser asks for the top page, which leads to the console. Other clients get etcd's 404.
+pub(super) fn is_browser_at_root(path: &str, headers: &HeaderMap) -> bool {
+    let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    path == "/" && accepted.is_some_and(|accepted| accepted.contains("text/html"))
+}
 
 /// Returns whether the path belongs to the console.
 pub(super) fn is_console_path(path: &str) -> bool {
@@ -51,7 +34,12 @@ pub(super) fn handle(
     }
     let Some(path) = path.strip_prefix(PATH).and_then(|path| path.strip_prefix('/')) else {
         // Relative, so that it is correct behind a proxy that serves the member under another path.
-        let mut response = text(StatusCode::PERMANENT_REDIRECT, "");
+        let status = match path {
+            // Browsers keep a permanent one, also when another program has the port later.
+            "/" => StatusCode::TEMPORARY_REDIRECT,
+            _ => StatusCode::PERMANENT_REDIRECT,
+        };
+        let mut response = text(status, "");
         let location = HeaderValue::from_static("console/");
         response.headers_mut().insert(header::LOCATION, location);
         return response;
@@ -72,7 +60,9 @@ pub(super) fn handle(
     let headers = response.headers_mut();
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(caching));
     headers.extend(tag.map(|tag| (header::ETAG, tag)));
-    headers.extend(SECURITY.map(|(name, value)| (name, HeaderValue::from_static(value))));
+    for (name, value) in console_ui::SECURITY_HEADERS {
+        headers.insert(*name, HeaderValue::from_static(value));
+    }
     response
 }
 
@@ -116,6 +106,16 @@ mod tests {
         let known = HeaderMap::from_iter([(header::IF_NONE_MATCH, first.headers()[header::ETAG].clone())]);
         let again = handle(&Method::GET, "/console/", &known, true);
         assert_eq!(again.status(), StatusCode::NOT_MODIFIED);
+    }
+
+    #[test]
+    fn browsers_are_led_from_the_top_to_the_console() {
+        let accepts = |kind| HeaderMap::from_iter([(header::ACCEPT, HeaderValue::from_static(kind))]);
+        assert!(is_browser_at_root("/", &accepts("text/html,*/*;q=0.8")));
+        assert!(
+            !is_browser_at_root("/", &accepts("*/*")) && !is_browser_at_root("/x", &accepts("text/html"))
+        );
+        assert_eq!(get("/").headers()[header::LOCATION], "console/");
     }
 
     #[test]

@@ -1,0 +1,83 @@
+// Reads the file of an import, and rejects what would write other data than the user means.
+
+import { decode, fromBase64, toBase64 } from './bytes.js';
+import { count } from './format.js';
+import { jsonError, place } from './jsoncheck.js';
+
+const KEYS_MAX = 100_000;
+const FORMAT = 'The file must have the format of an export, or of "quoratectl get --prefix -w json".';
+
+/** @typedef {{ key: string, value: string }} Entry Both are in base64. */
+
+/**
+ * Returns the text of a file without its byte order mark. PowerShell writes redirected output as UTF-16.
+ * @param {Uint8Array} bytes
+ * @returns {string}
+ */
+export function fileText(bytes) {
+  const mark = (bytes[0] << 8) | bytes[1];
+  return new TextDecoder({ 0xfffe: 'utf-16le', 0xfeff: 'utf-16be' }[mark] ?? 'utf-8').decode(bytes);
+}
+
+/**
+ * Returns the keys and values of a file. Throws an error that names the position of the first fault.
+ * @param {string} text
+ * @returns {Entry[]}
+ */
+export function parseImport(text) {
+  const syntax = jsonError(text);
+  if (syntax) throw new Error(`This is not JSON: ${syntax}. ${FORMAT}`);
+  const kvs = JSON.parse(text)?.kvs;
+  if (!Array.isArray(kvs)) throw new Error(`The list "kvs" is missing. ${FORMAT}`);
+  if (kvs.length > KEYS_MAX) throw new Error(`The file has more than ${count(KEYS_MAX)} keys.`);
+  /** @type {Map<string, number>} */
+  const numbers = new Map();
+  const entries = kvs.map((kv, i) => {
+    const earlier = numbers.get(kv?.key);
+    const fault = faultOf(kv) ?? (earlier && `it has the same key as entry ${earlier}`);
+    if (fault) {
+      const quoted = typeof kv?.key === 'string' ? JSON.stringify(kv.key) : '';
+      const offset = quoted ? (earlier ? text.lastIndexOf(quoted) : text.indexOf(quoted)) : -1;
+      throw new Error(`Entry ${i + 1}${offset < 0 ? '' : ` (${place(text, offset)})`} is wrong: ${fault}. ${FORMAT}`);
+    }
+    numbers.set(kv.key, i + 1);
+    return { key: kv.key, value: kv.value ?? '' };
+  });
+  // The tools leave out empty values, so only the whole file tells a missing value from an empty one.
+  if (kvs.length > 0 && kvs.every((kv) => typeof kv.value !== 'string')) {
+    throw new Error(
+      'No entry has a value, as after "get --keys-only". An import would empty all these keys. If you want that, ' +
+        'add "value": "" to an entry.',
+    );
+  }
+  return entries;
+}
+
+/**
+ * @param {{ key?: unknown, value?: unknown, mod_revision?: unknown } | null} kv
+ * @returns {string | null}
+ */
+function faultOf(kv) {
+  if (typeof kv?.key !== 'string' || kv.key === '') return 'it has no "key"';
+  const shown = JSON.stringify(kv.key.slice(0, 60));
+  if (!isBase64(kv.key)) return `its key ${shown} is not base64`;
+  // A word such as "test" is valid base64 too. Only the files of the tools have revisions.
+  if (!kv.mod_revision && /\p{Cc}/u.test(decode(kv.key) ?? '\0')) {
+    return `its key ${shown} looks like plain text, and must be base64 (a binary key needs a "mod_revision")`;
+  }
+  const value = kv.value ?? '';
+  return typeof value === 'string' && isBase64(value) ? null : 'its value is not base64';
+}
+
+/**
+ * Returns whether the text is exactly what an encoder writes. Browsers also decode words such as "foo".
+ * @param {string} text
+ * @returns {boolean}
+ */
+function isBase64(text) {
+  try {
+    return toBase64(fromBase64(text)) === text;
+  } catch {
+    return false;
+  }
+}
