@@ -74,6 +74,9 @@ async fn route(connection: &Connection, request: Request<ClientBody>) -> Respons
         _ if shared.options.console.enabled && console::is_console_path(path) => {
             console::handle(request.method(), path, request.headers(), shared.options.json)
         }
+        _ if shared.options.console.enabled && console::is_browser_at_root(path, request.headers()) => {
+            console::handle(request.method(), path, request.headers(), shared.options.json)
+        }
         _ if discovery::is_discovery_path(path) => discovery::handle(connection, request).await,
         _ if shared.options.json && path.starts_with("/v3/") && json::socket::is_upgrade(&request) => {
             json::socket::handle(connection, request).await
