@@ -1,15 +1,15 @@
 //! The grammar of the command line, and environment variables for global flags.
 
 use crate::command::{
-    alarm, auth, check, compact, completion, defrag, delete, diff, downgrade, elect, endpoint, get, history,
-    lease, lock, make_mirror, member, migrate, move_leader, put, role, search, snapshot, top, tree, txn,
-    user, watch,
+    alarm, auth, check, compact, completion, defrag, delete, diff, downgrade, elect, endpoint, events, get,
+    history, lease, lock, make_mirror, member, migrate, move_leader, put, role, search, snapshot, top, tree,
+    txn, user, watch,
 };
 use crate::completion::words;
 use crate::exit::{Failure, Result};
 use crate::help::{COMMON, GROUPS, documented};
 use crate::manual;
-use crate::{go, grammar, log, ui};
+use crate::{go, grammar, log, ui, web};
 use clap::parser::ValueSource;
 use clap::{ArgAction, ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueHint};
 use std::ffi::OsString;
@@ -213,6 +213,10 @@ pub enum Command {
     Diff(diff::Flags),
     /// Show the load and the problems of the cluster
     Top(top::Flags),
+    /// Show elections, alarms and other events of the cluster
+    Events(events::Flags),
+    /// Serve the web console on this machine, with your certificates and login
+    Console(web::Flags),
     /// Explore the cluster on the whole terminal
     Ui(ui::Flags),
     /// Test the performance of the cluster

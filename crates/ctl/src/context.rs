@@ -148,6 +148,16 @@ impl Context {
             .collect())
     }
 
+    /// Returns the options for further connections.
+    pub fn options(&self) -> Options {
+        self.options.clone()
+    }
+
+    /// Returns the name that `--user` gives.
+    pub fn user(&self) -> Option<&str> {
+        self.options.credentials.as_ref().map(|(name, _)| &**name)
+    }
+
     /// Prints a response.
     pub fn print(&self, report: Report) -> Result {
         write_out(&self.printer.render(&report)?)

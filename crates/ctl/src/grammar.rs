@@ -52,6 +52,41 @@ pub fn is_help(error: &clap::Error) -> bool {
     )
 }
 
+/// Returns the arguments with the unknown command of `error` in lower case, if that is a command. Tutorials type `GET`.
+pub(crate) fn with_lowercase_command(
+    args: &[OsString],
+    error: &clap::Error,
+    grammar: &clap::Command,
+) -> Option<Vec<OsString>> {
+    let unknown = |error: &clap::Error| error.get(ContextKind::InvalidSubcommand).map(ToString::to_string);
+    let typed = unknown(error).filter(|typed| *typed != typed.to_ascii_lowercase())?;
+    // The same word can also be the value of a flag, or a key.
+    let positions = (1..args.len()).filter(|at| args[*at] == *typed);
+    let mut changed = positions.map(|at| {
+        let mut changed = args.to_vec();
+        changed[at].make_ascii_lowercase();
+        changed
+    });
+    changed.find(|changed| {
+        let error = grammar.clone().try_get_matches_from(changed).err();
+        let still_unknown = error.as_ref().and_then(unknown);
+        !still_unknown.is_some_and(|word| word.eq_ignore_ascii_case(&typed))
+    })
+}
+
+/// Words of etcd's older tools and of other stores, and the command that does the same.
+const SYNONYMS: &[(&[&str], &str)] = &[
+    (&["set", "mk", "update", "write"], "put"),
+    (&["delete", "rm", "rmdir", "remove"], "del"),
+    (&["ls", "list", "keys"], "tree"),
+    (&["read"], "get"),
+    (&["delete", "del", "rm"], "remove"),
+    (&["remove", "rm"], "delete"),
+    (&["ls"], "list"),
+    (&["ttl"], "timetolive"),
+    (&["cluster-health", "health", "status"], "endpoint"),
+];
+
 /// Converts a parse error to cobra's message, with a suggestion for a mistyped command or flag. Prints the help if the
 /// error is a request for it.
 pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
@@ -97,8 +132,15 @@ pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
         _ => error.kind().to_string(),
     };
     let command = command_name(&context(ContextKind::Usage)).unwrap_or_else(|| name.to_owned());
+    let typed = context(ContextKind::InvalidSubcommand).to_ascii_lowercase();
+    if command.ends_with("ctl snapshot") && matches!(&*typed, "restore" | "status") {
+        let tool = name.replace("ctl", "utl");
+        return Failure::error(format!(
+            "{message}\nThis command works on files and belongs to another program: run '{tool} snapshot {typed}'."
+        ));
+    }
     let suggested = match error.kind() {
-        ErrorKind::InvalidSubcommand => similar(grammar, &command, &context(ContextKind::InvalidSubcommand)),
+        ErrorKind::InvalidSubcommand => similar(grammar, &command, &typed),
         _ => match error.get(ContextKind::SuggestedArg) {
             Some(ContextValue::String(argument)) => Some(flag(argument).to_owned()),
             _ => None,
@@ -108,13 +150,17 @@ pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
     Failure::error(format!("{message}\n{suggested}Run '{command} --help' for usage."))
 }
 
-/// Returns the subcommand of `path` whose name is most similar to `typed`, with at most two typing errors. clap's own
-/// suggestions miss swapped letters in short names.
+/// Returns the subcommand of `path` that is a synonym of `typed`, or else the most similar one with at most two typing
+/// errors. clap's own suggestions miss swapped letters in short names.
 fn similar(grammar: &clap::Command, path: &str, typed: &str) -> Option<String> {
     let parents = path.split(' ').skip(1);
     let parent = parents.fold(grammar, |parent, name| {
         parent.find_subcommand(name).unwrap_or(parent)
     });
+    let mut synonyms = SYNONYMS.iter().filter(|(words, _)| words.contains(&typed));
+    if let Some((_, name)) = synonyms.find(|(_, name)| parent.find_subcommand(name).is_some()) {
+        return Some((*name).to_owned());
+    }
     let errors = |name: &str| strsim::damerau_levenshtein(name, typed);
     let names = parent.get_subcommands().map(clap::Command::get_name);
     let nearest = names.min_by_key(|name| errors(name))?;

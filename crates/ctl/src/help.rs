@@ -2,12 +2,12 @@
 
 use crate::cli::{Cli, program_name};
 use crate::command::{
-    alarm, auth, check, compact, completion, defrag, delete, diff, downgrade, elect, endpoint, get, history,
-    lease, lock, make_mirror, member, migrate, move_leader, put, role, search, snapshot, top, tree, txn,
-    user, watch,
+    alarm, auth, check, compact, completion, defrag, delete, diff, downgrade, elect, endpoint, events, get,
+    history, lease, lock, make_mirror, member, migrate, move_leader, put, role, search, snapshot, top, tree,
+    txn, user, watch,
 };
 use crate::manual::{self, Group, Page};
-use crate::ui;
+use crate::{ui, web};
 use clap::CommandFactory;
 
 /// Commands in the overview.
@@ -16,12 +16,16 @@ pub const GROUPS: &[Group] = &[
         "Keys and values:",
         &["get", "put", "del", "txn", "watch", "compaction"],
     ),
-    ("Exploration:", &["ui", "tree", "search", "history", "diff"]),
+    (
+        "Exploration:",
+        &["console", "ui", "tree", "search", "history", "diff"],
+    ),
     ("Leases, locks and elections:", &["lease", "lock", "elect"]),
     (
         "Cluster maintenance:",
         &[
             "top",
+            "events",
             "endpoint",
             "member",
             "move-leader",
@@ -95,6 +99,7 @@ pub fn pages() -> Vec<Page> {
         downgrade::PAGES,
         elect::PAGES,
         endpoint::PAGES,
+        events::PAGES,
         get::PAGES,
         history::PAGES,
         lease::PAGES,
@@ -113,6 +118,7 @@ pub fn pages() -> Vec<Page> {
         ui::PAGES,
         user::PAGES,
         watch::PAGES,
+        web::PAGES,
     ]
     .concat()
 }

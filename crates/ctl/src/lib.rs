@@ -3,6 +3,7 @@
 //! Does not depend on the server. Pure functions of the responses ([`mod@print`]) make the output, so that tests of its
 //! format need no server.
 
+mod advice;
 mod cli;
 mod command;
 pub mod completion;
@@ -16,6 +17,7 @@ pub mod manual;
 pub mod print;
 pub mod progress;
 pub mod ui;
+mod web;
 
 pub use command::completion::{PAGES as COMPLETION_PAGES, print_script};
 pub use command::{txn, watch_args};

@@ -186,9 +186,15 @@ pub fn parse(
     groups: &[Group],
     common: &[&str],
 ) -> Result<ArgMatches> {
-    let error = match grammar.clone().try_get_matches_from(args) {
-        Ok(matches) => return Ok(matches),
-        Err(error) => error,
+    let mut args = args.to_vec();
+    let error = loop {
+        match grammar.clone().try_get_matches_from(&args) {
+            Ok(matches) => return Ok(matches),
+            Err(error) => match grammar::with_lowercase_command(&args, &error, &grammar) {
+                Some(lowercase) => args = lowercase,
+                None => break error,
+            },
+        }
     };
     if !grammar::is_help(&error) {
         return Err(grammar::parse_failure(&error, &grammar));

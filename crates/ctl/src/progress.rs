@@ -1,8 +1,13 @@
 //! Progress bar on standard error, for long commands.
 
+use crate::go;
 use std::io::{IsTerminal, Write};
+use std::time::Duration;
+use tokio::time::Instant;
 
 const WIDTH: usize = 40;
+/// Time before the first line, and between two lines.
+const INTERVAL: Duration = Duration::from_millis(200);
 
 /// Returns whether standard error is a terminal. Scripts and log files get no bars.
 pub fn is_visible() -> bool {
@@ -24,6 +29,40 @@ pub fn clear() {
 pub fn bar(percent: u64) -> String {
     let full = WIDTH * percent.min(100) as usize / 100;
     "█".repeat(full) + &"·".repeat(WIDTH - full)
+}
+
+/// Returns the line for a transfer.
+pub(crate) fn transfer(bytes: u64, total: u64) -> String {
+    let percent = bytes.saturating_mul(100) / total.max(1);
+    format!(
+        "{} {percent:>3} %  {} of {}",
+        bar(percent),
+        go::bytes(bytes),
+        go::bytes(total)
+    )
+}
+
+/// Waits for `work`. On a terminal, shows meanwhile what `line` returns for the elapsed time.
+pub(crate) async fn during<T>(work: impl Future<Output = T>, line: impl Fn(Duration) -> String) -> T {
+    /// Also clears the line if the work is cancelled.
+    struct Shown;
+    impl Drop for Shown {
+        fn drop(&mut self) {
+            clear();
+        }
+    }
+    if !is_visible() {
+        return work.await;
+    }
+    let (begin, mut shown) = (Instant::now(), None);
+    let mut work = std::pin::pin!(work);
+    loop {
+        if let Ok(result) = tokio::time::timeout(INTERVAL, &mut work).await {
+            return result;
+        }
+        shown.get_or_insert_with(|| Shown);
+        draw(&line(begin.elapsed()));
+    }
 }
 
 #[cfg(test)]

@@ -4,8 +4,10 @@ use crate::context::{Context, print_line, reason};
 use crate::exit::{Failure, Result};
 use crate::go::format_duration;
 use crate::manual::Page;
+use crate::progress;
 use clap::Args;
 use client::pb::etcdserverpb::DefragmentRequest;
+use std::time::Duration;
 use tokio::time::Instant;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -28,10 +30,16 @@ pub struct Flags {
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
     let mut failed = false;
-    for endpoint in context.endpoints(flags.cluster).await? {
+    let endpoints = context.endpoints(flags.cluster).await?;
+    for (number, endpoint) in (1..).zip(&endpoints) {
+        // A member does not report how far it is.
+        let line = |elapsed: Duration| {
+            let (all, seconds) = (endpoints.len(), elapsed.as_secs());
+            format!("Defragmenting {endpoint} ({number} of {all}): {seconds} s")
+        };
         let begin = Instant::now();
-        let result = match context.client_at(&endpoint).await? {
-            Ok(client) => client.defragment(DefragmentRequest {}).await,
+        let result = match context.client_at(endpoint).await? {
+            Ok(client) => progress::during(client.defragment(DefragmentRequest {}), line).await,
             Err(error) => Err(error),
         };
         let took = format_duration(begin.elapsed());

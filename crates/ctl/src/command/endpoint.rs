@@ -1,6 +1,7 @@
 //! `endpoint`: requests to individual members.
 
 use super::alarm;
+use crate::advice;
 use crate::context::{Context, reason};
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
@@ -92,14 +93,18 @@ async fn health(context: &Context, endpoints: Vec<String>) -> Result {
         for health in unhealthy.clone() {
             eprintln!(
                 "{} is unhealthy: failed to commit proposal: {}",
-                health.endpoint, health.error
+                health.endpoint,
+                advice::without_transport_errors(&health.error)
             );
         }
     }
-    match unhealthy.count() {
-        0 => Ok(()),
-        _ => Err(Failure::error("unhealthy cluster")),
-    }
+    let Some(first) = unhealthy.clone().next() else {
+        return Ok(());
+    };
+    Err(Failure::error(match advice::find(context, &first.error).await {
+        Some(advice) => format!("unhealthy cluster\n{advice}"),
+        None => "unhealthy cluster".to_owned(),
+    }))
 }
 
 /// Reads a key, which needs a quorum, and lists alarms.
@@ -160,6 +165,9 @@ async fn status(context: &Context, endpoints: Vec<String>) -> Result {
                     "Failed to get the status of endpoint {endpoint} ({})",
                     reason(&error)
                 );
+                if let Some(advice) = advice::of_endpoint(&error) {
+                    eprintln!("{advice}");
+                }
                 failed = true;
             }
         }

@@ -4,11 +4,12 @@ use super::{console, single, to_bytes};
 use crate::context::Context;
 use crate::exit::Result;
 use crate::manual::Page;
-use crate::print::console::history_change;
+use crate::print::console::timed_change;
 use clap::Args;
 use client::pb::quorate::console::v1::{HistoryRequest, HistoryResponse};
 use futures::StreamExt;
 use std::ffi::OsString;
+use std::io::IsTerminal;
 
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -35,6 +36,9 @@ pub struct Flags {
     /// Leave out the values
     #[arg(long)]
     keys_only: bool,
+    /// Show approximate times, also if the output is not a terminal
+    #[arg(long)]
+    times: bool,
     /// Oldest revision to show
     #[arg(value_name = "REVISION", long, default_value_t = 0)]
     min_rev: i64,
@@ -70,6 +74,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         while let Some(response) = responses.next().await {
             let response = response.map_err(|status| console::failure(status.into()))?;
             whole.changes.extend(response.changes);
+            whole.times.extend(response.times);
             (whole.header, whole.cursor) = (response.header, response.cursor);
             whole.compact_revision = response.compact_revision;
             whole.restricted |= response.restricted;
@@ -79,7 +84,13 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         }
     }
     console::print(context, "HistoryResponse", &whole, || {
-        whole.changes.iter().map(history_change).collect()
+        let has_times = flags.times || std::io::stdout().is_terminal();
+        let times = if has_times { &whole.times[..] } else { &[] };
+        whole
+            .changes
+            .iter()
+            .map(|change| timed_change(change, times))
+            .collect()
     })?;
     console::note(whole.restricted, !whole.cursor.is_empty());
     if whole.compact_revision > 0 && whole.cursor.is_empty() {

@@ -50,6 +50,8 @@ pub const PAGES: &[Page] = &[
     },
 ];
 
+const NOT_FOUND: &str = "etcdserver: requested lease not found";
+
 #[derive(Subcommand, Debug)]
 pub enum Command {
     /// Grant a lease
@@ -148,17 +150,23 @@ async fn keep_alive(context: &Context, id: i64, once: bool) -> Result {
     if once {
         let response = client.keep_alive_once(id).await.map_err(Failure::connection)?;
         if response.ttl <= 0 {
-            return Err(Failure::connection("etcdserver: requested lease not found"));
+            return Err(Failure::connection(NOT_FOUND));
         }
         return context.print(Report::KeepAlive(&response));
     }
     let mut renewals = client.keep_alive(id);
+    let mut was_renewed = false;
     while let Some(response) = renewals.next().await.map_err(Failure::connection)? {
+        was_renewed = true;
         context.print(Report::KeepAlive(&response))?;
     }
-    match context.printer.format {
-        Format::Simple => print_line(format!("lease {id:016x} expired or revoked.")),
-        _ => Ok(()),
+    if context.printer.format == Format::Simple {
+        print_line(format!("lease {id:016x} expired or revoked."))?;
+    }
+    // As in etcdctl, the end of a lease that existed is the normal end of the command.
+    match was_renewed {
+        true => Ok(()),
+        false => Err(Failure::connection(NOT_FOUND)),
     }
 }
 

@@ -14,6 +14,7 @@ pub mod diff;
 pub mod downgrade;
 pub mod elect;
 pub mod endpoint;
+pub mod events;
 pub mod get;
 pub mod history;
 pub mod lease;
@@ -38,7 +39,7 @@ use crate::cli::{Command, Invocation};
 use crate::context::{Context, print_line};
 use crate::exit::{Failure, Result};
 use crate::help::documented;
-use crate::{manual, ui};
+use crate::{advice, manual, ui, web};
 use bytes::Bytes;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
@@ -52,35 +53,44 @@ pub async fn run(invocation: Invocation) -> Result {
         _ => {}
     }
     let (context, command) = Context::new(invocation).await?;
+    match run_with(&context, command).await {
+        Ok(()) => Ok(()),
+        Err(failure) => Err(advice::explain(&context, failure).await),
+    }
+}
+
+async fn run_with(context: &Context, command: Command) -> Result {
     match command {
-        Command::Get(flags) => get::run(&context, flags).await,
-        Command::Put(flags) => put::run(&context, flags).await,
-        Command::Del(flags) => delete::run(&context, flags).await,
-        Command::Txn(flags) => txn::run(&context, flags).await,
-        Command::Compaction(flags) => compact::run(&context, flags).await,
-        Command::Watch(flags) => watch::run(&context, flags).await,
-        Command::Lease(command) => lease::run(&context, command).await,
-        Command::Alarm(command) => alarm::run(&context, command).await,
-        Command::Defrag(flags) => defrag::run(&context, flags).await,
-        Command::Endpoint(flags) => endpoint::run(&context, flags).await,
-        Command::MoveLeader(flags) => move_leader::run(&context, flags).await,
-        Command::Member(command) => member::run(&context, command).await,
-        Command::Snapshot(command) => snapshot::run(&context, command).await,
-        Command::Downgrade(command) => downgrade::run(&context, command).await,
-        Command::Lock(flags) => lock::run(&context, flags).await,
-        Command::Elect(flags) => elect::run(&context, flags).await,
-        Command::Auth(command) => auth::run(&context, command).await,
-        Command::User(command) => user::run(&context, command).await,
-        Command::Role(command) => role::run(&context, command).await,
-        Command::MakeMirror(flags) => make_mirror::run(&context, flags).await,
-        Command::Migrate(command) => migrate::run(&context, command).await,
-        Command::Check(command) => check::run(&context, command).await,
-        Command::Tree(flags) => tree::run(&context, flags).await,
-        Command::Search(flags) => search::run(&context, flags).await,
-        Command::History(flags) => history::run(&context, flags).await,
-        Command::Diff(flags) => diff::run(&context, flags).await,
-        Command::Top(flags) => top::run(&context, flags).await,
-        Command::Ui(flags) => ui::run(&context, flags).await,
+        Command::Get(flags) => get::run(context, flags).await,
+        Command::Put(flags) => put::run(context, flags).await,
+        Command::Del(flags) => delete::run(context, flags).await,
+        Command::Txn(flags) => txn::run(context, flags).await,
+        Command::Compaction(flags) => compact::run(context, flags).await,
+        Command::Watch(flags) => watch::run(context, flags).await,
+        Command::Lease(command) => lease::run(context, command).await,
+        Command::Alarm(command) => alarm::run(context, command).await,
+        Command::Defrag(flags) => defrag::run(context, flags).await,
+        Command::Endpoint(flags) => endpoint::run(context, flags).await,
+        Command::MoveLeader(flags) => move_leader::run(context, flags).await,
+        Command::Member(command) => member::run(context, command).await,
+        Command::Snapshot(command) => snapshot::run(context, command).await,
+        Command::Downgrade(command) => downgrade::run(context, command).await,
+        Command::Lock(flags) => lock::run(context, flags).await,
+        Command::Elect(flags) => elect::run(context, flags).await,
+        Command::Auth(command) => auth::run(context, command).await,
+        Command::User(command) => user::run(context, command).await,
+        Command::Role(command) => role::run(context, command).await,
+        Command::MakeMirror(flags) => make_mirror::run(context, flags).await,
+        Command::Migrate(command) => migrate::run(context, command).await,
+        Command::Check(command) => check::run(context, command).await,
+        Command::Tree(flags) => tree::run(context, flags).await,
+        Command::Search(flags) => search::run(context, flags).await,
+        Command::History(flags) => history::run(context, flags).await,
+        Command::Diff(flags) => diff::run(context, flags).await,
+        Command::Top(flags) => top::run(context, flags).await,
+        Command::Events(flags) => events::run(context, flags).await,
+        Command::Console(flags) => web::run(context, flags).await,
+        Command::Ui(flags) => ui::run(context, flags).await,
         Command::Version | Command::Completion(_) | Command::Options => Ok(()),
     }
 }

@@ -4,14 +4,16 @@ use super::single;
 use crate::context::{Context, print_line};
 use crate::exit::{Failure, Result};
 use crate::go::{bytes, format_duration, io_error};
-use crate::log;
 use crate::manual::Page;
+use crate::{log, progress};
 use clap::Subcommand;
 use futures::StreamExt;
+use std::cell::Cell;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::time::Duration;
 use tokio::time::Instant;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -78,26 +80,33 @@ async fn save(context: &Context, path: &str, part: &str) -> Result<String, Strin
         .map_err(|error| format!("could not open {part} (open {part}: {})", io_error(&error)))?;
     log("info", "created temporary db file", &[("path", part)]);
     let begin = Instant::now();
-    let mut stream = client
-        .with_timeout(None)
-        .snapshot()
-        .await
-        .map_err(|error| error.to_string())?;
+    let client = client.with_timeout(None);
+    let preparing = |elapsed: Duration| format!("The member prepares the snapshot: {} s", elapsed.as_secs());
+    let stream = progress::during(client.snapshot(), preparing).await;
+    let mut stream = stream.map_err(|error| error.to_string())?;
     log("info", "fetching snapshot", &[("endpoint", endpoint)]);
-    let mut size = 0;
+    // Received bytes, and all bytes.
+    let sizes = Cell::new((0, 0));
     let mut version = String::new();
-    while let Some(piece) = stream.next().await {
-        let piece = piece.map_err(|status| {
-            let error = client::Error::from(status);
-            format!("could not write snapshot: {error}")
-        })?;
-        if version.is_empty() {
-            version = piece.version;
+    let receive = async {
+        while let Some(piece) = stream.next().await {
+            let piece = piece.map_err(|status| client::Error::from(status).to_string())?;
+            if version.is_empty() {
+                version = piece.version;
+            }
+            file.write_all(&piece.blob).map_err(text)?;
+            let size = sizes.get().0 + piece.blob.len() as u64;
+            sizes.set((size, size.saturating_add(piece.remaining_bytes)));
         }
-        file.write_all(&piece.blob)
-            .map_err(|error| format!("could not write snapshot: {error}"))?;
-        size += piece.blob.len() as u64;
-    }
+        Ok::<(), String>(())
+    };
+    let line = |elapsed: Duration| match sizes.get() {
+        (0, _) => preparing(elapsed),
+        (size, total) => progress::transfer(size, total),
+    };
+    let received = progress::during(receive, line).await;
+    received.map_err(|error| format!("could not write snapshot: {error}"))?;
+    let (size, _) = sizes.get();
     if size % SECTOR_LEN != CHECKSUM_LEN {
         return Err(format!("sha256 checksum not found [bytes: {size}]"));
     }

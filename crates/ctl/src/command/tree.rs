@@ -51,30 +51,37 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         with_bytes: true,
         ..Default::default()
     };
-    let response = read(&console::client(context).await?, request).await?;
+    let response = read(&console::client(context).await?, request).await;
+    let response = response.map_err(console::failure)?;
     console::print(context, "TreeResponse", &response, || Ok(tree(&response)))?;
+    if response.nodes.iter().any(|node| node.estimated) {
+        eprintln!("Sizes with ~ are estimates from a sample of the keys. A longer prefix gives exact ones.");
+    }
     console::note(response.restricted, !response.cursor.is_empty());
     Ok(())
 }
 
 /// Reads all nodes up to the limit. A level with only one node is skipped, as in `/registry/` below `/`.
-async fn read(client: &Client, mut request: TreeRequest) -> Result<TreeResponse> {
-    let mut response = client.tree(request.clone()).await.map_err(console::failure)?;
-    while let [node] = &response.nodes[..]
-        && node.is_prefix
-        && response.cursor.is_empty()
-    {
-        request.prefix = node.name.clone();
-        response = client.tree(request.clone()).await.map_err(console::failure)?;
+async fn read(client: &Client, mut request: TreeRequest) -> client::Result<TreeResponse> {
+    loop {
+        let response = read_level(client, request.clone()).await?;
+        match &response.nodes[..] {
+            [node] if node.is_prefix && response.cursor.is_empty() => request.prefix = node.name.clone(),
+            _ => return Ok(response),
+        }
     }
-    // A large level can arrive in parts.
+}
+
+/// Reads the nodes of one level up to the limit. A large level arrives in parts.
+pub(crate) async fn read_level(client: &Client, request: TreeRequest) -> client::Result<TreeResponse> {
+    let mut response = client.tree(request.clone()).await?;
     while !response.cursor.is_empty() && (response.nodes.len() as i64) < request.limit {
         let next = TreeRequest {
             cursor: response.cursor,
             limit: request.limit - response.nodes.len() as i64,
             ..request.clone()
         };
-        let next = client.tree(next).await.map_err(console::failure)?;
+        let next = client.tree(next).await?;
         response.cursor = next.cursor;
         response.nodes.extend(next.nodes);
     }

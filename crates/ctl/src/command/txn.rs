@@ -11,6 +11,7 @@ use client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnio
 use client::pb::etcdserverpb::request_op::Request;
 use client::pb::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use std::ffi::OsString;
+use std::io::BufRead;
 use std::os::unix::ffi::OsStringExt;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -41,33 +42,63 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         true => print_line(text),
         false => Ok(()),
     };
-    prompt("compares:")?;
-    let compare = read_part(parse_compare)?;
-    prompt("success requests (get, put, del):")?;
-    let success = read_part(parse_op)?;
-    prompt("failure requests (get, put, del):")?;
-    let failure = read_part(parse_op)?;
-    let request = TxnRequest {
-        compare,
-        success,
-        failure,
-    };
+    let request = read_request(&mut std::io::stdin().lock(), flags.interactive, prompt)?;
     let response = client.txn(request).await?;
     context.print(Report::Txn(&response))
 }
 
-fn read_part<T>(parse: impl Fn(&str) -> Result<T>) -> Result<Vec<T>> {
-    let mut parsed = Vec::new();
-    loop {
-        let mut line = String::new();
-        let read = std::io::stdin().read_line(&mut line);
-        if !read.is_ok_and(|_| line.ends_with('\n')) {
-            return Err(Failure::input("EOF"));
+/// Reads the three parts. The end of the input can replace the empty lines after the last request.
+fn read_request(
+    input: &mut impl BufRead,
+    is_interactive: bool,
+    prompt: impl Fn(&str) -> Result,
+) -> Result<TxnRequest> {
+    let mut lines = Lines {
+        input,
+        has_ended: false,
+    };
+    prompt("compares:")?;
+    let compare = lines.part(parse_compare)?;
+    prompt("success requests (get, put, del):")?;
+    let success = lines.part(parse_op)?;
+    prompt("failure requests (get, put, del):")?;
+    let failure = lines.part(parse_op)?;
+    // At a prompt, Ctrl-D cancels.
+    if lines.has_ended && is_interactive {
+        return Err(Failure::input("EOF"));
+    }
+    if lines.has_ended && success.is_empty() && failure.is_empty() {
+        return Err(Failure::input(
+            "EOF\nThe input has no request: give comparisons, an empty line, requests if they are true, an empty \
+             line, and requests if not.",
+        ));
+    }
+    Ok(TxnRequest {
+        compare,
+        success,
+        failure,
+    })
+}
+
+struct Lines<'a, R> {
+    input: &'a mut R,
+    has_ended: bool,
+}
+
+impl<R: BufRead> Lines<'_, R> {
+    /// Parses the lines up to an empty one, or to the end of the input.
+    fn part<T>(&mut self, parse: impl Fn(&str) -> Result<T>) -> Result<Vec<T>> {
+        let mut parsed = Vec::new();
+        while !self.has_ended {
+            let mut line = String::new();
+            self.input.read_line(&mut line).map_err(Failure::input)?;
+            self.has_ended = !line.ends_with('\n');
+            match line.trim_start_matches('\u{feff}').trim() {
+                "" => break,
+                line => parsed.push(parse(line)?),
+            }
         }
-        match line.trim() {
-            "" => return Ok(parsed),
-            line => parsed.push(parse(line)?),
-        }
+        Ok(parsed)
     }
 }
 
@@ -89,7 +120,11 @@ pub fn parse_compare(line: &str) -> Result<Compare> {
         text.and_then(|text| text.parse::<i64>().ok())
             .ok_or_else(|| Failure::input(format!("invalid txn compare request: {line}")))
     };
-    let (target, union) = match target {
+    let lease = || {
+        let text = std::str::from_utf8(&found.value).ok();
+        text.and_then(printed_lease_id).map_or_else(number, Ok)
+    };
+    let (target, union) = match &*target.to_ascii_lowercase() {
         "ver" | "version" => (CompareTarget::Version, TargetUnion::Version(number()?)),
         "c" | "create" => (CompareTarget::Create, TargetUnion::CreateRevision(number()?)),
         "m" | "mod" => (CompareTarget::Mod, TargetUnion::ModRevision(number()?)),
@@ -97,7 +132,7 @@ pub fn parse_compare(line: &str) -> Result<Compare> {
             CompareTarget::Value,
             TargetUnion::Value(found.value.clone().into()),
         ),
-        "lease" => (CompareTarget::Lease, TargetUnion::Lease(number()?)),
+        "lease" => (CompareTarget::Lease, TargetUnion::Lease(lease()?)),
         _ => return Err(malformed(format!(" (unknown target {target})"))),
     };
     let result = match &*found.operator {
@@ -114,6 +149,16 @@ pub fn parse_compare(line: &str) -> Result<Compare> {
         target_union: Some(union),
         range_end: Default::default(),
     })
+}
+
+/// Parses a lease ID in hexadecimal digits. etcdctl reads only decimal ones, so a number without letters counts as
+/// hexadecimal only with the 16 digits that `lease grant` prints.
+fn printed_lease_id(text: &str) -> Option<i64> {
+    let digits = text.strip_prefix("0x");
+    let is_hex = digits.is_some() || text.len() == 16 || text.contains(|c: char| c.is_ascii_alphabetic());
+    i64::from_str_radix(digits.unwrap_or(text), 16)
+        .ok()
+        .filter(|_| is_hex)
 }
 
 /// The part of a comparison after the target's parenthesis, as far as it could be parsed.
@@ -150,10 +195,11 @@ enum Op {
 
 /// Parses an operation such as `put key "value" --lease=1f`.
 pub fn parse_op(line: &str) -> Result<RequestOp> {
-    let words = words(line)?;
+    let mut words = words(line)?;
     if words.len() < 2 {
         return Err(Failure::input(format!("invalid txn compare request: {line}")));
     }
+    words[0].make_ascii_lowercase();
     let grammar = clap::Command::new("txn")
         .no_binary_name(true)
         .infer_subcommands(true);
@@ -241,6 +287,13 @@ mod tests {
             (r#"create("k") < "9" and more"#, r#"b"k" Less CreateRevision(9)"#),
             (r#"val("k") = "v w""#, r#"b"k" Equal Value(b"v w")"#),
             (r#"lease("k") = "7""#, r#"b"k" Equal Lease(7)"#),
+            (r#"lease("k") = "17""#, r#"b"k" Equal Lease(17)"#),
+            (r#"LEASE("k") = "1f""#, r#"b"k" Equal Lease(31)"#),
+            (r#"lease("k") = "0000000000000017""#, r#"b"k" Equal Lease(23)"#),
+            (
+                r#"lease("k") = "7587862072907129606""#,
+                r#"b"k" Equal Lease(7587862072907129606)"#,
+            ),
             ("mod", "malformed comparison: mod"),
             (
                 r#"mod("k")>"0""#,
@@ -261,6 +314,23 @@ mod tests {
         ] {
             assert_eq!(compare(line), wanted);
         }
+    }
+
+    #[test]
+    fn the_end_of_the_input_ends_all_parts() {
+        let read = |text: &str, is_interactive| {
+            let request = read_request(&mut text.as_bytes(), is_interactive, |_| Ok(()));
+            let counts = |txn: TxnRequest| (txn.compare.len(), txn.success.len(), txn.failure.len());
+            request.map(counts).map_err(|failure| failure.code)
+        };
+        for end in ["", "\n", "\r\n", "\n\n"] {
+            let text = format!("\u{feff}ver(\"a\") = \"0\"\r\n\r\nPUT a 1\n\nget a{end}");
+            assert_eq!(read(&text, false), Ok((1, 1, 1)), "{end:?}");
+        }
+        assert_eq!(read("\nput a 1\n", false), Ok((0, 1, 0)));
+        assert_eq!(read("\n\n\n", false), Ok((0, 0, 0)));
+        assert_eq!(read("\nput a 1\n", true), Err(3));
+        assert_eq!(read("", false), Err(3));
     }
 
     #[test]

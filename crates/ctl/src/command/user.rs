@@ -226,12 +226,12 @@ fn user_and_role(args: Vec<String>, usage: &str) -> Result<(String, String)> {
     }
 }
 
-/// Prompts for a password twice on the terminal, or reads a word from standard input.
+/// Prompts for a password twice on the terminal, or reads a line from standard input.
 fn new_password(name: &str, interactive: bool) -> Result<String> {
     if !interactive {
         let mut line = String::new();
         std::io::stdin().read_line(&mut line).map_err(Failure::io)?;
-        return Ok(line.split_whitespace().next().unwrap_or_default().to_owned());
+        return Ok(piped_password(&line).to_owned());
     }
     let password = ask_password(&format!("Password of {name}: "))?;
     if password.is_empty() {
@@ -241,5 +241,21 @@ fn new_password(name: &str, interactive: bool) -> Result<String> {
     match password == again {
         true => Ok(password),
         false => Err(Failure::arguments("given passwords are different")),
+    }
+}
+
+/// Returns the password in a line. As in etcdctl, it has no white space around it. etcdctl also cuts it at a space.
+fn piped_password(line: &str) -> &str {
+    line.trim_start_matches('\u{feff}').trim()
+}
+
+#[cfg(test)]
+mod tests {
+    /// Fault: only the first word of a passphrase protects the account.
+    #[test]
+    fn a_piped_password_is_the_whole_line() {
+        for line in ["a b\tc", "a b\tc\n", "\u{feff}a b\tc\r\n", " a b\tc \n"] {
+            assert_eq!(super::piped_password(line), "a b\tc");
+        }
     }
 }

@@ -216,7 +216,10 @@ async fn interactive(context: &Context, env: Environment) -> Result {
         let Some(line) = line else {
             return Err(Failure::input("error reading watch request line: EOF"));
         };
-        let words = words(&String::from_utf8_lossy(&line))?;
+        let mut words = words(&String::from_utf8_lossy(&line))?;
+        if let Some(command) = words.first_mut() {
+            command.make_ascii_lowercase();
+        }
         let text = String::from_utf8_lossy(&line);
         match words.first().map(Vec::as_slice) {
             None => eprintln!("Invalid command: {text} (watch and progress supported)"),

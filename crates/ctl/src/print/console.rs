@@ -37,6 +37,39 @@ pub fn printable(bytes: &[u8]) -> String {
     escape(&String::from_utf8_lossy(bytes))
 }
 
+/// Returns the number of terminal columns that a text takes. A Chinese character takes two.
+pub(crate) fn columns(text: &str) -> usize {
+    ratatui::text::Span::raw(text).width()
+}
+
+/// Appends spaces up to a number of terminal columns.
+pub(crate) fn padded(text: &str, width: usize) -> String {
+    format!("{text}{}", " ".repeat(width.saturating_sub(columns(text))))
+}
+
+/// Returns a time in UTC, in the form that `--to-time` of a restore accepts.
+pub(crate) fn time(ms: i64) -> String {
+    jiff::Timestamp::from_second(ms.div_euclid(1000)).map_or_else(|_| "?".to_owned(), |time| time.to_string())
+}
+
+/// Returns a line for an event. `members` gives the names.
+pub fn event(event: &ClusterEvent, members: &[MemberOverview]) -> String {
+    let member = match members.iter().find(|member| member.id == event.member) {
+        Some(member) => super::top::name(member),
+        None if event.member == 0 => "-".to_owned(),
+        None => format!("{:x}", event.member),
+    };
+    let width = members.iter().map(|member| columns(&member.name)).max();
+    format!(
+        "{}  {:<4}  {:<12}  {}  {}\n",
+        time(event.time_ms),
+        if event.is_warning { "WARN" } else { "INFO" },
+        event.kind().as_str_name().to_lowercase(),
+        padded(&member, width.unwrap_or(0)),
+        escape(&event.description)
+    )
+}
+
 fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -114,6 +147,23 @@ pub fn history_change(change: &Change) -> Result<String> {
     Ok(out)
 }
 
+/// Like [`history_change`], with the time of the change if it is among `times`.
+pub(crate) fn timed_change(change: &Change, times: &[RevisionTime]) -> Result<String> {
+    let text = history_change(change)?;
+    let kv = change
+        .event
+        .as_ref()
+        .and_then(|event| kv::key_value(&event.kv).ok());
+    let Some(found) = kv.and_then(|kv| times.iter().find(|time| time.revision == kv.mod_revision)) else {
+        return Ok(text);
+    };
+    let about = match found.error_ms / 1000 {
+        ..2 => format!(", at about {}\n", time(found.time_ms)),
+        seconds => format!(", at {} ±{seconds} s\n", time(found.time_ms)),
+    };
+    Ok(text.replacen('\n', &about, 1))
+}
+
 /// Returns a difference: the key, and the changed lines of the value.
 pub fn difference(change: &Change) -> Result<String> {
     let event = change.event.clone().unwrap_or_default();
@@ -124,6 +174,10 @@ pub fn difference(change: &Change) -> Result<String> {
         (EventType::Put, false) => "changed",
     };
     Ok(format!("{what} {}\n{}", printable(&key), lines(change)))
+}
+
+fn managed_fields(value: &Option<DecodedValue>) -> &str {
+    value.as_ref().map_or("", |value| &value.managed_fields)
 }
 
 /// Returns the changed lines with their surroundings.
@@ -141,6 +195,9 @@ fn lines(change: &Change) -> String {
         _ => String::new(),
     };
     let (before, after) = (text(before), text(after));
+    if before == after && managed_fields(&change.prev_decoded) != managed_fields(&change.decoded) {
+        return "  (only managedFields differ)\n".to_owned();
+    }
     let diff = TextDiff::configure()
         .timeout(DIFF_TIME)
         .diff_lines(&before, &after);

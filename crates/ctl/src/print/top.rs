@@ -1,6 +1,6 @@
 //! The overview that `top` shows.
 
-use super::console::printable;
+use super::console::{columns, padded, printable, time};
 use crate::go;
 use client::pb::quorate::console::v1::problem::Severity;
 use client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse};
@@ -42,19 +42,26 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
     }
     let width = |column: usize| {
         let cells = rows.iter().filter_map(|row| row.get(column));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+        cells.map(|cell| columns(cell)).max().unwrap_or(0)
     };
     let widths: Vec<usize> = (0..TITLES.len()).map(width).collect();
     for row in &rows {
         let cells = row.iter().zip(&widths).enumerate();
         let cells = cells.map(|(column, (cell, width))| match column {
-            0 | 1 => format!("{cell:<width$}"),
+            0 | 1 => padded(cell, *width),
             _ => format!("{cell:>width$}"),
         });
         out += cells.collect::<Vec<_>>().join("  ").trim_end();
         out.push('\n');
     }
-    for member in now.members.iter().filter(|member| member.status.is_none()) {
+    if let Some(backup) = backup(now) {
+        let _ = writeln!(out, "\nBackup: {backup}");
+    }
+    for member in now
+        .members
+        .iter()
+        .filter(|member| member.status.is_none() && !member.runs_etcd)
+    {
         let _ = writeln!(
             out,
             "\n{} does not respond: {}",
@@ -73,7 +80,24 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
     out
 }
 
-fn name(member: &MemberOverview) -> String {
+/// Returns the state of the continuous backup, if there is one.
+fn backup(overview: &OverviewResponse) -> Option<String> {
+    let backups = overview
+        .members
+        .iter()
+        .filter_map(|member| member.status.as_ref()?.backup.as_ref());
+    let newest = backups.max_by_key(|backup| (backup.restorable_revision, backup.restorable_ms))?;
+    Some(match newest.restorable_ms {
+        0 => "no member has confirmed anything that can be restored".to_owned(),
+        ms => format!(
+            "restorable up to {}, revision {}",
+            time(ms),
+            newest.restorable_revision
+        ),
+    })
+}
+
+pub(crate) fn name(member: &MemberOverview) -> String {
     match member.name.is_empty() {
         true => format!("{:x}", member.id),
         false => printable(member.name.as_bytes()),
@@ -82,7 +106,12 @@ fn name(member: &MemberOverview) -> String {
 
 fn row(member: &MemberOverview, leader: u64, before: Option<MemberStatus>) -> Vec<String> {
     let Some(status) = &member.status else {
-        return vec![name(member), "unreachable".into()];
+        let state = if member.runs_etcd {
+            "runs etcd"
+        } else {
+            "unreachable"
+        };
+        return vec![name(member), state.into()];
     };
     let state = match member.id == leader {
         true => "leader",
@@ -112,14 +141,14 @@ fn row(member: &MemberOverview, leader: u64, before: Option<MemberStatus>) -> Ve
     ]
 }
 
-/// Returns requests and errors per second, and the mean latency.
+/// Returns successful and failed requests per second, and the mean latency of the successful ones.
 fn rates(now: &MemberStatus, before: Option<&MemberStatus>) -> [String; 3] {
     let sums = |status: &MemberStatus| {
         let mut sums = [0; 3];
         for calls in &status.calls {
-            sums[0] += calls.succeeded + calls.failed;
+            sums[0] += calls.succeeded;
             sums[1] += calls.failed;
-            sums[2] += calls.total_us;
+            sums[2] += calls.total_us - calls.failed_us;
         }
         sums
     };

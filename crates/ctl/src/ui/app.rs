@@ -101,6 +101,11 @@ impl App {
         (page.screen.content(page.data.as_ref()), page.position)
     }
 
+    /// Returns what the visible screen leaves out.
+    pub fn notice(&self) -> Option<String> {
+        self.page().data.as_ref()?.notice()
+    }
+
     /// Sets the number of visible lines.
     pub fn resize(&mut self, height: usize) {
         self.height = height.max(1);
@@ -216,9 +221,11 @@ impl App {
             return self.show(Screen::Search { text, prefix });
         }
         let (command, argument) = text.trim().split_once(' ').unwrap_or((text.trim(), ""));
-        match command {
+        match &*command.to_ascii_lowercase() {
             "overview" | "top" => self.show(Screen::Overview),
             "keys" => self.show(Screen::Keys(Bytes::copy_from_slice(argument.trim().as_bytes()))),
+            "leases" => self.show(Screen::Leases),
+            "events" => self.show(Screen::Events),
             "locks" => self.show(Screen::Locks),
             "requests" => self.show(Screen::Requests),
             "help" => self.show(Screen::Help),
@@ -272,7 +279,13 @@ impl App {
             Err(error) => self.message = Some(error),
             Ok(after) if after == *before => self.message = Some("The value was not changed.".into()),
             Ok(after) => {
-                let question = format!("Write {} bytes? (y/n)", after.len());
+                let json = |bytes: &Bytes| serde_json::from_slice::<serde_json::Value>(bytes);
+                let question = match (json(before), json(&after)) {
+                    (Ok(old), Err(error)) if old.is_object() || old.is_array() => {
+                        format!("The JSON is broken: {error}. Write it anyway? (y/n)")
+                    }
+                    _ => format!("Write {} bytes? (y/n)", after.len()),
+                };
                 self.input = Input::Confirm(question, Change::Put(version, after));
             }
         }

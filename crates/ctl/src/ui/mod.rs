@@ -43,6 +43,9 @@ pub struct Flags {
     /// Allow changes
     #[arg(long)]
     write: bool,
+    /// Text between the levels of keys
+    #[arg(long, default_value = "/", value_name = "TEXT")]
+    separator: String,
 }
 
 /// An event for the loop.
@@ -60,18 +63,19 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         ));
     }
     let client = context.client().await?;
+    let separator = Bytes::from(flags.separator);
     // Fails with an explanation if the server does not have the service.
-    let overview = request::load(&client, &Screen::Overview).await;
+    let overview = request::load(&client, &Screen::Overview, &separator).await;
     let overview = overview.map_err(Failure::error)?;
     let mut app = App::new(flags.write);
     app.loaded(&Screen::Overview, Ok(overview));
     let terminal = ratatui::try_init().map_err(Failure::io)?;
-    let result = serve(terminal, &client, app).await;
+    let result = serve(terminal, &client, app, &separator).await;
     ratatui::restore();
     result
 }
 
-async fn serve(mut terminal: DefaultTerminal, client: &Client, mut app: App) -> Result {
+async fn serve(mut terminal: DefaultTerminal, client: &Client, mut app: App, separator: &Bytes) -> Result {
     let (sender, mut messages) = mpsc::unbounded_channel();
     let (resume, resumed) = blocking::channel();
     let keys = sender.clone();
@@ -114,8 +118,9 @@ async fn serve(mut terminal: DefaultTerminal, client: &Client, mut app: App) -> 
             // Sending fails only when the program ends.
             match effect {
                 Effect::Load(screen) => {
+                    let separator = separator.clone();
                     _ = tokio::spawn(async move {
-                        let data = request::load(&client, &screen).await;
+                        let data = request::load(&client, &screen, &separator).await;
                         let _ = sender.send(Message::Loaded(screen, data));
                     })
                 }
@@ -169,6 +174,9 @@ fn edit(value: &Bytes) -> Result<Bytes, String> {
         // Editors end the last line, which most values do not.
         if !value.ends_with(b"\n") && edited.ends_with(b"\n") {
             edited.pop();
+            if !value.ends_with(b"\r") && edited.ends_with(b"\r") {
+                edited.pop();
+            }
         }
         Ok(edited.into())
     };

@@ -3,20 +3,27 @@
 use super::app::{Change, Version};
 use super::screen::{Data, Screen};
 use crate::command::console::failure;
+use crate::command::tree;
+use bytes::Bytes;
 use client::Client;
 use client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use client::pb::etcdserverpb::request_op::Request as Op;
-use client::pb::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use client::pb::etcdserverpb::{
+    Compare, DeleteRangeRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, PutRequest, RequestOp,
+    TxnRequest,
+};
 use client::pb::quorate::console::v1::*;
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 
 /// Number of rows that a screen loads.
-const ROWS_MAX: i64 = 1000;
+const ROWS_MAX: i64 = 10_000;
+/// Number of leases and locks that a screen loads. Each lease needs a request.
+const LEASES_MAX: usize = 500;
 /// Number of changes that a key shows.
 const CHANGES_MAX: i64 = 50;
 
 /// Loads the data of a screen.
-pub async fn load(client: &Client, screen: &Screen) -> Result<Data, String> {
+pub async fn load(client: &Client, screen: &Screen, separator: &Bytes) -> Result<Data, String> {
     let result = match screen {
         Screen::Overview | Screen::Help => {
             let overview = client.overview(OverviewRequest::default()).await;
@@ -25,11 +32,12 @@ pub async fn load(client: &Client, screen: &Screen) -> Result<Data, String> {
         Screen::Keys(prefix) => {
             let request = TreeRequest {
                 prefix: prefix.clone(),
+                separator: separator.clone(),
                 limit: ROWS_MAX,
                 with_bytes: true,
                 ..Default::default()
             };
-            client.tree(request).await.map(Data::Keys)
+            tree::read_level(client, request).await.map(Data::Keys)
         }
         Screen::Key(key) => load_key(client, key).await,
         Screen::Search { text, prefix } => {
@@ -41,7 +49,29 @@ pub async fn load(client: &Client, screen: &Screen) -> Result<Data, String> {
             };
             search(client, request).await.map(Data::Search)
         }
-        Screen::Locks => client.locks(LocksRequest::default()).await.map(Data::Locks),
+        Screen::Locks => {
+            let request = LocksRequest {
+                limit: LEASES_MAX as i64,
+                ..Default::default()
+            };
+            client.locks(request).await.map(Data::Locks)
+        }
+        Screen::Leases => leases(client).await,
+        Screen::Lease(id) => {
+            let request = LeaseTimeToLiveRequest { id: *id, keys: true };
+            client.lease_time_to_live(request).await.map(Data::Lease)
+        }
+        Screen::Events => {
+            let request = OverviewRequest {
+                with_timeline: true,
+                samples_after_ms: i64::MAX,
+                ..Default::default()
+            };
+            client
+                .overview(request)
+                .await
+                .map(|overview| Data::Events(Box::new(overview)))
+        }
         Screen::Requests => {
             let request = SlowRequestsRequest::default();
             client.slow_requests(request).await.map(Data::Requests)
@@ -50,7 +80,25 @@ pub async fn load(client: &Client, screen: &Screen) -> Result<Data, String> {
     result.map_err(|error| failure(error).message.unwrap_or_default())
 }
 
-async fn load_key(client: &Client, key: &bytes::Bytes) -> client::Result<Data> {
+/// Loads the leases that expire first.
+async fn leases(client: &Client) -> client::Result<Data> {
+    /// Requests that are sent at once.
+    const PARALLEL: usize = 16;
+    let all = client.lease_leases(LeaseLeasesRequest {}).await?.leases;
+    let ids: Vec<i64> = all.iter().take(LEASES_MAX).map(|lease| lease.id).collect();
+    let load = |id| client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false });
+    let mut leases: Vec<_> = futures::stream::iter(ids)
+        .map(load)
+        .buffered(PARALLEL)
+        .try_collect()
+        .await?;
+    // The order stays the same while the leases are renewed.
+    leases.retain(|lease| lease.ttl >= 0);
+    leases.sort_by_key(|lease| lease.id);
+    Ok(Data::Leases(leases, all.len() > LEASES_MAX))
+}
+
+async fn load_key(client: &Client, key: &Bytes) -> client::Result<Data> {
     let request = ValueRequest {
         key: key.clone(),
         ..Default::default()
@@ -65,7 +113,10 @@ async fn load_key(client: &Client, key: &bytes::Bytes) -> client::Result<Data> {
     let mut responses = client.history(request).await?;
     let mut history = HistoryResponse::default();
     while let Some(response) = responses.next().await {
-        history.changes.extend(response?.changes);
+        let response = response?;
+        history.changes.extend(response.changes);
+        history.times.extend(response.times);
+        history.cursor = response.cursor;
     }
     Ok(Data::Key(Box::new(value), history))
 }
@@ -74,7 +125,9 @@ async fn search(client: &Client, request: SearchRequest) -> client::Result<Searc
     let mut responses = client.search(request).await?;
     let mut whole = SearchResponse::default();
     while let Some(response) = responses.next().await {
-        whole.matches.extend(response?.matches);
+        let response = response?;
+        whole.matches.extend(response.matches);
+        (whole.cursor, whole.restricted) = (response.cursor, response.restricted);
     }
     Ok(whole)
 }

@@ -1,10 +1,11 @@
 //! The screens, and their contents as text.
 
 use crate::go;
-use crate::print::console::{history_change, printable};
+use crate::print::console::{event, printable, timed_change};
 use crate::print::top;
 use bytes::Bytes;
 use client::kv;
+use client::pb::etcdserverpb::LeaseTimeToLiveResponse;
 use client::pb::quorate::console::v1::*;
 
 /// A screen. Also identifies the request for its data.
@@ -29,6 +30,12 @@ pub enum Screen {
     Requests,
     /// The keys of the keyboard.
     Help,
+    /// All leases.
+    Leases,
+    /// The keys of a lease.
+    Lease(i64),
+    /// Events of the cluster.
+    Events,
 }
 
 /// Data of a screen.
@@ -46,6 +53,38 @@ pub enum Data {
     Locks(LocksResponse),
     /// Slow requests, newest first.
     Requests(SlowRequestsResponse),
+    /// Leases without their keys, and whether there are more.
+    Leases(Vec<LeaseTimeToLiveResponse>, bool),
+    /// A lease with its keys.
+    Lease(LeaseTimeToLiveResponse),
+    /// An overview with events.
+    Events(Box<OverviewResponse>),
+}
+
+impl Data {
+    /// Returns what the data leaves out.
+    pub fn notice(&self) -> Option<String> {
+        const LONGER: &str = ": use :keys with a longer prefix";
+        let (rows, has_more, advice, is_restricted) = match self {
+            Data::Keys(tree) => (tree.nodes.len(), !tree.cursor.is_empty(), LONGER, tree.restricted),
+            Data::Search(found) => (
+                found.matches.len(),
+                !found.cursor.is_empty(),
+                LONGER,
+                found.restricted,
+            ),
+            Data::Locks(found) => (found.locks.len(), !found.cursor.is_empty(), "", found.restricted),
+            Data::Leases(leases, has_more) => (leases.len(), *has_more, "", false),
+            Data::Key(_, history) if !history.cursor.is_empty() => {
+                return Some(format!("only the latest {} changes", history.changes.len()));
+            }
+            _ => return None,
+        };
+        match has_more {
+            true => Some(format!("only the first {rows}, there are more{advice}")),
+            false => is_restricted.then(|| "only keys that you may read".to_owned()),
+        }
+    }
 }
 
 /// Text of a screen.
@@ -65,6 +104,7 @@ Enter           open                            Esc             back
 
 :overview       state and problems              :keys [PREFIX]  keys like a directory
 :locks          locks and elections             :requests       slow requests
+:leases         leases and their keys           :events         what happened in the cluster
 
 With --write:   e  edit the value of a key      Ctrl-d          delete a key";
 
@@ -82,12 +122,18 @@ impl Screen {
             Screen::Locks => "Locks and elections".into(),
             Screen::Requests => "Slow requests".into(),
             Screen::Help => "Help".into(),
+            Screen::Leases => "Leases".into(),
+            Screen::Lease(id) => format!("Lease {id:016x}"),
+            Screen::Events => "Events".into(),
         }
     }
 
     /// Returns whether the data changes all the time, so that it is loaded again by itself.
     pub fn is_live(&self) -> bool {
-        matches!(self, Screen::Overview | Screen::Locks | Screen::Requests)
+        matches!(
+            self,
+            Screen::Overview | Screen::Locks | Screen::Requests | Screen::Leases | Screen::Events
+        )
     }
 
     /// Returns the text for the data; `None` while there is none.
@@ -102,6 +148,19 @@ impl Screen {
             Some(Data::Search(found)) => search(found),
             Some(Data::Locks(response)) => locks(response),
             Some(Data::Requests(response)) => requests(response),
+            Some(Data::Leases(found, _)) => leases(found),
+            Some(Data::Lease(lease)) => Content::Table(
+                &["KEY"],
+                lease.keys.iter().map(|key| vec![printable(key)]).collect(),
+            ),
+            Some(Data::Events(overview)) => {
+                let events = overview.events.iter().rev();
+                lines(
+                    &events
+                        .map(|found| event(found, &overview.members))
+                        .collect::<String>(),
+                )
+            }
         }
     }
 
@@ -128,7 +187,9 @@ impl Screen {
                 let is_single = !request.key.is_empty() && request.range_end.is_empty();
                 is_single.then(|| Screen::Key(request.key.clone()))
             }
-            Data::Overview(..) | Data::Key(..) => None,
+            Data::Leases(leases, _) => Some(Screen::Lease(leases.get(row)?.id)),
+            Data::Lease(lease) => Some(Screen::Key(lease.keys.get(row)?.clone())),
+            Data::Overview(..) | Data::Key(..) | Data::Events(_) => None,
         }
     }
 }
@@ -171,7 +232,7 @@ fn key(value: &ValueResponse, history: &HistoryResponse) -> Vec<String> {
     }
     lines.extend([String::new(), "HISTORY".into()]);
     for change in &history.changes {
-        let text = history_change(change).unwrap_or_default();
+        let text = timed_change(change, &history.times).unwrap_or_default();
         lines.extend(text.lines().map(str::to_owned));
     }
     lines
@@ -203,6 +264,17 @@ fn locks(response: &LocksResponse) -> Content {
     };
     let rows = response.locks.iter().map(row).collect();
     Content::Table(&["NAME", "HOLDER", " WAITING", "VALUE"], rows)
+}
+
+fn leases(leases: &[LeaseTimeToLiveResponse]) -> Content {
+    let row = |lease: &LeaseTimeToLiveResponse| {
+        let (remaining, granted) = (format!("{} s", lease.ttl), format!("{} s", lease.granted_ttl));
+        vec![format!("{:016x}", lease.id), remaining, granted]
+    };
+    Content::Table(
+        &["LEASE", " REMAINING", " GRANTED"],
+        leases.iter().map(row).collect(),
+    )
 }
 
 fn requests(response: &SlowRequestsResponse) -> Content {

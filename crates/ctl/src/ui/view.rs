@@ -1,12 +1,13 @@
 //! Draws the state.
 
 use super::app::{App, Input};
-use super::screen::Content;
-use crate::print::console::printable;
+use super::screen::{Content, Screen};
+use crate::print::console::{columns, padded, printable};
+use client::pb::quorate::console::v1::problem::Severity;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout};
-use ratatui::style::{Modifier, Style};
-use ratatui::text::Line;
+use ratatui::style::{Color, Modifier, Style};
+use ratatui::text::{Line, Span};
 
 const HINTS: &str = "Enter open   Esc back   / search   : command   ? help   q quit";
 
@@ -22,15 +23,30 @@ pub fn draw(app: &mut App, frame: &mut Frame) {
     let bold = Style::new().add_modifier(Modifier::BOLD);
     let reversed = Style::new().add_modifier(Modifier::REVERSED);
     let width = usize::from(frame.area().width);
-    frame.render_widget(Line::styled(format!("{:<width$}", state(app)), reversed), top);
-    frame.render_widget(Line::styled(app.screen().title(), bold), title);
+    frame.render_widget(
+        Line::styled(padded(&state(app), width), reversed.fg(health(app))),
+        top,
+    );
+    let notice = app.notice().map(|notice| format!("  ({notice})"));
+    let spans = [
+        Span::styled(app.screen().title(), bold),
+        Span::styled(notice.unwrap_or_default(), Color::Yellow),
+    ];
+    frame.render_widget(Line::from_iter(spans), title);
 
     let height = usize::from(body.height);
     let mut lines = Vec::new();
     match app.content() {
         (Content::Text(text), position) => {
             app.resize(height);
-            lines.extend(text.into_iter().skip(position).take(height).map(Line::raw));
+            let mut is_history = false;
+            for (number, line) in text.into_iter().enumerate().take(position + height) {
+                is_history |= matches!(app.screen(), Screen::Key(_)) && line == "HISTORY";
+                let colour = colour(app.screen(), is_history, &line);
+                if number >= position {
+                    lines.push(Line::styled(line, colour));
+                }
+            }
         }
         (Content::Table(titles, rows), selected) => {
             let visible = height.saturating_sub(1).max(1);
@@ -38,7 +54,7 @@ pub fn draw(app: &mut App, frame: &mut Frame) {
             let widths = widths(titles, &rows);
             let titles = titles.iter().map(|title| title.trim_start().to_owned());
             let titles: Vec<String> = titles.collect();
-            lines.push(Line::styled(format_row(&titles, &widths), bold));
+            lines.push(Line::styled(format_row(&titles, &widths), bold.fg(Color::Cyan)));
             if rows.is_empty() {
                 lines.push(Line::raw("Nothing found."));
             }
@@ -47,7 +63,7 @@ pub fn draw(app: &mut App, frame: &mut Frame) {
             for (number, row) in rows.iter().enumerate().skip(first).take(visible) {
                 let text = format_row(row, &widths);
                 lines.push(match number == selected {
-                    true => Line::styled(format!("{text:<width$}"), reversed),
+                    true => Line::styled(padded(&text, width), reversed),
                     false => Line::raw(text),
                 });
             }
@@ -63,6 +79,33 @@ pub fn draw(app: &mut App, frame: &mut Frame) {
         (Input::None, None) => HINTS.to_owned(),
     };
     frame.render_widget(Line::raw(input), bottom);
+}
+
+/// Returns the colour of the first line. The terminal library leaves out all colours if `NO_COLOR` is set.
+fn health(app: &App) -> Color {
+    let Some(overview) = &app.overview else {
+        return Color::Reset;
+    };
+    match overview.problems.first().map(|problem| problem.severity()) {
+        None => Color::Green,
+        Some(Severity::Warning) => Color::Yellow,
+        Some(Severity::Critical) => Color::Red,
+    }
+}
+
+/// Returns the colour of a line of text.
+fn colour(screen: &Screen, is_history: bool, line: &str) -> Color {
+    let begins = |start| line.starts_with(start);
+    match screen {
+        _ if is_history && begins("  +") => Color::Green,
+        _ if is_history && begins("  -") => Color::Red,
+        _ if is_history && !begins(" ") => Color::Cyan,
+        Screen::Overview if begins("CRITICAL") => Color::Red,
+        Screen::Overview if begins("WARNING") => Color::Yellow,
+        Screen::Overview if begins("MEMBER ") => Color::Cyan,
+        Screen::Events if line.split_whitespace().nth(1) == Some("WARN") => Color::Yellow,
+        _ => Color::Reset,
+    }
 }
 
 /// Returns the first line.
@@ -92,7 +135,7 @@ fn state(app: &App) -> String {
 fn widths(titles: &[&str], rows: &[Vec<String>]) -> Vec<isize> {
     let width = |(column, title): (usize, &&str)| {
         let cells = rows.iter().filter_map(|row| row.get(column));
-        let widest = cells.map(|cell| cell.chars().count()).max().unwrap_or(0);
+        let widest = cells.map(|cell| columns(cell)).max().unwrap_or(0);
         let width = widest.max(title.trim_start().len()) as isize;
         if title.starts_with(' ') { width } else { -width }
     };
@@ -103,8 +146,9 @@ fn format_row(cells: &[String], widths: &[isize]) -> String {
     let cells = cells.iter().zip(widths).map(|(cell, width)| {
         let columns = width.unsigned_abs();
         match *width > 0 {
+            // Only numbers are aligned to the right.
             true => format!("{cell:>columns$}"),
-            false => format!("{cell:<columns$}"),
+            false => padded(cell, columns),
         }
     });
     cells.collect::<Vec<_>>().join("  ")

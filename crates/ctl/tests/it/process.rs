@@ -102,6 +102,34 @@ fn mistyped_commands_and_flags_get_a_suggestion() {
     );
 }
 
+#[test]
+fn commands_of_other_tools_name_the_right_one() {
+    check(&["set", "a", "b"], 1, "Did you mean 'put'?");
+    check(&["DELETE", "a"], 1, "Did you mean 'del'?");
+    check(&["member", "delete", "1"], 1, "Did you mean 'remove'?");
+    check(
+        &["snapshot", "restore", "x.db"],
+        1,
+        "run 'quorateutl snapshot restore'",
+    );
+}
+
+#[test]
+fn commands_work_in_any_letter_case() {
+    // The errors are about the arguments, so the commands were recognized.
+    check(&["GET"], 128, "get command needs one argument as key");
+    check(
+        &["--password", "Lease", "Lease", "REVOKE", "REVOKE"],
+        128,
+        "parsing \"REVOKE\"",
+    );
+    check(
+        &["GTE", "a"],
+        1,
+        "unknown command \"GTE\" for \"quoratectl\"\nDid you mean 'get'",
+    );
+}
+
 fn stdout(args: &[&str]) -> String {
     let output = run(args, &[]);
     assert!(output.status.success(), "{args:?}");

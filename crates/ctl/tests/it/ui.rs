@@ -183,3 +183,50 @@ fn positions_stay_within_the_data() {
     assert!(press(&mut app, "j\n").is_empty());
     assert_eq!(press(&mut app, "q"), [Effect::Quit]);
 }
+
+/// Fault: a list ends early without a notice, or its columns are shifted by wide characters.
+#[test]
+fn cut_lists_say_so_and_columns_are_aligned() {
+    let mut app = App::new(false);
+    press(&mut app, ":KEYS\n");
+    let node = |name: &'static str| TreeNode {
+        name: name.into(),
+        keys: 7,
+        ..Default::default()
+    };
+    let tree = TreeResponse {
+        nodes: vec![node("配置中心"), node("config")],
+        cursor: "next".into(),
+        ..Default::default()
+    };
+    app.loaded(&Screen::Keys(Default::default()), Ok(Data::Keys(tree)));
+    let mut terminal = Terminal::new(TestBackend::new(100, 8)).unwrap();
+    terminal.draw(|frame| view::draw(&mut app, frame)).unwrap();
+    assert!(
+        terminal
+            .backend()
+            .to_string()
+            .contains("only the first 2, there are more")
+    );
+    let buffer = terminal.backend().buffer();
+    let column = |row| (0..100).find(|column| buffer[(*column, row)].symbol() == "7");
+    assert_eq!([column(3), column(4)], [Some(13); 2]);
+}
+
+#[test]
+fn leases_lead_to_their_keys() {
+    let mut app = App::new(false);
+    assert_eq!(press(&mut app, ":leases\n"), [Effect::Load(Screen::Leases)]);
+    let lease = client::pb::etcdserverpb::LeaseTimeToLiveResponse {
+        id: 31,
+        keys: vec!["session".into()],
+        ..Default::default()
+    };
+    app.loaded(&Screen::Leases, Ok(Data::Leases(vec![lease.clone()], false)));
+    assert_eq!(press(&mut app, "\n"), [Effect::Load(Screen::Lease(31))]);
+    app.loaded(&Screen::Lease(31), Ok(Data::Lease(lease)));
+    assert_eq!(
+        press(&mut app, "\n"),
+        [Effect::Load(Screen::Key("session".into()))]
+    );
+}

@@ -48,6 +48,11 @@ async fn keys_are_explored_while_others_are_written() {
     assert_eq!(nodes.len(), 10);
     assert!(nodes.iter().all(|node| node["keys"] == keys / 10), "{nodes:?}");
 
+    let whole = json(&ctl, &["tree"]);
+    let sum: i64 = nodes.iter().map(|node| node["bytes"].as_i64().unwrap()).sum();
+    let app = &whole["nodes"][0];
+    assert!(app["estimated"] == true || app["bytes"] == sum, "{whole}");
+
     let before = writer.count();
     let found = json(&ctl, &["search", "Needle", "app/", "--limit=100000"]);
     assert_eq!(found["matches"].as_array().unwrap().len(), keys / 100);
@@ -116,4 +121,41 @@ async fn servers_without_the_service_are_recognized() {
             "{text}"
         );
     }
+}
+
+/// Fault: after an incident, nothing but the logs of three machines tells what happened.
+#[tokio::test(flavor = "multi_thread")]
+async fn events_explain_elections() {
+    let mut cluster = Cluster::start(3).await;
+    let first = cluster.leader().await;
+    let (second, observer) = ((first + 1) % 3, (first + 2) % 3);
+    let ctl = quoratectl(&cluster.endpoints()[observer..=observer]);
+    let shows = async |args: &[&str], part: String| {
+        e2e_tests::eventually(std::time::Duration::from_secs(60), async || {
+            let text = ctl.ok(args);
+            anyhow::ensure!(text.contains(&part), "{text}");
+            Ok(())
+        })
+        .await
+    };
+    shows(&["events"], format!("m{first}  Leads in term")).await;
+    let id = format!("{:x}", cluster.member_id(second).await);
+    quoratectl(&cluster.endpoints()).ok(&["move-leader", &id]);
+    shows(&["events"], format!("The previous leader m{first} handed over.")).await;
+    cluster.members[second].kill();
+    let stopped = format!("The previous leader m{second} has stopped or is cut off.");
+    shows(&["events", "--warnings"], stopped).await;
+
+    // Times are known for the revisions since the first look at the store.
+    cluster
+        .client_of(observer)
+        .await
+        .put("key", "value", None)
+        .await
+        .unwrap();
+    shows(&["history", "key", "--times"], "created key, at ".into()).await;
+    let overview = json(&ctl, &["top"]);
+    let members = overview["members"].as_array().unwrap().iter();
+    let versions = members.filter(|member| member["status"]["quorate_version"].is_string());
+    assert_eq!(versions.count(), 2, "{overview}");
 }

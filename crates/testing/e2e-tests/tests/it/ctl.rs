@@ -13,7 +13,7 @@ pub struct Ctl {
 }
 
 impl Ctl {
-    fn command(&self, args: &[&str]) -> Command {
+    pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(&self.binary);
         command.arg(format!("--endpoints={}", self.endpoints)).args(args);
         command
@@ -265,4 +265,48 @@ async fn snapshot_save_writes_a_database() {
         let bytes = std::fs::metadata(&file).unwrap().len();
         assert_eq!(bytes % 512, 32, "{bytes} bytes");
     }
+}
+
+/// Fault: a mistake ends with exit code 0, with nested transport errors, or without the next step.
+#[tokio::test(flavor = "multi_thread")]
+async fn common_mistakes_get_their_cause_and_remedy() {
+    let mut cluster = Cluster::start(2).await;
+    let ctl = quoratectl(&cluster.endpoints()[..1]);
+    let fails_with = |ctl: &Ctl, args: &[&str], part: &str| {
+        let (success, text) = ctl.run(args, "");
+        assert!(!success && text.contains(part), "{args:?}: {text}");
+    };
+    fails_with(&ctl, &["lease", "keep-alive", "1f"], "requested lease not found");
+    let https = quoratectl(&[cluster.endpoints()[0].replace("http:", "https:")]);
+    fails_with(&https, &["get", "a"], "leave out https://");
+    let peer = quoratectl(&[cluster.members[0].peer_url()]);
+    for args in [
+        &["get", "a"][..],
+        &["endpoint", "status"],
+        &["endpoint", "health"],
+        &["tree"],
+    ] {
+        fails_with(&peer, args, "peer port");
+    }
+
+    cluster.members[1].kill();
+    eventually(Duration::from_secs(60), async || {
+        let (_, text) = ctl.run(&["put", "a", "b"], "");
+        let expected =
+            "Error: etcdserver: no leader\nThe member has no leader, because it cannot reach a majority";
+        anyhow::ensure!(text.starts_with(expected), "{text}");
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_compares_the_printed_lease() {
+    let cluster = Cluster::start(1).await;
+    let ctl = quoratectl(&cluster.endpoints());
+    let granted = ctl.ok(&["LEASE", "GRANT", "600"]);
+    let lease = granted.split(' ').nth(1).unwrap();
+    ctl.ok(&["PUT", "k", "v", "--lease", lease]);
+    let (_, text) = ctl.run(&["txn"], &format!("lease(\"k\") = \"{lease}\"\n\nGET k"));
+    assert_eq!(text, "SUCCESS\n\nk\nv\n");
 }

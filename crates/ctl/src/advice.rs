@@ -1,0 +1,142 @@
+//! Causes and remedies for common failures. The first line of an error keeps etcdctl's text, which scripts parse.
+
+use crate::context::Context;
+use crate::exit::Failure;
+use client::pb::etcdserverpb::StatusRequest;
+use std::time::Duration;
+
+/// Time limit for asking an endpoint about its state after a timeout.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+const NO_LEADER: &str = "The member has no leader, because it cannot reach a majority: start the missing members, \
+                         which 'quoratectl top' lists.";
+const NO_LOGIN: &str = "A login needs a leader: check that a majority of the members runs, or raise --dial-timeout.";
+const PEER_PORT: &str =
+    "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";
+
+/// Parts of errors whose cause is certain, and the advice. The first match counts.
+const KNOWN: &[(&str, &str)] = &[
+    ("etcdserver: no leader", NO_LEADER),
+    (
+        "CertificateRequired",
+        "The server requires a client certificate: set --cert and --key.",
+    ),
+    (
+        "received fatal alert",
+        "The server rejected the client certificate: check --cert and --key, and that the server trusts their CA.",
+    ),
+    (
+        "try https://",
+        "The server expects TLS, or this is its peer port: use https:// with --cacert, and a client URL in --endpoints.",
+    ),
+    (
+        "InvalidContentType",
+        "The server does not use TLS there: leave out https:// and the certificate flags.",
+    ),
+    (
+        "etcdserver: user name is empty",
+        "The cluster requires a login: set --user, or a client certificate with --cert and --key.",
+    ),
+    (
+        "etcdserver: mvcc: database space exceeded",
+        "The store has reached its quota: 'quoratectl tree' shows what fills it, and 'quoratectl top' what to do.",
+    ),
+];
+
+/// Adds the cause and the remedy to the error of a command, if they are known.
+pub async fn explain(context: &Context, failure: Failure) -> Failure {
+    // An error of several lines has its advice already.
+    let Some(message) = failure.message.as_ref().filter(|text| !text.contains('\n')) else {
+        return failure;
+    };
+    let Some(advice) = find(context, message).await else {
+        return failure;
+    };
+    let message = without_transport_errors(message);
+    Failure {
+        message: Some(format!("{message}\n{advice}")),
+        ..failure
+    }
+}
+
+/// Returns the advice for an error.
+pub async fn find(context: &Context, message: &str) -> Option<&'static str> {
+    match known(message) {
+        None => probe(context, message).await,
+        known => known,
+    }
+}
+
+/// Returns the advice for an error whose text tells the cause.
+fn known(message: &str) -> Option<&'static str> {
+    if is_refusal(message) {
+        return Some(NO_LEADER);
+    }
+    let found = KNOWN.iter().find(|(part, _)| message.contains(part));
+    found.map(|(_, advice)| *advice)
+}
+
+fn is_refusal(message: &str) -> bool {
+    message.contains("a member refuses requests")
+}
+
+/// Replaces the nested errors of the connections that a member without a leader has closed.
+pub fn without_transport_errors(message: &str) -> String {
+    match message.split_once("rpc error") {
+        Some((before, _)) if is_refusal(message) => {
+            let after = if before.ends_with('(') { ")" } else { "" };
+            format!("{before}etcdserver: no leader{after}")
+        }
+        _ => message.to_owned(),
+    }
+}
+
+/// Asks the endpoints for their state, if the error can have several causes.
+async fn probe(context: &Context, message: &str) -> Option<&'static str> {
+    let symptoms = [
+        "context deadline exceeded",
+        "request timed out",
+        "code = Unimplemented",
+        "code = Unavailable",
+        "does not have this service",
+    ];
+    if !symptoms.iter().any(|symptom| message.contains(symptom)) {
+        return None;
+    }
+    let status = async { Some(context.client().await.ok()?.status(StatusRequest {}).await) };
+    let has_timed_out = message.contains("context deadline exceeded");
+    let limit = if has_timed_out { PROBE_TIMEOUT } else { context.timeout };
+    match tokio::time::timeout(limit, status).await.ok().flatten() {
+        Some(Ok(status)) => (status.leader == 0).then_some(NO_LEADER),
+        Some(Err(error)) => of_endpoint(&error),
+        // The question needs a login too.
+        None => (has_timed_out && context.user().is_some()).then_some(NO_LOGIN),
+    }
+}
+
+/// Returns the advice for the error of a method that every client port serves.
+pub fn of_endpoint(error: &client::Error) -> Option<&'static str> {
+    match error.is_unimplemented() {
+        true => Some(PEER_PORT),
+        false => known(&error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_one_short_error() {
+        let nested = "rpc error: code = Unavailable desc = rpc error: code = Unavailable desc = h2 protocol error; a \
+                      member refuses requests, probably because it has no leader";
+        assert_eq!(known(nested), Some(NO_LEADER));
+        assert_eq!(without_transport_errors(nested), "etcdserver: no leader");
+        assert_eq!(
+            without_transport_errors(&format!("failed to grant lease ({nested})")),
+            "failed to grant lease (etcdserver: no leader)"
+        );
+        let other = "rpc error: code = Unknown desc = lessor is not primary";
+        assert_eq!((known(other), &*without_transport_errors(other)), (None, other));
+    }
+}

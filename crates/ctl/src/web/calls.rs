@@ -1,0 +1,60 @@
+//! The methods of the JSON API that the pages use.
+
+use super::json::{CallError, Codec, UNIMPLEMENTED};
+use client::Client;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+
+/// Response to a call.
+pub enum Reply {
+    /// One JSON document.
+    Whole(String),
+    /// Lines with one JSON document each.
+    Lines(BoxStream<'static, String>),
+}
+
+/// Sends the request in `body` to the method at `path`, which follows `/v3/`.
+pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Result<Reply, CallError> {
+    macro_rules! unary {
+        ($method:ident) => {{
+            let response = client.$method(codec.parse(body)?).await?;
+            Reply::Whole(codec.print(&response)?.to_string())
+        }};
+    }
+    macro_rules! stream {
+        ($method:ident) => {{
+            // A search takes as long as the page waits for it.
+            let responses = client.with_timeout(None).$method(codec.parse(body)?).await?;
+            let codec = codec.clone();
+            let lines = responses.map(move |response| {
+                let response = response.map_err(|status| client::Error::from(status).into());
+                codec.print_result(response) + "\n"
+            });
+            Reply::Lines(lines.boxed())
+        }};
+    }
+    Ok(match path {
+        "auth/role/get" => unary!(role_get),
+        "auth/role/list" => unary!(role_list),
+        "auth/user/get" => unary!(user_get),
+        "auth/user/list" => unary!(user_list),
+        "console/diff" => stream!(diff),
+        "console/history" => stream!(history),
+        "console/locks" => unary!(locks),
+        "console/overview" => unary!(overview),
+        "console/search" => stream!(search),
+        "console/slow-requests" => unary!(slow_requests),
+        "console/tree" => unary!(tree),
+        "console/value" => unary!(value),
+        "kv/range" => unary!(range),
+        "kv/txn" => unary!(txn),
+        "lease/leases" => unary!(lease_leases),
+        "lease/timetolive" => unary!(lease_time_to_live),
+        _ => {
+            return Err(CallError::new(
+                UNIMPLEMENTED,
+                "the console does not use this method",
+            ));
+        }
+    })
+}

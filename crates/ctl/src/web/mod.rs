@@ -1,0 +1,143 @@
+//! `console`: serves the web console on the loopback interface, and sends its requests to the cluster as this client.
+//!
+//! Members do not accept client certificates as logins for JSON, because a browser sends them for any page. This server
+//! translates JSON to gRPC instead. It holds the user's credentials, so [`guard`] admits only the user's own browser.
+
+mod calls;
+mod guard;
+mod json;
+mod plain;
+mod routes;
+mod watch;
+
+use crate::command::{console, none};
+use crate::context::{Context, print_line};
+use crate::exit::{Failure, Result};
+use crate::manual::Page;
+use clap::Args;
+use client::pb::etcdserverpb::StatusRequest;
+use client::pb::quorate::console::v1::OverviewRequest;
+use guard::Guard;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use plain::Plain;
+use routes::Server;
+use std::io::Write;
+use std::net::Ipv4Addr;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+use tempfile::NamedTempFile;
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[Page {
+    path: "console",
+    args: &[],
+    examples: &[
+        ("Open the console in a browser", "quoratectl console --open"),
+        (
+            "Print the address of the console of a cluster with TLS",
+            "quoratectl --endpoints=https://10.0.0.1:2379 --cacert=ca.pem --cert=me.pem --key=me.key console",
+        ),
+    ],
+}];
+
+/// Pause after a failed `accept`, for example without free file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+#[derive(Args, Debug)]
+pub struct Flags {
+    #[arg(hide = true)]
+    args: Vec<String>,
+    /// Port on 127.0.0.1, 0 for any free one
+    #[arg(long, default_value_t = 0)]
+    port: u16,
+    /// Open the address in the browser
+    #[arg(long)]
+    open: bool,
+}
+
+pub async fn run(context: &Context, flags: Flags) -> Result {
+    none(&flags.args, "console command accepts no arguments")?;
+    let client = context.client().await?;
+    // Wrong credentials and wrong ports get their explanation here, and not in the browser.
+    let request = OverviewRequest {
+        local: true,
+        ..Default::default()
+    };
+    let plain = match client.overview(request).await {
+        Ok(_) => None,
+        Err(error) if error.is_unimplemented() => {
+            client.status(StatusRequest {}).await?;
+            eprintln!(
+                "The cluster does not have Quorate's console service: load, events and sizes are missing."
+            );
+            Some(Plain::new(client.clone(), context.options()))
+        }
+        Err(error) => return Err(console::failure(error)),
+    };
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, flags.port)).await;
+    let listener = listener.map_err(|error| {
+        let port = flags.port;
+        Failure::io(format!(
+            "cannot listen on 127.0.0.1:{port}: {error}\nChoose another --port."
+        ))
+    })?;
+    let guard = Guard::new(rand::random());
+    let address = listener.local_addr().map_err(Failure::io)?;
+    let url = format!("http://{address}/{}/console/", guard.secret());
+    let server = Arc::new(Server::new(client, plain, guard, context.user())?);
+    let mut terminate = signal(SignalKind::terminate()).map_err(Failure::io)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::io)?;
+    print_line(&url)?;
+    eprintln!("This address has your permissions in the cluster: do not share it. Ctrl-C ends the console.");
+    let _redirect = flags.open.then(|| open(&url)).and_then(|opened| {
+        let report =
+            |error: &std::io::Error| eprintln!("Cannot start a browser: {error}. Open the address yourself.");
+        opened.inspect_err(report).ok()
+    });
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            _ = terminate.recv() => return Ok(()),
+            _ = interrupt.recv() => return Ok(()),
+        };
+        let Ok((stream, _)) = accepted else {
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let server = Arc::clone(&server);
+        let service = service_fn(move |request| Arc::clone(&server).handle(request));
+        // With a timer, a connection that sends no request is closed. An error concerns only its connection.
+        let mut builder = http1::Builder::new();
+        let connection = builder
+            .timer(TokioTimer::new())
+            .serve_connection(TokioIo::new(stream), service);
+        tokio::spawn(connection.with_upgrades());
+    }
+}
+
+/// Starts the browser with a private file that leads to the address. Other users can read the arguments of a process.
+fn open(url: &str) -> std::io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::with_suffix(".html")?;
+    write!(
+        file,
+        "<!doctype html><meta http-equiv=\"refresh\" content=\"0;url={url}\"><a href=\"{url}\">Console</a>"
+    )?;
+    let default = if cfg!(target_os = "macos") {
+        "open"
+    } else {
+        "xdg-open"
+    };
+    let browser = std::env::var_os("BROWSER").unwrap_or_else(|| default.into());
+    let mut command = tokio::process::Command::new(browser);
+    command
+        .arg(file.path())
+        .stdin(Stdio::null())
+        .stdout(Stdio::null());
+    command.spawn()?;
+    Ok(file)
+}

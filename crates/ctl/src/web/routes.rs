@@ -1,0 +1,134 @@
+//! Responses to the requests of the browser.
+
+use super::calls::{Reply, call};
+use super::guard::Guard;
+use super::json::{CallError, Codec, INVALID_ARGUMENT};
+use super::plain::Plain;
+use super::watch;
+use crate::exit::Result;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use client::Client;
+use futures::StreamExt;
+use http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Full, Limited, StreamBody};
+use hyper::body::{Frame, Incoming};
+use std::convert::Infallible;
+use std::sync::Arc;
+use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
+
+type Body = UnsyncBoxBody<Bytes, Infallible>;
+
+/// Largest request: more than the largest one that a member accepts by default, in base64.
+const REQUEST_BYTES_MAX: usize = 16 << 20;
+
+const JSON: &str = "application/json";
+const TEXT: &str = "text/plain; charset=utf-8";
+
+/// State of all connections.
+pub struct Server {
+    client: Client,
+    /// Replaces the console service, if the cluster does not have it.
+    plain: Option<Plain>,
+    guard: Guard,
+    codec: Codec,
+    /// The first page.
+    index: Bytes,
+}
+
+impl Server {
+    /// Creates a server that acts as `client`. `user` is its login, if it has one.
+    pub fn new(client: Client, plain: Option<Plain>, guard: Guard, user: Option<&str>) -> Result<Server> {
+        let index = console_ui::index_with_login(&BASE64_STANDARD.encode(user.unwrap_or_default()));
+        Ok(Server {
+            client,
+            plain,
+            guard,
+            codec: Codec::new()?,
+            index: index.into(),
+        })
+    }
+
+    /// Returns the response to a request.
+    pub async fn handle(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+        let path = self.guard.admit(request.uri().path(), request.headers());
+        let mut response = match path.map(str::to_owned) {
+            Some(path) => self.route(&path, request).await,
+            None => {
+                let reason = "Open the whole address that 'quoratectl console' printed.\n";
+                whole(StatusCode::FORBIDDEN, TEXT, reason)
+            }
+        };
+        let fixed = [("cache-control", "no-store")].iter();
+        for (name, value) in fixed.chain(console_ui::SECURITY_HEADERS) {
+            response
+                .headers_mut()
+                .insert(*name, HeaderValue::from_static(value));
+        }
+        Ok(response)
+    }
+
+    async fn route(&self, path: &str, request: Request<Incoming>) -> Response<Body> {
+        match (request.method(), path.split_once('/')) {
+            (&Method::GET, Some(("console", ""))) => {
+                whole(StatusCode::OK, "text/html; charset=utf-8", self.index.clone())
+            }
+            (&Method::GET, Some(("console", file))) => match console_ui::find(file) {
+                Some(page) => whole(StatusCode::OK, page.content_type, page.content.into_owned()),
+                None => not_found(),
+            },
+            (&Method::GET, Some(("v3", "watch"))) => self.upgrade(request),
+            (&Method::POST, Some(("v3", method))) => match self.call(method, request).await {
+                Ok(Reply::Whole(json)) => whole(StatusCode::OK, JSON, json),
+                Ok(Reply::Lines(lines)) => {
+                    let frames = lines.map(|line| Ok(Frame::data(Bytes::from(line))));
+                    response(StatusCode::OK, JSON, StreamBody::new(frames).boxed_unsync())
+                }
+                // The pages read the code in the body.
+                Err(error) => whole(StatusCode::BAD_GATEWAY, JSON, error.to_json()),
+            },
+            _ => not_found(),
+        }
+    }
+
+    async fn call(&self, method: &str, request: Request<Incoming>) -> Result<Reply, CallError> {
+        let body = Limited::new(request.into_body(), REQUEST_BYTES_MAX)
+            .collect()
+            .await;
+        let body = body.map_err(|error| CallError::new(INVALID_ARGUMENT, error))?;
+        let body = body.to_bytes();
+        match (&self.plain, method.strip_prefix("console/")) {
+            (Some(plain), Some(method)) => plain.call(&self.codec, method, &body).await,
+            _ => call(&self.client, &self.codec, method, &body).await,
+        }
+    }
+
+    fn upgrade(&self, request: Request<Incoming>) -> Response<Body> {
+        match create_response_with_body(&request, Body::default) {
+            Ok(response) => {
+                let upgrade = hyper::upgrade::on(request);
+                tokio::spawn(watch::serve(upgrade, self.client.clone(), self.codec.clone()));
+                response
+            }
+            Err(error) => whole(StatusCode::BAD_REQUEST, TEXT, error.to_string()),
+        }
+    }
+}
+
+fn not_found() -> Response<Body> {
+    whole(StatusCode::NOT_FOUND, TEXT, "404 page not found\n")
+}
+
+fn whole(status: StatusCode, kind: &'static str, bytes: impl Into<Bytes>) -> Response<Body> {
+    response(status, kind, Full::new(bytes.into()).boxed_unsync())
+}
+
+fn response(status: StatusCode, kind: &'static str, body: Body) -> Response<Body> {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    let kind = HeaderValue::from_static(kind);
+    response.headers_mut().insert(header::CONTENT_TYPE, kind);
+    response
+}
