@@ -14,6 +14,7 @@ use std::path::PathBuf;
     max_term_width = 100,
     after_help = "Examples:
   quorate dev                           A cluster and a prompt; type \"help\" there
+  quorate dev --sample                  The same, with some keys to explore
   quorate dev --load                    The same, with some traffic
   echo 'put a b' | quorate dev          Execute lines and exit
   quorate dev -- go test ./...          Run a program that finds the cluster in ETCDCTL_ENDPOINTS
@@ -26,6 +27,9 @@ pub struct Args {
     /// Generate some traffic: puts, gets, watches and leases
     #[arg(long)]
     pub load: bool,
+    /// Begin with sample data: configuration with a history, services with leases, and an election
+    #[arg(long)]
+    pub sample: bool,
     /// Keep the data, and continue with what is there. DIR is ~/.local/share/quorate/dev by default
     #[arg(long, value_name = "DIR", num_args = 0..=1, require_equals = true)]
     pub keep: Option<Option<PathBuf>>,

@@ -8,6 +8,7 @@ use crate::output::print_error;
 use std::ffi::{OsStr, OsString};
 use std::io::Write;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::{Command, ExitCode, ExitStatus, Stdio};
 
 /// First argument after `quorate dev` in a child process. Not for users.
@@ -63,6 +64,19 @@ pub fn program(words: &[String], endpoints: &str) -> Command {
     command
 }
 
+/// Returns a client that the user can run: by its name if it is in `path`, or else the one beside `program`.
+pub fn installed_client(path: &OsStr, program: Option<&Path>) -> Option<String> {
+    let can_run =
+        |file: &Path| file.is_file() && rustix::fs::access(file, rustix::fs::Access::EXEC_OK).is_ok();
+    let is_in_path =
+        |name: &&str| std::env::split_paths(path).any(|directory| can_run(&directory.join(name)));
+    if let Some(name) = [CLIENT_NAME, "etcdctl"].into_iter().find(is_in_path) {
+        return Some(name.to_owned());
+    }
+    let beside = program?.with_file_name(CLIENT_NAME);
+    can_run(&beside).then(|| beside.display().to_string())
+}
+
 /// Runs a process to its end. Its standard input is `input`, or that of this process.
 pub fn run_with(mut command: Command, input: Option<String>) -> std::io::Result<ExitStatus> {
     let Some(input) = input else {
@@ -81,4 +95,30 @@ fn this_program(name: impl AsRef<OsStr>, kind: &str) -> Command {
     let mut command = Command::new("/proc/self/exe");
     command.arg0(name).args(["dev", kind]);
     command
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    /// Fault: the introduction suggests a program that the user does not have.
+    #[test]
+    fn only_installed_clients_are_suggested() {
+        let (bin, build) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let found = || installed_client(bin.path().as_os_str(), Some(&build.path().join("quorate")));
+        let install = |file: &Path, mode| {
+            std::fs::write(file, "").unwrap();
+            std::fs::set_permissions(file, PermissionsExt::from_mode(mode)).unwrap();
+        };
+        install(&bin.path().join("etcdctl"), 0o644);
+        assert_eq!(found(), None);
+        let beside = build.path().join("quoratectl");
+        install(&beside, 0o755);
+        assert_eq!(found().as_deref(), beside.to_str());
+        for name in ["etcdctl", "quoratectl"] {
+            install(&bin.path().join(name), 0o755);
+            assert_eq!(found().as_deref(), Some(name));
+        }
+    }
 }

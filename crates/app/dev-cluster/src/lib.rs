@@ -13,6 +13,7 @@ mod line;
 mod load;
 mod output;
 mod prompt;
+mod sample;
 mod script;
 mod session;
 mod shutdown;
@@ -114,6 +115,7 @@ fn serve(
     shutdown.set_cluster(&cluster);
     runtime.block_on(cluster.start())?;
     let mut session = Session::new(runtime, cluster, log);
+    let sample = args.sample.then(|| session.write_sample()).transpose()?;
     if args.load {
         session.start_load()?;
     }
@@ -124,7 +126,7 @@ fn serve(
     if !is_prompt {
         return script::run(&mut session);
     }
-    session.print_introduction(directory);
+    session.print_introduction(directory, sample.as_deref());
     shutdown.ignore_interrupt();
     prompt::run(&mut session)?;
     Ok(0)

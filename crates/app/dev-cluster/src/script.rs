@@ -28,7 +28,7 @@ pub fn run(session: &mut Session) -> Result<u8, String> {
 fn is_transaction(line: &str) -> bool {
     let words = line::words(line).unwrap_or_default();
     let command = words.iter().find(|word| !CTL_NAMES.contains(&word.as_str()));
-    command.is_some_and(|command| command == "txn")
+    command.is_some_and(|command| command.eq_ignore_ascii_case("txn"))
 }
 
 /// Reads comparisons, requests if they are true, and requests if they are not. An empty line ends each part.

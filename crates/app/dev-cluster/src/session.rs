@@ -6,6 +6,7 @@ use crate::directory::Directory;
 use crate::line;
 use crate::load::{self, Load};
 use crate::output::{print_error, print_line};
+use crate::sample;
 use client::Client;
 use std::io::{IsTerminal, Read, Seek, SeekFrom};
 use std::os::unix::process::ExitStatusExt;
@@ -30,6 +31,7 @@ pub const COMMANDS: &[Builtin] = &[
     builtin("kill", "kill N|leader", "Stop a member as a crash would"),
     builtin("restart", "restart N", "Start it again"),
     builtin("load", "load [on|off]", "Show, start or stop generated traffic"),
+    builtin("sample", "sample", "Write sample data below sample/"),
     builtin("logs", "logs [LINES]", "Show the end of the members' log"),
     builtin(
         "help",
@@ -97,16 +99,20 @@ impl<'r> Session<'r> {
         self.cluster.clone()
     }
 
-    /// Prints an introduction for a user at a terminal.
-    pub fn print_introduction(&self, directory: &Directory) {
+    /// Prints an introduction for a user at a terminal. `sample` describes the sample data, if there is any.
+    pub fn print_introduction(&self, directory: &Directory, sample: Option<&str>) {
         let data = match directory.is_kept() {
             true => "kept",
             false => "deleted at the end",
         };
         let members = self.cluster.names().len();
+        let (path, program) = (std::env::var_os("PATH"), std::env::current_exe().ok());
         print_line!("{members} members are running. From other terminals:\n");
         print_line!("  export {}={}", child::ENDPOINTS, self.cluster.endpoints());
-        print_line!("  etcdctl get --prefix ''\n");
+        match child::installed_client(&path.unwrap_or_default(), program.as_deref()) {
+            Some(client) => print_line!("  {} get --prefix ''\n", line::quoted(&client)),
+            None => print_line!(""),
+        }
         if let Some(endpoint) = self.cluster.endpoints().split(',').next() {
             print_line!("Console: http://{endpoint}/console");
         }
@@ -114,6 +120,7 @@ impl<'r> Session<'r> {
         if self.load.is_some() {
             print_line!("{LOAD_IS_ON}");
         }
+        print_line!("{}", sample.unwrap_or("For some keys to explore, type: sample"));
         print_line!("Try: put greeting hello, get greeting, kill leader, status. All commands: help\n");
     }
 
@@ -123,6 +130,9 @@ impl<'r> Session<'r> {
             Ok(words) => words,
             Err(error) => return fail(error),
         };
+        if let Some(first) = words.first_mut().filter(|first| !first.starts_with('-')) {
+            first.make_ascii_lowercase();
+        }
         if words
             .first()
             .is_some_and(|first| CTL_NAMES.contains(&first.as_str()))
@@ -159,6 +169,7 @@ impl<'r> Session<'r> {
             }
             ["load", "on"] => self.start_load().map(|()| print_line!("{LOAD_IS_ON}")),
             ["load", "off"] => self.stop_load(),
+            ["sample"] => self.write_sample().map(|text| print_line!("{text}")),
             ["logs"] => self.show_log(LOG_LINES),
             ["logs", lines] => match lines.parse() {
                 Ok(lines) => self.show_log(lines),
@@ -185,7 +196,9 @@ impl<'r> Session<'r> {
 
     fn run_client(&self, words: &[String], input: Option<String>) -> Outcome {
         // A snapshot is taken from one member.
-        let is_snapshot = words.first().is_some_and(|first| first == "snapshot");
+        let is_snapshot = words
+            .first()
+            .is_some_and(|first| first.eq_ignore_ascii_case("snapshot"));
         let endpoints = match is_snapshot {
             true => self.cluster.endpoint().to_owned(),
             false => self.cluster.endpoints(),
@@ -261,6 +274,13 @@ impl<'r> Session<'r> {
             begin.elapsed().as_secs_f64()
         );
         Ok(())
+    }
+
+    /// Writes the sample data, and returns a description of it.
+    pub fn write_sample(&self) -> Result<String, String> {
+        let client = self.client()?;
+        let written = self.runtime.block_on(sample::write(&client));
+        written.map_err(|error| format!("cannot write the sample data: {error}"))
     }
 
     /// Starts generated traffic.

@@ -190,3 +190,19 @@ async fn next_run_deletes_files_of_killed_run() {
     assert!(errors.contains("Deleted "), "{errors}");
     assert_eq!(entries(files.path()), ["started"]);
 }
+
+#[test]
+fn sample_data_has_a_history() {
+    let files = tempfile::tempdir().unwrap();
+    let (code, output, errors) = script(
+        files.path(),
+        &["--sample"],
+        "HISTORY sample/config/limits\nSTATUS\n",
+    );
+    assert_eq!(code, Some(0), "{output}{errors}");
+    assert_eq!(
+        output.matches("changed sample/config/limits").count(),
+        2,
+        "{output}"
+    );
+}
