@@ -138,7 +138,10 @@ fn fjall(path: &Path) -> storage::Result<Arc<dyn Backend>> {
 
 #[cfg(not(feature = "fjall"))]
 fn fjall(path: &Path) -> storage::Result<Arc<dyn Backend>> {
-    Err(unsupported_engine(path, "fjall: give --storage-backend rocksdb"))
+    Err(unsupported_engine(
+        path,
+        "fjall: give --storage-backend rocksdb, or build with `cargo build --release -p utl`",
+    ))
 }
 
 #[cfg(not(all(feature = "rocksdb", feature = "fjall")))]

@@ -61,7 +61,9 @@ impl Location {
             #[cfg(feature = "cloud")]
             "s3" | "gs" | "az" => crate::cloud::check(&url).map(|()| Location::Cloud(url)),
             #[cfg(not(feature = "cloud"))]
-            "s3" | "gs" | "az" => Err(wrong("this build supports only directories")),
+            "s3" | "gs" | "az" => Err(wrong(
+                "this build supports only directories; for cloud storage, build with `cargo build --release -p server -p utl`",
+            )),
             _ => Err(wrong("unknown kind of storage")),
         }
     }
