@@ -10,7 +10,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     // Small helpers for any crate.
     ("support", &[]),
     ("distributed-tracing", &[]),
-    ("otlp", &["distributed-tracing"]),
+    ("otlp", &["distributed-tracing", "tls"]),
     ("net", &[]),
     ("model", &[]),
     ("x509", &[]),
@@ -175,7 +175,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         "grpc-proxy",
         &["admission", "api", "client", "gateway", "http2", "model", "tls"],
     ),
-    ("ctl", &["client", "discovery", "model", "support"]),
+    ("ctl", &["client", "discovery", "model", "support", "console", "console-ui"]),
     // ctl: Go's formats of tables, numbers and command lines. wal: options for the log of a restored
     // member. client: to restore keys into a running cluster.
     (
