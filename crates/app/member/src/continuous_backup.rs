@@ -11,7 +11,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
+
+/// Time limit for the end of the uploader, which has a shorter one of its own.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Continuous backup, before the node runs.
 pub struct ContinuousBackup {
@@ -23,7 +25,7 @@ pub struct ContinuousBackup {
 /// A running uploader.
 pub struct RunningBackup {
     stop: oneshot::Sender<()>,
-    task: JoinHandle<()>,
+    finished: BoxFuture<'static, ()>,
 }
 
 impl ContinuousBackup {
@@ -59,12 +61,18 @@ impl ContinuousBackup {
             key: self.key,
         };
         let open = Arc::new(move || location.open());
-        let uploader = Uploader::new(options, open, self.archive, Arc::new(Member(node)));
+        let member = Member(node, tokio::runtime::Handle::current());
+        let uploader = Uploader::new(options, open, self.archive, Arc::new(member));
         let (stop, stopped) = oneshot::channel();
-        let task = tokio::spawn(uploader.run(async {
-            let _ = stopped.await;
-        }));
-        RunningBackup { stop, task }
+        let finished: BoxFuture<'static, ()> = match uploader.spawn(async { drop(stopped.await) }) {
+            Ok(finished) => Box::pin(finished),
+            // The status and the metrics report a backup without an uploader.
+            Err(error) => {
+                tracing::error!(%error, "cannot start the continuous backup");
+                Box::pin(async {})
+            }
+        };
+        RunningBackup { stop, finished }
     }
 }
 
@@ -72,8 +80,12 @@ impl RunningBackup {
     /// Uploads the last entries. Call it after the node has stopped.
     pub async fn stop(self) {
         let _ = self.stop.send(());
-        // A panic has been reported already.
-        let _ = self.task.await;
+        if tokio::time::timeout(STOP_TIMEOUT, self.finished).await.is_err() {
+            tracing::warn!(
+                error = "timeout",
+                "the last writes are not in the continuous backup"
+            );
+        }
     }
 }
 
@@ -92,7 +104,8 @@ impl node::LogArchive for AppliedLog {
     }
 }
 
-struct Member(Handle);
+/// The node, and the runtime that its requests run in.
+struct Member(Handle, tokio::runtime::Handle);
 
 impl archive::Member for Member {
     fn ids(&self) -> (u64, u64) {
@@ -117,13 +130,23 @@ impl archive::Member for Member {
 
     fn snapshot(&self) -> BoxFuture<'_, Result<Snapshot, String>> {
         Box::pin(async {
-            let source = self.0.snapshot_for_archive().await;
+            let node = self.0.clone();
+            let task = self.1.spawn(async move { node.snapshot_for_archive().await });
+            let source = task.await.map_err(|error| error.to_string())?;
             source.map(snapshot).map_err(|error| error.to_string())
         })
     }
 
     fn time_ms(&self) -> u64 {
         self.0.time_of_day().as_millis() as u64
+    }
+
+    fn founding(&self) -> Option<u128> {
+        self.0.founding()
+    }
+
+    fn applied(&self) -> u64 {
+        self.0.applied().0
     }
 }
 

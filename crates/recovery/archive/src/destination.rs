@@ -1,13 +1,15 @@
 //! Requests to a directory or to cloud storage.
 
 use crate::download::{collect, download};
+use crate::executor::Progress;
+use crate::item::{Item, Listed};
 use crate::reload::Reloading;
 use crate::{Error, Object, Result, Timeline};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt};
+use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
 use std::fmt;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
@@ -113,6 +115,48 @@ pub struct Destination {
 /// One part of a large object, or an error that aborts the upload. An empty part ends it.
 pub(crate) type Part = std::io::Result<Bytes>;
 
+/// Result of a conditional write.
+pub(crate) enum Created {
+    Yes,
+    Exists,
+    /// The storage has no conditional writes.
+    Unsupported,
+}
+
+/// An incomplete upload, whose parts would take space for ever.
+struct AbortOnDrop(Option<Box<dyn MultipartUpload>>);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        if let (Some(mut upload), Ok(runtime)) = (self.0.take(), tokio::runtime::Handle::try_current()) {
+            runtime.spawn(async move { timeout(LIST_TIMEOUT, upload.abort()).await });
+        }
+    }
+}
+
+/// Returns whether an error rejects the condition of a write, and would do so each time.
+fn lacks_conditional_writes(error: &object_store::Error) -> bool {
+    use object_store::Error::{Generic, NotImplemented, NotSupported};
+    use std::io::ErrorKind::{PermissionDenied, Unsupported};
+    match error {
+        NotImplemented { .. } | NotSupported { .. } => true,
+        Generic { source, .. } => {
+            // The library has no public types for an HTTP status, nor for a failed hard link.
+            let text = source.to_string();
+            let cause = source
+                .source()
+                .and_then(|cause| cause.downcast_ref::<std::io::Error>());
+            let lacks_links =
+                cause.is_some_and(|cause| matches!(cause.kind(), PermissionDenied | Unsupported));
+            (lacks_links && text.starts_with("Unable to rename file"))
+                || text.contains("501 Not Implemented")
+                || text.contains("<Code>NotImplemented<")
+                || (text.contains("400 Bad Request") && text.to_lowercase().contains("if-none-match"))
+        }
+        _ => false,
+    }
+}
+
 impl Destination {
     /// Uses the objects below `root` in any storage.
     pub fn new(store: Arc<dyn ObjectStore>, root: Path) -> Destination {
@@ -127,15 +171,21 @@ impl Destination {
         }
     }
 
-    /// Creates what a new timeline needs. Other users must not read backups in a directory.
-    pub(crate) fn prepare(&self, timeline: Timeline) -> Result<()> {
-        if let Some(directory) = &self.directory {
-            std::fs::DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(directory.join(timeline.to_string()))?;
-        }
-        Ok(())
+    /// Creates the directory of a timeline, which other users must not read.
+    pub(crate) async fn prepare(&self, timeline: Timeline) -> Result<()> {
+        let Some(directory) = &self.directory else {
+            return Ok(());
+        };
+        let path = directory.join(timeline.to_string());
+        let create = move || match std::fs::DirBuilder::new().mode(0o700).create(&path) {
+            Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => Err(Error::Destination(
+                format!("cannot create {}: {error}", path.display()),
+            )),
+            _ => Ok(()),
+        };
+        tokio::task::spawn_blocking(create)
+            .await
+            .map_err(std::io::Error::from)?
     }
 
     /// Returns the paths and sizes of all objects.
@@ -155,43 +205,44 @@ impl Destination {
             .collect())
     }
 
-    /// Returns all timelines, oldest first.
-    pub(crate) async fn timelines(&self) -> Result<Vec<Timeline>> {
-        let listed = self.store.get().list_with_delimiter(Some(&self.root)).await?;
-        let names = listed.common_prefixes.iter().filter_map(|path| path.filename());
-        let mut timelines: Vec<Timeline> = names.filter_map(|name| name.parse().ok()).collect();
-        timelines.sort();
-        Ok(timelines)
-    }
-
-    /// Returns the objects in a folder of a timeline whose name is after `after`.
-    pub(crate) async fn list_after(
+    /// Lists everything, or the objects of a timeline that sort after its log segments before an index.
+    pub(crate) async fn list_items(
         &self,
-        timeline: Timeline,
-        folder: &str,
-        after: &str,
-    ) -> Result<Vec<Object>> {
-        let folder = self.path(&format!("{timeline}/{folder}"));
-        let offset = folder.clone().join(after);
-        let listed: Vec<_> = match after {
-            "" => self.store.get().list(Some(&folder)).try_collect().await?,
-            _ => {
-                self.store
-                    .get()
-                    .list_with_offset(Some(&folder), &offset)
-                    .try_collect()
-                    .await?
+        tail: Option<(Timeline, u64)>,
+        progress: &Progress,
+    ) -> Result<Vec<Listed>> {
+        let mut objects = match tail {
+            None => self.store.get().list(Some(&self.root)),
+            Some((timeline, index)) => {
+                let offset = self.path(&format!("{timeline}/log/{index:016x}"));
+                let folder = self.path(&timeline.to_string());
+                self.store.get().list_with_offset(Some(&folder), &offset)
             }
         };
-        let paths = listed.iter().filter_map(|object| self.relative(&object.location));
-        Ok(paths.filter_map(|path| Object::parse(&path)).collect())
+        let mut listed = Vec::new();
+        while let Some(object) = objects.try_next().await? {
+            progress.advance();
+            let item = self
+                .relative(&object.location)
+                .and_then(|path| Item::parse(&path));
+            listed.extend(item.map(|item| Listed {
+                item,
+                bytes: object.size,
+                stored_ms: object.last_modified.timestamp_millis().max(0) as u64,
+            }));
+        }
+        Ok(listed)
     }
 
     /// Writes a small object.
     pub async fn put(&self, object: &Object, bytes: Bytes) -> Result<()> {
+        self.put_item((*object).into(), bytes).await
+    }
+
+    pub(crate) async fn put_item(&self, item: Item, bytes: Bytes) -> Result<()> {
         self.store
             .get()
-            .put(&self.path(&object.path()), bytes.into())
+            .put(&self.path(&item.path()), bytes.into())
             .await?;
         Ok(())
     }
@@ -210,41 +261,54 @@ impl Destination {
         }
     }
 
+    /// Writes a small object, unless it exists.
+    pub(crate) async fn create(&self, item: Item, bytes: Bytes) -> Result<Created> {
+        let (store, path) = (self.store.get(), self.path(&item.path()));
+        match store.put_opts(&path, bytes.into(), PutMode::Create.into()).await {
+            Ok(_) => Ok(Created::Yes),
+            Err(object_store::Error::AlreadyExists { .. } | object_store::Error::Precondition { .. }) => {
+                Ok(Created::Exists)
+            }
+            Err(error) if lacks_conditional_writes(&error) => Ok(Created::Unsupported),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Reads a small object with one request.
+    pub(crate) async fn get_item(&self, item: Item) -> Result<Bytes> {
+        Ok(self
+            .store
+            .get()
+            .get(&self.path(&item.path()))
+            .await?
+            .bytes()
+            .await?)
+    }
+
     /// Writes a large object in parts. It exists only after the last one. Calls `read` once the destination has accepted
     /// the upload. Returns the size.
     pub(crate) async fn upload(
         &self,
         object: &Object,
         read: impl FnOnce() -> mpsc::Receiver<Part>,
+        progress: &Progress,
     ) -> Result<u64> {
-        let mut upload = self.store.get().put_multipart(&self.path(&object.path())).await?;
-        let mut parts = read();
-        let mut bytes = 0;
-        let result = loop {
-            let part = parts.recv().await.unwrap_or_else(|| {
-                let reason = "the snapshot ended early";
-                Err(std::io::Error::other(reason))
-            });
-            match part {
-                Ok(part) if part.is_empty() => break Ok(()),
-                Ok(part) => {
-                    bytes += part.len() as u64;
-                    if let Err(error) = upload.put_part(part.into()).await {
-                        break Err(error.into());
-                    }
-                }
-                Err(error) => break Err(Error::Io(error)),
+        let mut guard = AbortOnDrop(None);
+        let upload = self.store.get().put_multipart(&self.path(&object.path())).await?;
+        let upload = guard.0.insert(upload);
+        let (mut parts, mut bytes) = (read(), 0);
+        loop {
+            let part = progress.locally(parts.recv()).await;
+            let part = part.ok_or_else(|| std::io::Error::other("the snapshot ended early"))??;
+            if part.is_empty() {
+                break;
             }
-        };
-        let result = match result {
-            Ok(()) => upload.complete().await.map(drop).map_err(Error::from),
-            Err(error) => Err(error),
-        };
-        if result.is_err() {
-            // Best effort: the first error is the one to report.
-            let _ = upload.abort().await;
+            bytes += part.len() as u64;
+            upload.put_part(part.into()).await?;
         }
-        result.map(|()| bytes)
+        upload.complete().await?;
+        guard.0 = None;
+        Ok(bytes)
     }
 
     /// Reads a small object.
@@ -270,10 +334,12 @@ impl Destination {
 
     /// Deletes objects. Missing ones are not an error.
     pub async fn delete(&self, objects: &[Object]) -> Result<()> {
-        let paths: Vec<_> = objects
-            .iter()
-            .map(|object| Ok(self.path(&object.path())))
-            .collect();
+        let items: Vec<Item> = objects.iter().map(|object| Item::from(*object)).collect();
+        self.delete_items(&items).await
+    }
+
+    pub(crate) async fn delete_items(&self, items: &[Item]) -> Result<()> {
+        let paths: Vec<_> = items.iter().map(|item| Ok(self.path(&item.path()))).collect();
         let mut deleted = self
             .store
             .get()

@@ -1,18 +1,28 @@
 //! Continuous backup: base snapshots and the Raft log after them, as objects in a directory or in cloud storage.
 //!
-//! Every member keeps the newest applied entries in a [`LogBuffer`]. One of them uploads. [`Schedule`] decides which one,
-//! and what to upload next. Objects are only ever added under new names, so that two uploaders cannot damage anything.
+//! Every member keeps the newest applied entries in a [`LogBuffer`]. One of them uploads. A state machine decides which
+//! one, and what to do next. Objects are only ever added under new names, so that two uploaders cannot damage anything.
 //! [`Catalog`] finds the objects that restore a point in time, and those that have expired. Both are pure: they get names
 //! and times as arguments. [`Uploader`] and [`Reader`] do the I/O through [`Destination`].
 //!
 //! Does not know the meaning of an entry, nor how a snapshot is made. Docs: docs/development/design.md.
+
+mod backlog;
+mod bugs;
+mod claim;
+mod expiry;
+mod inventory;
+mod item;
+mod machine;
+#[cfg(test)]
+mod sim;
+mod state;
 
 mod entry;
 mod log_buffer;
 mod names;
 mod point;
 
-mod audit;
 mod catalog;
 mod clock;
 mod restorable;
@@ -29,27 +39,34 @@ mod credentials;
 mod destination;
 mod download;
 mod error;
+mod executor;
 #[cfg(feature = "cloud")]
 mod https;
 mod metrics;
 mod pieces;
 mod reload;
+mod request;
 mod snapshot;
+mod snapshot_parts;
 mod uploader;
 
 mod reader;
 
+pub use bugs::UploadBug;
 pub use catalog::{Catalog, Object, Plan, PlanError, Target, TimelineObjects};
 pub use destination::{Destination, Location};
 pub use entry::{Entry, decode_entries};
 pub use error::{Error, Result};
+pub use expiry::{Expiry, SnapshotEvidence, expired_objects};
 pub use key::Key;
 pub use log_buffer::{LogBuffer, Segment};
 pub use names::{SegmentName, SnapshotName, Timeline};
 pub use point::{Point, format_time};
 pub use reader::Reader;
+pub use request::request_snapshot;
 pub use restorable::{PruneBug, RestorableRange};
 pub use schedule::{Role, Schedule, Step, Tail};
 pub use seal::{Opener, Sealer};
 pub use snapshot::{KvHash, Snapshot, WriteDatabase};
+pub use state::RestorablePoint;
 pub use uploader::{Archive, DestinationOpener, Member, Options, Uploader};

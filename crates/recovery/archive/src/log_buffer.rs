@@ -1,5 +1,6 @@
 //! The newest applied entries, in memory, until they are in the destination.
 
+use crate::backlog::Backlog;
 use crate::entry::{decode, encode, link};
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -23,6 +24,7 @@ pub struct LogBuffer {
     time_ms: u64,
     /// Index up to which the destination has the log.
     covered: u64,
+    pub(crate) backlog: Backlog,
 }
 
 /// The block that is being filled; empty if it has no bytes.
@@ -95,6 +97,7 @@ impl LogBuffer {
             last: 0,
             time_ms: 0,
             covered: 0,
+            backlog: Backlog::default(),
         }
     }
 
@@ -127,6 +130,11 @@ impl LogBuffer {
         {
             self.bytes -= block.bytes.len();
         }
+    }
+
+    /// Lets the next entries have this time, even if earlier ones have a later one. Claims put the times in order.
+    pub(crate) fn follow_clock(&mut self, time_ms: u64) {
+        self.time_ms = time_ms;
     }
 
     fn close_block(&mut self) {
@@ -192,11 +200,11 @@ impl LogBuffer {
 
     /// Returns the checksum of the log at `index`, if the buffer has that entry.
     pub fn link_at(&mut self, index: u64) -> Option<u32> {
-        self.close_block();
-        let block = self
-            .blocks
-            .iter()
-            .find(|block| (block.first..=block.last).contains(&index))?;
+        if (self.open.first..=self.last).contains(&index) {
+            self.close_block();
+        }
+        let at = self.blocks.partition_point(|block| block.last < index);
+        let block = self.blocks.get(at).filter(|block| block.first <= index)?;
         if block.last == index {
             return Some(block.link);
         }

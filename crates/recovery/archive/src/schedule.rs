@@ -1,4 +1,4 @@
-//! Decides whether this member uploads, and what.
+//! A schedule for programs that upload by themselves. [`crate::Uploader`] has its own, which also claims, checks and deletes.
 //!
 //! Members do not talk to each other about it. They list the destination, and one of them takes over if it does not
 //! progress. Two members can therefore upload at the same time. That costs some requests, but damages nothing: committed
@@ -191,24 +191,6 @@ impl Schedule {
         let mut segment = buffer.read(position.next, SEGMENT_BYTES_MAX)?;
         segment.skip_to(position.next);
         Some((position.timeline, segment))
-    }
-
-    /// Returns the timeline that this member uploads to, and the index up to which it has uploaded.
-    pub(crate) fn position(&self) -> Option<(Timeline, u64)> {
-        self.position
-            .map(|position| (position.timeline, position.next.saturating_sub(1)))
-    }
-
-    /// Makes a base snapshot due, because the destination cannot restore the end of the log.
-    pub(crate) fn require_snapshot(&mut self) {
-        if let Some(position) = &mut self.position {
-            position.snapshot_ms = None;
-        }
-    }
-
-    /// Continues the listed log whatever the role is, because this member stops and may be the last one.
-    pub(crate) fn take_over(&mut self, buffer: &mut LogBuffer) {
-        self.position = self.position.or_else(|| self.join(buffer));
     }
 
     fn stop_uploading(&mut self) {

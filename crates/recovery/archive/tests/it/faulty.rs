@@ -5,12 +5,13 @@ use futures::stream::BoxStream;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
-    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore, PutMode,
+    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result, UploadPart,
 };
 use parking_lot::Mutex;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// A fault of the storage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,6 +25,32 @@ pub enum Fault {
     ResponseLost,
     /// Requests get no response.
     Silent,
+    /// The parts of large objects get no response.
+    PartsStall,
+    /// Conditional writes are rejected, as by older storage with S3's API.
+    NoConditions,
+    /// Claims are written, but log segments are not.
+    NoSegments,
+}
+
+/// An upload whose parts get no response.
+#[derive(Debug)]
+struct Stalled(Arc<AtomicUsize>);
+
+#[async_trait]
+impl MultipartUpload for Stalled {
+    fn put_part(&mut self, _: PutPayload) -> UploadPart {
+        Box::pin(std::future::pending())
+    }
+
+    async fn complete(&mut self) -> Result<PutResult> {
+        Err(failed("a part is missing"))
+    }
+
+    async fn abort(&mut self) -> Result<()> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Ok(())
+    }
 }
 
 /// Storage that can fail.
@@ -31,12 +58,15 @@ pub enum Fault {
 pub struct FaultyStore {
     inner: Arc<InMemory>,
     fault: Arc<Mutex<Fault>>,
+    /// Stalled uploads that were aborted.
+    pub aborted: Arc<AtomicUsize>,
 }
 
 impl FaultyStore {
     pub fn new(fault: Fault) -> FaultyStore {
         FaultyStore {
             inner: Arc::default(),
+            aborted: Arc::default(),
             fault: Arc::new(Mutex::new(fault)),
         }
     }
@@ -77,6 +107,13 @@ impl fmt::Display for FaultyStore {
 impl ObjectStore for FaultyStore {
     async fn put_opts(&self, path: &Path, payload: PutPayload, options: PutOptions) -> Result<PutResult> {
         self.check(true).await?;
+        match *self.fault.lock() {
+            Fault::NoConditions if options.mode == PutMode::Create => {
+                return Err(failed("Server returned non-2xx status code: 501 Not Implemented"));
+            }
+            Fault::NoSegments if path.as_ref().contains("/log/") => return Err(failed("status 503")),
+            _ => {}
+        }
         let result = self.inner.put_opts(path, payload, options).await?;
         match *self.fault.lock() {
             Fault::ResponseLost => Err(failed("connection reset")),
@@ -90,6 +127,9 @@ impl ObjectStore for FaultyStore {
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
         self.check(true).await?;
+        if *self.fault.lock() == Fault::PartsStall {
+            return Ok(Box::new(Stalled(self.aborted.clone())));
+        }
         self.inner.put_multipart_opts(path, options).await
     }
 

@@ -2,8 +2,8 @@
 
 use crate::faulty::{Fault, FaultyStore};
 use archive::{
-    Archive, Destination, Entry, Error, Key, KvHash, Member, Options, Reader, Result, Role, Snapshot, Target,
-    Uploader,
+    Archive, Destination, Entry, Error, Key, KvHash, Member, Object, Options, Reader, Result, Role, Snapshot,
+    Target, Uploader,
 };
 use futures::future::BoxFuture;
 use object_store::path::Path;
@@ -60,6 +60,7 @@ impl Member for Candidate {
 /// A running uploader.
 struct Setup {
     store: FaultyStore,
+    registry: prometheus::Registry,
     archive: Arc<Archive>,
     member: Arc<Candidate>,
     key: Option<Key>,
@@ -73,20 +74,15 @@ impl Setup {
     }
 
     fn start_member(id: u64, store: &FaultyStore, key: Option<Key>, snapshot_bytes: usize) -> Setup {
-        let archive = Arc::new(Archive::new(&prometheus::Registry::new()).unwrap());
+        let registry = prometheus::Registry::new();
+        let archive = Arc::new(Archive::new(&registry).unwrap());
         let member = Arc::new(Candidate {
             id,
             started: Instant::now(),
             applied: AtomicU64::new(0),
             snapshot_bytes,
         });
-        let options = Options {
-            destination: "memory".to_owned(),
-            interval: Duration::from_secs(1),
-            snapshot_interval: Duration::from_secs(3600),
-            retention: Duration::from_secs(7200),
-            key: key.clone(),
-        };
+        let options = options(key.clone());
         let opened = store.clone();
         let open = move || Ok(destination(&opened));
         let uploader = Uploader::new(options, Arc::new(open), archive.clone(), member.clone());
@@ -96,6 +92,7 @@ impl Setup {
         }));
         Setup {
             store: store.clone(),
+            registry,
             archive,
             member,
             key,
@@ -109,6 +106,12 @@ impl Setup {
         let applied = self.member.applied.swap(last, Ordering::Relaxed);
         let entries = (applied + 1..=last).map(|index| (index, 1, (index % 5 != 0).then_some(COMMAND)));
         self.archive.append(entries, last as i64, self.member.time_ms());
+    }
+
+    fn gauge(&self, name: &str) -> f64 {
+        let families = self.registry.gather();
+        let family = families.iter().find(|family| family.name() == name).expect(name);
+        family.get_metric()[0].get_gauge().get_value()
     }
 
     async fn stop(&mut self) {
@@ -136,6 +139,24 @@ impl Setup {
         }
         panic!("{last} cannot be restored: {found:?}");
     }
+}
+
+fn options(key: Option<Key>) -> Options {
+    Options {
+        destination: "memory".to_owned(),
+        interval: Duration::from_secs(1),
+        snapshot_interval: Duration::from_secs(3600),
+        retention: Duration::from_secs(7200),
+        key,
+    }
+}
+
+async fn objects(store: &FaultyStore) -> Vec<Object> {
+    let listing = destination(store).list().await.unwrap();
+    listing
+        .iter()
+        .filter_map(|(path, _)| Object::parse(path))
+        .collect()
 }
 
 fn destination(store: &FaultyStore) -> Destination {
@@ -307,4 +328,137 @@ async fn a_lost_snapshot_is_replaced() {
     assert!(problem.contains("behind"), "{problem}");
     store.set(Fault::None);
     setup.wait_restorable(9).await;
+}
+
+/// Fault: the metrics of a member whose uploader has died stand still at good values.
+#[tokio::test(start_paused = true)]
+async fn a_dead_task_is_reported() {
+    let setup = Setup::start(&FaultyStore::new(Fault::None), None, 100);
+    setup.apply(5);
+    setup.wait_restorable(5).await;
+    tokio::time::sleep(Duration::from_secs(300)).await;
+    assert_eq!(setup.gauge("quorate_backup_pending_seconds"), 0.0);
+    assert_eq!(setup.gauge("quorate_backup_restorable_revision"), 5.0);
+    let point = setup.archive.restorable().unwrap();
+    assert!(
+        point.time_ms + 10_000 > setup.member.time_ms(),
+        "an idle backup is up to date"
+    );
+    setup.task.abort();
+    setup.apply(6);
+    tokio::time::sleep(Duration::from_secs(130)).await;
+    assert_eq!(setup.gauge("quorate_backup_pending_seconds"), 130.0);
+    assert_eq!(setup.gauge("quorate_backup_uploading"), 0.0);
+    let time = setup.gauge("quorate_backup_restorable_timestamp_seconds");
+    assert_eq!(time, (point.time_ms / 1000) as f64);
+    assert_eq!(
+        setup.archive.problem(0).unwrap(),
+        "continuous backup is 130s behind (restorable up to revision 5): its task has stopped; restart this member"
+    );
+}
+
+/// Fault: one stalled upload stops all base snapshots, or its parts stay in the bucket.
+#[tokio::test(start_paused = true)]
+async fn a_stalled_snapshot_is_aborted_and_repeated() {
+    let store = FaultyStore::new(Fault::PartsStall);
+    let setup = Setup::start(&store, None, 100);
+    setup.apply(5);
+    while store.aborted.load(Ordering::Relaxed) == 0 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    let problem = setup.archive.problem(0).unwrap();
+    assert!(problem.contains("does not respond"), "{problem}");
+    store.set(Fault::None);
+    setup.wait_restorable(5).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn storage_without_conditional_writes_works() {
+    let setup = Setup::start(&FaultyStore::new(Fault::NoConditions), None, 100);
+    for last in [5, 9] {
+        setup.apply(last);
+        setup.wait_restorable(last).await;
+    }
+}
+
+/// Fault: a member that takes over gives the entries of an unfinished upload its own times.
+#[tokio::test(start_paused = true)]
+async fn a_claimed_segment_is_completed_with_its_times() {
+    let store = FaultyStore::new(Fault::None);
+    let first = Setup::start(&store, None, 100);
+    first.apply(4);
+    first.wait_restorable(4).await;
+    store.set(Fault::NoSegments);
+    let applied_ms = first.member.time_ms();
+    first.apply(7);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    first.task.abort();
+    store.set(Fault::None);
+    // Its clock is behind that of the first.
+    let second = Setup::start_member(3, &store, None, 100);
+    second.apply(9);
+    second.wait_restorable(9).await;
+    let segments = objects(&store)
+        .await
+        .into_iter()
+        .filter_map(|object| match object {
+            Object::Segment(_, name) if name.first > 4 => {
+                Some((name.first, name.last, name.member, name.time_ms))
+            }
+            _ => None,
+        });
+    assert_eq!(
+        segments.collect::<Vec<_>>(),
+        [(5, 7, 2, applied_ms), (8, 9, 3, applied_ms)]
+    );
+}
+
+/// Fault: a damaged base snapshot counts as a base, or one with an earlier key as damaged.
+#[tokio::test(start_paused = true)]
+async fn only_a_damaged_snapshot_is_replaced() {
+    let store = FaultyStore::new(Fault::None);
+    let mut first = Setup::start(&store, Key::parse(&"7f".repeat(32)), 100);
+    first.apply(4);
+    first.wait_restorable(4).await;
+    first.stop().await;
+    let second = Setup::start(&store, None, 100);
+    second.apply(4);
+    tokio::time::sleep(Duration::from_secs(300)).await;
+    assert_eq!(second.gauge("quorate_backup_uploading"), 1.0);
+    let mut snapshots = objects(&store).await;
+    snapshots.retain(|object| matches!(object, Object::Snapshot(..)));
+    assert_eq!(snapshots.len(), 1);
+    destination(&store)
+        .put(&snapshots[0], "QRT".into())
+        .await
+        .unwrap();
+    second.wait_restorable(4).await;
+}
+
+/// Fault: a mount that hangs keeps the member from stopping.
+#[test]
+fn a_hung_mount_does_not_block_the_stop() {
+    let (release, hung) = std::sync::mpsc::channel::<()>();
+    let (entered, has_entered) = std::sync::mpsc::channel();
+    let hung = std::sync::Mutex::new(hung);
+    let open = move || {
+        let _ = entered.send(());
+        let _ = hung.lock().unwrap().recv();
+        Err(Error::Destination("unmounted".to_owned()))
+    };
+    let archive = Arc::new(Archive::new(&prometheus::Registry::new()).unwrap());
+    let member = Arc::new(Candidate {
+        id: 2,
+        started: Instant::now(),
+        applied: AtomicU64::new(0),
+        snapshot_bytes: 0,
+    });
+    let (stop, stopped) = oneshot::channel::<()>();
+    let uploader = Uploader::new(options(None), Arc::new(open), archive, member);
+    let finished = uploader.spawn(async { drop(stopped.await) }).unwrap();
+    has_entered.recv().unwrap();
+    drop(stop);
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    runtime.block_on(finished);
+    drop(release);
 }

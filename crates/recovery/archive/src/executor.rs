@@ -1,0 +1,250 @@
+//! Does the I/O of the operations of the state machine. It decides nothing, and has no time limits of its own.
+
+use crate::claim::Claim;
+use crate::destination::Created;
+use crate::inventory::Verdict;
+use crate::item::{Item, Kind};
+use crate::machine::{Lane, Operation, Outcome};
+use crate::metrics::Metrics;
+use crate::snapshot_parts::read_snapshot;
+use crate::{Destination, DestinationOpener, Error, Key, Member, Object, Opener, Result, Sealer, Snapshot};
+use bytes::{Buf, Bytes};
+use futures::TryStreamExt;
+use parking_lot::Mutex;
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use tokio::sync::{mpsc, oneshot};
+
+pub(crate) struct Executor {
+    open: DestinationOpener,
+    member: Arc<dyn Member>,
+    key: Option<Key>,
+    metrics: Metrics,
+    /// `None` before the first request and after an error.
+    destination: Mutex<Option<Destination>>,
+    snapshot: Mutex<Option<Snapshot>>,
+    progress: [Progress; Lane::ALL.len()],
+    lacks_conditional_writes: AtomicBool,
+}
+
+/// Signs of life of a long operation.
+#[derive(Default)]
+pub(crate) struct Progress {
+    has_advanced: AtomicBool,
+    is_local: AtomicBool,
+}
+
+impl Progress {
+    pub fn advance(&self) {
+        self.has_advanced.store(true, Relaxed);
+    }
+
+    /// Waits for work of this member. The hash of a large store can take longer than any request.
+    pub async fn locally<T>(&self, work: impl Future<Output = T>) -> T {
+        self.is_local.store(true, Relaxed);
+        let result = work.await;
+        self.is_local.store(false, Relaxed);
+        self.advance();
+        result
+    }
+}
+
+impl Executor {
+    pub fn new(
+        open: DestinationOpener,
+        member: Arc<dyn Member>,
+        key: Option<Key>,
+        metrics: Metrics,
+    ) -> Executor {
+        Executor {
+            open,
+            member,
+            key,
+            metrics,
+            destination: Mutex::default(),
+            snapshot: Mutex::default(),
+            progress: Default::default(),
+            lacks_conditional_writes: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns whether the operation of a lane has advanced since the last call.
+    pub fn has_advanced(&self, lane: Lane) -> bool {
+        let progress = &self.progress[lane as usize];
+        progress.has_advanced.swap(false, Relaxed) || progress.is_local.load(Relaxed)
+    }
+
+    /// Cleans up after a lane was cancelled.
+    pub fn cancel(&self, lane: Lane, was_running: bool) {
+        self.progress[lane as usize].is_local.store(false, Relaxed);
+        if lane == Lane::Snapshot {
+            *self.snapshot.lock() = None;
+        }
+        // Later requests then wait in `open`, and do not queue their data behind a mount that hangs.
+        if was_running {
+            *self.destination.lock() = None;
+        }
+    }
+
+    pub async fn run(self: Arc<Self>, lane: Lane, operation: Operation) -> Result<Outcome> {
+        let result = self.execute(operation, &self.progress[lane as usize]).await;
+        if result.is_err() {
+            self.cancel(lane, true);
+        }
+        result
+    }
+
+    async fn execute(&self, operation: Operation, progress: &Progress) -> Result<Outcome> {
+        let destination = self.open().await?;
+        match operation {
+            Operation::List => return destination.list_items(None, progress).await.map(Outcome::Listed),
+            Operation::ListTail(timeline, index) => {
+                let listed = destination.list_items(Some((timeline, index)), progress).await;
+                return listed.map(Outcome::Listed);
+            }
+            Operation::Claim(item, claim) => return self.claim(&destination, item, &claim).await,
+            Operation::Put(item, parts) => {
+                destination.prepare(item.timeline).await?;
+                let bytes = seal(item, &parts, self.key.as_ref())?;
+                let len = bytes.len() as u64;
+                destination.put_item(item, bytes).await?;
+                self.metrics.log_bytes.inc_by(len);
+            }
+            Operation::TakeSnapshot => {
+                let snapshot = self.member.snapshot().await.map_err(Error::Destination)?;
+                let (index, revision) = (snapshot.index, snapshot.revision);
+                *self.snapshot.lock() = Some(snapshot);
+                return Ok(Outcome::Taken { index, revision });
+            }
+            Operation::UploadSnapshot(timeline, name) => {
+                let snapshot = self.snapshot.lock().take();
+                let snapshot = snapshot.ok_or_else(|| io::Error::other("no snapshot was taken"))?;
+                destination.prepare(timeline).await?;
+                let object = Object::Snapshot(timeline, name);
+                let read = || read_snapshot(snapshot, object.path(), self.key.clone());
+                let bytes = destination.upload(&object, read, progress).await?;
+                self.metrics.snapshot_bytes.inc_by(bytes);
+                self.metrics.snapshot_time.set((name.time_ms / 1000) as i64);
+                tracing::info!(%timeline, revision = name.revision, bytes, "uploaded a base snapshot");
+            }
+            Operation::Verify(item) => {
+                return match self.verify(&destination, item, progress).await {
+                    Err(Error::Request(object_store::Error::NotFound { .. })) => {
+                        Ok(Outcome::Verified(Verdict::Damaged))
+                    }
+                    result => result.map(Outcome::Verified),
+                };
+            }
+            Operation::Delete(items) => destination.delete_items(&items).await?,
+        }
+        Ok(Outcome::Done)
+    }
+
+    async fn open(&self) -> Result<Destination> {
+        if let Some(destination) = self.destination.lock().clone() {
+            return Ok(destination);
+        }
+        let open = self.open.clone();
+        let opened = tokio::task::spawn_blocking(move || open()).await;
+        let destination = opened.map_err(io::Error::from)??;
+        *self.destination.lock() = Some(destination.clone());
+        Ok(destination)
+    }
+
+    async fn claim(&self, destination: &Destination, item: Item, claim: &Claim) -> Result<Outcome> {
+        if self.lacks_conditional_writes.load(Relaxed) {
+            return Ok(Outcome::Done);
+        }
+        destination.prepare(item.timeline).await?;
+        // Not encrypted: the names of segments show times too, and members have different keys during a change.
+        let bytes = seal(item, &[claim.encode().into()], None)?;
+        let found = match destination.create(item, bytes).await? {
+            Created::Yes => return Ok(Outcome::Done),
+            Created::Exists => destination.get_item(item).await,
+            Created::Unsupported => {
+                self.lacks_conditional_writes.store(true, Relaxed);
+                tracing::warn!(
+                    "the backup destination has no conditional writes; two uploaders can give an entry two times"
+                );
+                return Ok(Outcome::Done);
+            }
+        };
+        let sealed = match found {
+            Err(Error::Request(object_store::Error::PermissionDenied { .. })) => Bytes::new(),
+            found => found?,
+        };
+        let mut bytes = Vec::new();
+        let read =
+            Opener::new(&sealed[..], &item.path(), &[]).and_then(|mut opener| opener.read_to_end(&mut bytes));
+        // A claim that cannot be read must not stop the log.
+        Ok(match read.ok().and_then(|_| Claim::decode(&bytes)) {
+            Some(claim) => Outcome::Claimed(claim),
+            None => {
+                tracing::warn!(
+                    object = item.path(),
+                    "cannot read a claim of the continuous backup; ignoring it"
+                );
+                Outcome::Done
+            }
+        })
+    }
+
+    async fn verify(&self, destination: &Destination, item: Item, progress: &Progress) -> Result<Verdict> {
+        let object = match item.kind {
+            Kind::Snapshot(name) => Object::Snapshot(item.timeline, name),
+            Kind::Segment(name) => Object::Segment(item.timeline, name),
+            _ => return Ok(Verdict::Unreadable),
+        };
+        let (_, mut content) = destination.stream(&object).await?;
+        let ((parts, received), (result, checked)) = (mpsc::channel(1), oneshot::channel());
+        let keys: Vec<Key> = self.key.iter().cloned().collect();
+        let check = move || {
+            let opener = Opener::new(PartReader(received, Bytes::new()), &object.path(), &keys);
+            drop(result.send(opener.and_then(|mut opener| io::copy(&mut opener, &mut io::sink()))));
+        };
+        std::thread::Builder::new()
+            .name("backup".to_owned())
+            .spawn(check)?;
+        while let Some(part) = content.try_next().await? {
+            if progress.locally(parts.send(part)).await.is_err() {
+                break;
+            }
+        }
+        drop(parts);
+        Ok(match progress.locally(checked).await.map_err(io::Error::other)? {
+            Ok(_) => Verdict::Intact,
+            Err(error)
+                if ["it is encrypted", "it has format"]
+                    .iter()
+                    .any(|text| error.to_string().starts_with(text)) =>
+            {
+                Verdict::Unreadable
+            }
+            Err(_) => Verdict::Damaged,
+        })
+    }
+}
+
+fn seal(item: Item, parts: &[Bytes], key: Option<&Key>) -> io::Result<Bytes> {
+    let mut sealer = Sealer::new(Vec::new(), &item.path(), key)?;
+    for part in parts {
+        sealer.write_all(part)?;
+    }
+    Ok(sealer.finish()?.into())
+}
+
+/// The parts of a download, and the rest of the present one.
+struct PartReader(mpsc::Receiver<Bytes>, Bytes);
+
+impl Read for PartReader {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        while self.1.is_empty() {
+            let Some(part) = self.0.blocking_recv() else {
+                return Ok(0);
+            };
+            self.1 = part;
+        }
+        (&mut self.1).reader().read(out)
+    }
+}

@@ -1,0 +1,179 @@
+//! The objects of one cluster that a member knows, from listings and from its own uploads.
+
+use crate::bugs::UploadBug;
+use crate::clock::SKEW_MAX_MS;
+use crate::item::{Item, Kind, Listed};
+use crate::{RestorableRange, SegmentName, SnapshotName, Timeline, TimelineObjects};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Time for which a listing may lack a new object. Network file systems cache directories.
+pub(crate) const LISTING_DELAY: Duration = Duration::from_secs(10);
+
+/// Result of reading an object.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Verdict {
+    Intact,
+    /// Damaged or missing.
+    Damaged,
+    /// Encrypted with a key that this member lacks, or written in a newer format.
+    Unreadable,
+}
+
+/// An object. Times are monotonic.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Known {
+    /// Time at which this member learned of it.
+    pub seen: Duration,
+    /// Size and time at the destination; `None` until a listing shows it.
+    pub listed: Option<(u64, u64)>,
+    pub read: Option<(Verdict, Duration)>,
+    /// Start of the last listing that showed it.
+    confirmed: Duration,
+}
+
+/// The contents of one timeline, without damaged objects.
+#[derive(Default, Debug)]
+pub(crate) struct Contents {
+    pub objects: TimelineObjects,
+    /// Segment with the highest index.
+    pub tail: Option<SegmentName>,
+    /// Newest unbroken range.
+    pub range: Option<RestorableRange>,
+    pub foundings: Vec<u128>,
+    /// Highest index of a claim; 0 if there is none.
+    pub claimed: u64,
+    /// Newest base snapshot, even a damaged one.
+    pub newest: Option<SnapshotName>,
+    /// An operator waits for a base snapshot.
+    pub is_requested: bool,
+    /// The time goes back after the newest base snapshot.
+    pub goes_back: bool,
+    /// Latest time at which the destination stored an object, by its clock.
+    pub stored_ms: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Inventory {
+    pub items: BTreeMap<Item, Known>,
+    pub timelines: BTreeMap<Timeline, Contents>,
+}
+
+impl Known {
+    fn new(now: Duration) -> Known {
+        Known {
+            seen: now,
+            listed: None,
+            read: None,
+            confirmed: Duration::ZERO,
+        }
+    }
+
+    pub fn verdict(&self) -> Option<Verdict> {
+        self.read.map(|(verdict, _)| verdict)
+    }
+}
+
+impl Contents {
+    /// Returns the index of the last entry in the log; 0 if there is none.
+    pub fn last(&self) -> u64 {
+        self.tail.map_or(0, |tail| tail.last)
+    }
+
+    /// Returns the time below which later entries must not be.
+    pub fn end_ms(&self) -> u64 {
+        let snapshot = self.newest.filter(|name| name.index >= self.last());
+        let tail_ms = self.tail.map_or(0, |tail| tail.time_ms);
+        tail_ms.max(snapshot.map_or(0, |name| name.time_ms))
+    }
+}
+
+impl Inventory {
+    /// Adds a listing that began at `started`. If it `is_complete`, removes the objects that it lacks.
+    pub fn listed(&mut self, now: Duration, started: Duration, rows: &[Listed], is_complete: bool) {
+        for row in rows {
+            let known = self.items.entry(row.item).or_insert(Known::new(now));
+            if known.listed.is_some_and(|(bytes, _)| bytes != row.bytes) {
+                known.read = None;
+            }
+            known.listed = Some((row.bytes, row.stored_ms));
+            known.confirmed = known.confirmed.max(started);
+        }
+        if is_complete && !UploadBug::IgnoresLostObjects.is_on() {
+            self.items
+                .retain(|_, known| known.confirmed >= started || known.seen + LISTING_DELAY > started);
+        }
+        self.summarize();
+    }
+
+    /// Adds an object whose upload the destination has confirmed.
+    pub fn stored(&mut self, now: Duration, item: Item) {
+        self.items.insert(item, Known::new(now));
+        self.summarize();
+    }
+
+    pub fn deleted(&mut self, items: &[Item]) {
+        for item in items {
+            self.items.remove(item);
+        }
+        self.summarize();
+    }
+
+    pub fn read(&mut self, now: Duration, item: Item, verdict: Verdict) {
+        if let Some(known) = self.items.get_mut(&item) {
+            known.read = Some((verdict, now));
+        }
+        self.summarize();
+    }
+
+    fn summarize(&mut self) {
+        self.timelines.clear();
+        let mut requests = Vec::new();
+        for (item, known) in &self.items {
+            let contents = self.timelines.entry(item.timeline).or_default();
+            let is_usable = known.verdict() != Some(Verdict::Damaged);
+            if let Some((_, stored_ms)) = known.listed {
+                contents.stored_ms = contents.stored_ms.max(stored_ms);
+            }
+            match item.kind {
+                Kind::Claim(index) => contents.claimed = index,
+                Kind::Founding(id) => contents.foundings.push(id),
+                Kind::Segment(name) => {
+                    if name.last > contents.last() {
+                        contents.tail = Some(name);
+                    }
+                    contents.objects.segments.extend(is_usable.then_some(name));
+                }
+                Kind::Request(name) => requests.push((item.timeline, Some(name))),
+                Kind::Snapshot(name) => {
+                    contents.newest = Some(name);
+                    contents.objects.snapshots.extend(is_usable.then_some(name));
+                }
+            }
+        }
+        for (timeline, contents) in &mut self.timelines {
+            contents.range = contents.objects.restorable_ranges().pop();
+            contents.goes_back = contents
+                .objects
+                .snapshots
+                .last()
+                .is_some_and(|name| goes_back(contents, name));
+            contents.is_requested = requests.contains(&(*timeline, contents.newest));
+        }
+    }
+}
+
+/// Returns whether the time goes back after a snapshot. A restore to a time stops at the first later entry, so only a new
+/// snapshot makes the entries behind that one reachable.
+fn goes_back(contents: &Contents, snapshot: &SnapshotName) -> bool {
+    let Some(tail) = contents.tail.filter(|tail| tail.last > snapshot.index) else {
+        return false;
+    };
+    let later = contents.objects.segments.iter();
+    let later = later
+        .filter(|name| name.last > snapshot.index)
+        .map(|name| name.time_ms);
+    later
+        .chain([snapshot.time_ms])
+        .any(|time_ms| time_ms > tail.time_ms.saturating_add(SKEW_MAX_MS))
+}

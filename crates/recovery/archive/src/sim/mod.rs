@@ -1,0 +1,96 @@
+//! Deterministic simulation of the uploaders of several members with a faulty destination.
+//!
+//! `BACKUP_SEEDS=A..B` selects the seeds, and `BACKUP_TRACE=1` prints the faults and the changes of the destination.
+
+mod checks;
+mod cluster;
+mod faults;
+mod requests;
+mod store;
+mod world;
+
+use crate::UploadBug;
+use faults::{options, simulate};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use world::{World, seconds};
+
+/// Seeds that have found a fault.
+const FAILED_SEEDS: &[u64] = &[67, 120, 135, 155, 190];
+
+#[test]
+fn the_rules_hold_with_any_faults() {
+    let seeds: BTreeSet<u64> = match std::env::var("BACKUP_SEEDS") {
+        Ok(text) => {
+            let (first, end) = text.split_once("..").expect("BACKUP_SEEDS is A..B");
+            (first.parse().expect("a number")..end.parse().expect("a number")).collect()
+        }
+        // A seed proves that it finds a bug only if it passes without it.
+        Err(_) => {
+            let finding = UploadBug::ALL.iter().map(|bug| first_seed(*bug));
+            (0..24)
+                .chain(finding)
+                .chain(FAILED_SEEDS.iter().copied())
+                .collect()
+        }
+    };
+    let results = seeds.into_iter().map(simulate);
+    let (mut time, mut failures) = (Duration::ZERO, Vec::new());
+    for result in results {
+        match result {
+            Ok(simulated) => time += simulated,
+            Err(error) => failures.push(error),
+        }
+    }
+    println!("simulated {:.1} hours", time.as_secs_f64() / 3600.0);
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+seeded_bugs::test_detection!(the_simulation_finds_seeded_bugs, UploadBug, || {
+    let bug = UploadBug::ALL
+        .iter()
+        .find(|bug| bug.is_on())
+        .expect("a bug is on");
+    let first = first_seed(*bug);
+    let found = (first..first + 100).find_map(|seed| simulate(seed).err());
+    println!("{bug:?}: {found:?}");
+    found.is_some()
+});
+
+/// Returns a seed that finds the bug, to save time. If a change ends that, the search continues from there.
+fn first_seed(bug: UploadBug) -> u64 {
+    match bug {
+        UploadBug::IgnoresClaim => 0,
+        UploadBug::IgnoresLostObjects => 1,
+        UploadBug::RestartResetsGap | UploadBug::StopsAtOnce => 2,
+        UploadBug::NoTimeout => 4,
+        UploadBug::ExpiresByOwnClock | UploadBug::SnapshotBeforeEntry | UploadBug::FutureTimeSticks => 10,
+        UploadBug::PendingFreezes => 12,
+        UploadBug::LeaderNeverUploads => 16,
+        UploadBug::ExpiresOtherFounding => 17,
+        UploadBug::GapStays => 21,
+        UploadBug::TrustsReplacement => 53,
+        UploadBug::DropsFailedMerge => 5,
+    }
+}
+
+/// Fault: after a crash of the uploader, writes stay out of the backup for long.
+#[test]
+fn another_member_takes_over_within_ten_seconds() {
+    let mut worst = Duration::ZERO;
+    for phase in 0..24 {
+        let mut world = World::new(phase, 3, Some(1), options(1, 5000, 5000));
+        (world.step, world.write_percent) = (Duration::from_millis(250), 100);
+        world.run(seconds(25) + world.step * phase as u32).unwrap();
+        let uploader = world.uploaders(0)[0];
+        world.clusters[0].members[uploader].restart = Duration::MAX;
+        world.kill((0, uploader));
+        for _ in 0..60 {
+            world.step().unwrap();
+            let missing = world.clusters[0].log.get(world.reach(0) as usize + 1);
+            worst = worst.max(missing.map_or(Duration::ZERO, |entry| world.now + world.step - entry.at));
+        }
+    }
+    println!("worst lag: {worst:?}");
+    assert!(worst <= seconds(10), "{worst:?}");
+}

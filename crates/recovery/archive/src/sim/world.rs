@@ -1,0 +1,169 @@
+//! Clusters and one destination, in steps of simulated time.
+
+use super::checks::Checks;
+use super::cluster::Cluster;
+use super::faults::Conditions;
+use super::requests::Request;
+use super::store::Store;
+use crate::Options;
+use crate::machine::Action;
+use std::sync::LazyLock;
+use std::time::Duration;
+use support::SplitMix64;
+
+/// A violated rule.
+pub type Checked<T = ()> = Result<T, String>;
+/// Positions of a cluster and of a member in it.
+pub type Who = (usize, usize);
+
+pub struct World {
+    pub random: SplitMix64,
+    pub now: Duration,
+    pub step: Duration,
+    pub clusters: Vec<Cluster>,
+    pub store: Store,
+    pub requests: Vec<Request>,
+    pub conditions: Conditions,
+    pub checks: Checks,
+    /// Probability of a write in each step.
+    pub write_percent: u64,
+}
+
+pub fn seconds(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+impl World {
+    pub fn new(seed: u64, size: u64, founding: Option<u128>, options: Options) -> World {
+        let mut world = World {
+            random: SplitMix64(seed),
+            now: Duration::ZERO,
+            step: (options.interval / 2).min(seconds(1)),
+            clusters: vec![Cluster::new(7, founding, options, 1..size + 1)],
+            store: Store::default(),
+            requests: Vec::new(),
+            conditions: Conditions::default(),
+            checks: Checks::default(),
+            write_percent: 50,
+        };
+        world.clusters[0].commit(Duration::ZERO, Some(seed));
+        world
+    }
+
+    pub fn trace(&self, event: impl FnOnce() -> String) {
+        static IS_ON: LazyLock<bool> = LazyLock::new(|| std::env::var_os("BACKUP_TRACE").is_some());
+        if *IS_ON {
+            println!("{:?} {}", self.now, event());
+        }
+    }
+
+    pub fn everyone(&self) -> Vec<Who> {
+        let clusters = self.clusters.iter().enumerate();
+        clusters
+            .flat_map(|(at, cluster)| (0..cluster.members.len()).map(move |member| (at, member)))
+            .collect()
+    }
+
+    pub fn run(&mut self, time: Duration) -> Checked {
+        let end = self.now + time;
+        while self.now < end {
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    pub fn step(&mut self) -> Checked {
+        self.now += self.step;
+        let (now, random) = (self.now, &mut self.random);
+        for cluster in &mut self.clusters {
+            for at in 0..cluster.members.len() {
+                if cluster.members[at].process.is_none() && now >= cluster.members[at].restart {
+                    cluster.start(now, at, random.pick(&[0, 3, 100, 100]));
+                }
+            }
+            cluster.elect(now);
+            if cluster.leader != 0 && random.percent(self.write_percent) {
+                cluster.commit(now, Some(random.next()));
+            }
+            for at in 0..cluster.members.len() {
+                let (member, last) = (&cluster.members[at], cluster.committed());
+                if member.is_connected(now) && member.applied < last {
+                    let installs = self.conditions.installs_snapshots && last > member.applied + 5;
+                    cluster.apply(
+                        now,
+                        at,
+                        if installs { last + 1 } else { member.applied + 1 },
+                        last,
+                    );
+                }
+            }
+        }
+        for who in self.everyone() {
+            self.poll(who);
+            self.poll_old(who)?;
+        }
+        // A response lets its member poll again, so that fast requests follow each other within a step.
+        for round in 0.. {
+            if !self.serve()? {
+                break;
+            }
+            if round == 200 {
+                return Err("a member sends requests without a pause".to_owned());
+            }
+        }
+        self.check_step()
+    }
+
+    pub fn poll(&mut self, who: Who) {
+        let view = self.clusters[who.0].view(self.now, who.1);
+        let Some(process) = &mut self.clusters[who.0].members[who.1].process else {
+            return;
+        };
+        let Some(machine) = &mut process.machine else {
+            return;
+        };
+        let actions = machine.poll(self.now - process.started, view);
+        let has_stopped = machine.stop_result().is_some();
+        for action in actions {
+            match action {
+                Action::Start(lane, operation) => self.send(who, lane, operation),
+                Action::Cancel(lane) => self.abandon(who, Some(lane)),
+            }
+        }
+        if has_stopped {
+            self.kill(who);
+        }
+    }
+
+    /// Ends a process. Its requests can still take effect.
+    pub fn kill(&mut self, who: Who) {
+        self.clusters[who.0].members[who.1].process = None;
+        self.abandon(who, None);
+        self.checks.failed_merges.retain(|(member, _)| *member != who);
+    }
+
+    /// Stops a member in order.
+    pub fn stop(&mut self, who: Who) {
+        let Some(process) = &mut self.clusters[who.0].members[who.1].process else {
+            return;
+        };
+        match &mut process.machine {
+            Some(_) if process.is_stopping => {}
+            Some(machine) => {
+                machine.stop(self.now - process.started);
+                process.is_stopping = true;
+            }
+            None => self.kill(who),
+        }
+    }
+
+    /// Returns the members of a cluster that report that they upload.
+    pub fn uploaders(&self, cluster: usize) -> Vec<usize> {
+        let members = self.clusters[cluster].members.iter().enumerate();
+        let running = members.filter_map(|(at, member)| Some((at, member.process.as_ref()?)));
+        running
+            .filter(|(_, process)| process.state.health.lock().is_uploading)
+            .map(|(at, _)| at)
+            .collect()
+    }
+}

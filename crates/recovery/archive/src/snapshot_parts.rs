@@ -1,0 +1,82 @@
+//! Turns a base snapshot into the parts of an upload.
+
+use crate::destination::Part;
+use crate::snapshot::write_hash;
+use crate::{Key, Sealer, Snapshot};
+use bytes::Bytes;
+use std::io::{self, Write};
+use tokio::sync::mpsc;
+
+/// Size of the parts of a base snapshot. S3 accepts at most 10,000 parts, so a snapshot can have 80 GB.
+const PART_BYTES: usize = 8 << 20;
+/// Nice value of the thread that reads a base snapshot. Clients wait for writes, but not for the backup.
+#[cfg(target_os = "linux")]
+const BACKGROUND_PRIORITY: i32 = 10;
+
+/// Starts a thread that reads the snapshot and returns it in parts.
+pub(crate) fn read_snapshot(snapshot: Snapshot, path: String, key: Option<Key>) -> mpsc::Receiver<Part> {
+    let (sender, receiver) = mpsc::channel(1);
+    let parts = sender.clone();
+    let write = move || {
+        // Without permission to change the priority, the backup only slows other work more. Other systems than Linux
+        // use this crate only to restore.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), BACKGROUND_PRIORITY);
+        let result = write_parts(snapshot, &path, key.as_ref(), &parts);
+        let _ = parts.blocking_send(result.map(|()| Bytes::new()));
+    };
+    let thread = std::thread::Builder::new().name("backup".to_owned()).spawn(write);
+    if let Err(error) = thread {
+        // The channel is empty, so there is room.
+        let _ = sender.try_send(Err(error));
+    }
+    receiver
+}
+
+fn write_parts(
+    snapshot: Snapshot,
+    path: &str,
+    key: Option<&Key>,
+    parts: &mpsc::Sender<Part>,
+) -> io::Result<()> {
+    let writer = PartWriter {
+        part: Vec::with_capacity(PART_BYTES),
+        parts,
+    };
+    let mut sealer = Sealer::new(writer, path, key)?;
+    write_hash(&mut sealer, (snapshot.hash)())?;
+    (snapshot.write)(&mut sealer)?;
+    sealer.finish()?.send()
+}
+
+/// Collects parts of equal size, as some kinds of storage require. Blocks while the destination is slow.
+struct PartWriter<'a> {
+    part: Vec<u8>,
+    parts: &'a mpsc::Sender<Part>,
+}
+
+impl PartWriter<'_> {
+    fn send(&mut self) -> io::Result<()> {
+        if self.part.is_empty() {
+            return Ok(());
+        }
+        let part = std::mem::replace(&mut self.part, Vec::with_capacity(PART_BYTES));
+        let sent = self.parts.blocking_send(Ok(part.into()));
+        sent.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the upload was aborted"))
+    }
+}
+
+impl Write for PartWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let len = bytes.len().min(PART_BYTES - self.part.len());
+        self.part.extend_from_slice(&bytes[..len]);
+        if self.part.len() == PART_BYTES {
+            self.send()?;
+        }
+        Ok(len)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
