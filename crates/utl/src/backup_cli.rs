@@ -63,6 +63,8 @@ pub enum Backup {
     Prune(Prune),
     /// Allow a new cluster with restore-on-start to start empty
     Init(Init),
+    /// Make the cluster upload a base snapshot now, and wait for it
+    Snapshot(RequestSnapshot),
 }
 
 #[derive(Args, Debug)]
@@ -70,6 +72,15 @@ pub struct Init {
     /// Destination of the backup: a directory, or an s3://, gs:// or az:// URL
     #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
     pub destination: String,
+}
+
+#[derive(Args, Debug)]
+pub struct RequestSnapshot {
+    #[command(flatten)]
+    pub source: Source,
+    /// Fail if there is no new base snapshot after this time
+    #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = go::parse_duration)]
+    pub wait: Duration,
 }
 
 #[derive(Args, Debug)]

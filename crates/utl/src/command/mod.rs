@@ -8,6 +8,7 @@ mod init;
 mod migrate;
 mod point_in_time;
 mod prune;
+mod request_snapshot;
 mod restore;
 mod restore_prefix;
 mod revert;
@@ -34,6 +35,7 @@ pub fn run(cli: Cli) -> Result {
         Command::Backup(Backup::RestorePrefix(flags)) => restore_prefix::run(flags),
         Command::Backup(Backup::Init(flags)) => init::run(flags),
         Command::Backup(Backup::Prune(flags)) => prune::run(flags),
+        Command::Backup(Backup::Snapshot(flags)) => request_snapshot::run(flags),
         Command::Migrate(flags) => migrate::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),
         Command::Version => {

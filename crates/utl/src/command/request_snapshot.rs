@@ -1,0 +1,26 @@
+//! `backup snapshot`
+
+use crate::backup_cli::RequestSnapshot;
+use crate::{Result, log, source};
+use archive::{Location, Target};
+use ctl::{Failure, write_out};
+use restore::{Request, format_time};
+
+pub fn run(flags: &RequestSnapshot) -> Result {
+    let catalog = source::open(&flags.source)?.catalog().map_err(Failure::error)?;
+    let mut request = Request::new(Target::Latest);
+    request.timeline = flags.source.timeline;
+    let timeline = restore::select(&catalog, &request).map_err(source::failure)?;
+    let newest = catalog.timelines[&timeline].snapshots.last();
+    let newest = newest.ok_or_else(|| Failure::error("the timeline has no base snapshot yet"))?;
+    log(
+        "info",
+        "requesting a base snapshot",
+        &[("timeline", &timeline.to_string())],
+    );
+    let name = Location::parse(&flags.source.from)
+        .and_then(|location| archive::request_snapshot(&location.open()?, timeline, *newest, flags.wait))
+        .map_err(Failure::error)?;
+    let (revision, time) = (name.revision, format_time(name.time_ms));
+    write_out(format!("The backup has a new base snapshot of revision {revision} ({time}).\n").as_bytes())
+}
