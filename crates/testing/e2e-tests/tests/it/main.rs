@@ -2,6 +2,7 @@
 
 mod audit;
 mod backup;
+mod backup_uploader;
 mod bad_input;
 mod bench;
 mod bit_flips;
