@@ -155,6 +155,14 @@ groups:
         annotations:
           summary: "the continuous backup lacks the last {{ $value | humanizeDuration }} of {{ $labels.instance }}"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#backupbehind
+      - alert: BackupNotRestorable
+        # A restart resets quorate_backup_pending_seconds while the destination is unreachable, but not this.
+        expr: time() - max_over_time(quorate_backup_restorable_timestamp_seconds[10m]) > 600
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has not confirmed for 25 minutes that the continuous backup restores its writes"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#backupnotrestorable
       - alert: CertificateExpiresSoon
         # The second condition spares certificates that are renewed every few days.
         expr: quorate_tls_certificate_not_after_timestamp_seconds - time() < 21 * 86400 and quorate_tls_certificate_not_after_timestamp_seconds - time() < (quorate_tls_certificate_not_after_timestamp_seconds - quorate_tls_certificate_not_before_timestamp_seconds) / 4
