@@ -46,8 +46,8 @@ pub(crate) enum Job {
     DropCheckpoint(Checkpoint),
 }
 
-/// Holds a new checkpoint and its token until the raft loop takes them.
-pub(crate) type PendingCheckpoint = parking_lot::Mutex<Option<(u64, Checkpoint)>>;
+/// Holds a new checkpoint, with its token and its size in bytes, until the raft loop takes them.
+pub(crate) type PendingCheckpoint = parking_lot::Mutex<Option<(u64, Checkpoint, u64)>>;
 
 pub(crate) struct Applier {
     shared: Arc<Shared>,
@@ -337,8 +337,9 @@ impl Applier {
         let took = self.shared.now() - began;
         tracing::info!(index = applied.index, ?took, "created snapshot for follower");
         failpoint::point!("snapshotAfterCheckpoint");
+        let bytes = directory::size(&path);
         let checkpoint = Checkpoint::new(path, applied.index, applied.term);
-        *self.pending_checkpoint.lock() = Some((token, checkpoint));
+        *self.pending_checkpoint.lock() = Some((token, checkpoint, bytes));
         self.shared
             .events
             .checkpoint(Event::SnapshotMade { token, applied });

@@ -30,6 +30,16 @@ pub(crate) fn discard(path: &Path) {
     }
 }
 
+/// Returns the size in bytes of the files in a directory and below it, as far as they can be listed.
+pub(crate) fn size(path: &Path) -> u64 {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    let sizes = entries.map(|entry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => size(&entry.path()),
+        metadata => metadata.map_or(0, |metadata| metadata.len()),
+    });
+    sizes.sum()
+}
+
 /// Removes everything in `path` except `keep`.
 pub(crate) fn clear(path: &Path, keep: Option<&Path>) -> io::Result<()> {
     for entry in fs::read_dir(path)? {

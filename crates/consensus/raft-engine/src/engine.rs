@@ -11,7 +11,7 @@ use crate::raft_loop::{self, RaftLoop};
 use crate::shared::Shared;
 use crate::{
     AppliedPosition, Bootstrap, Configuration, Error, Handle, Options, StateMachine, Transport, directory,
-    log_writer,
+    log_reader, log_writer,
 };
 
 /// Time after which an unanswered ReadIndex request is repeated. Same as etcd.
@@ -48,13 +48,16 @@ impl Engine {
         let handle = Handle {
             shared: shared.clone(),
         };
+        let reader = wal.reader();
         let started = shared
             .spawn("raft-log", move |shared| log_writer::run(shared, wal))
+            .and_then(|()| shared.spawn("raft-log-read", move |shared| log_reader::run(shared, &reader)))
             .and_then(|()| shared.spawn("raft-apply", move |_| applier.run()))
             .and_then(|()| shared.spawn("raft", move |shared| raft_loop::run(shared, raft)));
         if let Err(error) = started {
             shared.write_jobs.close_and_drain();
             shared.apply_jobs.close_and_drain();
+            shared.read_jobs.close_and_drain();
             handle.stop();
             return Err(Error::Thread(error));
         }

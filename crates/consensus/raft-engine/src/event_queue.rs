@@ -45,6 +45,8 @@ pub(crate) struct EventBatch {
     pub changes: Vec<AppliedChange>,
     pub durable: u64,
     pub events: Vec<Event>,
+    /// Entries of the backlog, and the index from which they were read. There is one read at a time.
+    pub backlog: Option<(u64, wal::Result<Vec<wal::Entry>>)>,
     /// Fail the requests that wait for a leader.
     pub withdraws_waiting: bool,
     /// Proposals between their arrival here and their release by the core.
@@ -187,6 +189,10 @@ impl EventQueue {
         self.update(|batch| batch.durable = batch.durable.max(index));
     }
 
+    pub fn backlog_read(&self, from: u64, entries: wal::Result<Vec<wal::Entry>>) {
+        self.update(|batch| batch.backlog = Some((from, entries)));
+    }
+
     /// Asks the raft loop to fail the requests that wait for a leader.
     pub fn withdraw_waiting(&self) {
         self.update(|batch| batch.withdraws_waiting = true);
@@ -280,6 +286,7 @@ impl EventBatch {
             || !self.changes.is_empty()
             || !self.events.is_empty()
             || self.withdraws_waiting
+            || self.backlog.is_some()
             || self.persisted > 0
             || self.durable > 0
             || (self.waits_for_applied && self.applied > 0)

@@ -45,6 +45,7 @@ mod status;
 
 mod applier;
 mod event_queue;
+mod log_reader;
 mod log_writer;
 mod queue;
 mod raft_loop;

@@ -17,8 +17,10 @@ use crate::{AppliedPosition, EntryRange, Fault, LogWrite, MachineError};
 pub(crate) enum Job {
     /// A group of records, with the directory of its snapshot's files.
     Write(Write, Option<PathBuf>),
-    /// Save a snapshot marker and release the log before it: the state up to here is durable.
+    /// Save a snapshot marker: the state up to here is durable.
     SaveSnapshotMarker(AppliedPosition),
+    /// Release the log up to this index, but not beyond the snapshot marker.
+    Release(u64),
 }
 
 /// Writes that are synced together.
@@ -83,8 +85,8 @@ fn write(shared: &Shared, wal: &mut Wal, jobs: Vec<Job>) -> Result<Option<u64>, 
                 durable = group.flush(shared, wal)?.or(durable);
                 wal.save_snapshot_marker(marker(&applied))?;
                 failpoint::point!("raftAfterMark");
-                wal.release(applied.index)?;
             }
+            Job::Release(index) => wal.release(index)?,
         }
     }
     Ok(group.flush(shared, wal)?.or(durable))

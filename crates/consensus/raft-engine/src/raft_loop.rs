@@ -33,6 +33,8 @@ pub(crate) struct RaftLoop {
     last_id: u64,
     /// A write that changes only the commit index. It waits for the next write that is synced.
     deferred_write: Option<Write>,
+    /// Index up to which the log writer was told to release the log.
+    released: u64,
     disk_stalled: bool,
     next_tick: Instant,
 }
@@ -72,12 +74,14 @@ fn tick_loop(shared: &Arc<Shared>, mut raft: RaftLoop) -> Result<(), Fault> {
 impl RaftLoop {
     pub fn new(
         shared: Arc<Shared>,
-        core: RaftCore,
+        mut core: RaftCore,
         transport: Arc<dyn Transport>,
         pending_checkpoint: Arc<PendingCheckpoint>,
     ) -> Self {
         let start = shared.now();
+        core.keep_backlog_on_disk();
         Self {
+            released: core.releasable(),
             next_tick: start + shared.options.heartbeat_interval,
             shared,
             core,
@@ -128,6 +132,7 @@ impl RaftLoop {
         self.flush_deferred_write();
         self.shared.write_jobs.close();
         self.shared.apply_jobs.close();
+        self.shared.read_jobs.close_and_drain();
     }
 
     fn tick(&mut self, time: Instant) -> Result<(), Fault> {
@@ -154,7 +159,16 @@ impl RaftLoop {
         }
         self.fail_abandoned_snapshots()?;
         self.flush_deferred_write();
+        self.release_log();
         self.handle_event(Event::Tick)
+    }
+
+    fn release_log(&mut self) {
+        let releasable = self.core.releasable();
+        if releasable > self.released {
+            self.released = releasable;
+            self.shared.write_jobs.push(log_writer::Job::Release(releasable));
+        }
     }
 
     /// Reports snapshots as failed that the transport dropped without a report. Raft would wait for the report for
@@ -204,8 +218,9 @@ impl RaftLoop {
                 self.snapshots_in_flight.remove(&to);
             }
             if let Event::SnapshotMade { .. } = event
-                && let Some((token, checkpoint)) = self.pending_checkpoint.lock().take()
+                && let Some((token, checkpoint, bytes)) = self.pending_checkpoint.lock().take()
             {
+                self.core.set_checkpoint_bytes(bytes);
                 self.checkpoints.insert(token, checkpoint);
             }
             self.handle_event(event)?;
@@ -217,6 +232,9 @@ impl RaftLoop {
                 id
             });
             self.handle_event(Event::Message(message, files))?;
+        }
+        if let Some((from, entries)) = batch.backlog {
+            self.core.backlog_read(from, entries);
         }
         if !batch.proposals.is_empty() {
             self.handle_event(Event::Propose(batch.proposals))?;
@@ -268,6 +286,9 @@ impl RaftLoop {
                 return Ok(());
             }
             self.execute(effects)?;
+        }
+        if let Some(range) = self.core.next_backlog_read() {
+            self.shared.read_jobs.push(range);
         }
         Ok(())
     }
@@ -365,6 +386,7 @@ impl RaftLoop {
             shared
                 .write_jobs
                 .push(log_writer::Job::SaveSnapshotMarker(marker));
+            self.release_log();
         }
 
         let (proposed, failed) = (effects.proposed, effects.failed);

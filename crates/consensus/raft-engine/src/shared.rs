@@ -20,6 +20,8 @@ pub(crate) struct Shared {
     pub events: EventQueue,
     pub write_jobs: Queue<log_writer::Job>,
     pub apply_jobs: Queue<applier::Job>,
+    /// Entries to read from the log on disk.
+    pub read_jobs: Queue<std::ops::Range<u64>>,
     pub term: AtomicU64,
     pub leader: AtomicU64,
     pub committed: AtomicU64,
@@ -46,6 +48,7 @@ impl Shared {
             events: EventQueue::new(limits),
             write_jobs: Queue::default(),
             apply_jobs: Queue::default(),
+            read_jobs: Queue::default(),
             term: AtomicU64::new(status.term),
             leader: AtomicU64::new(0),
             committed: AtomicU64::new(status.committed),
@@ -106,6 +109,7 @@ impl Shared {
         self.events.close();
         self.write_jobs.close_and_drain();
         self.apply_jobs.close_and_drain();
+        self.read_jobs.close_and_drain();
         (self.options.on_fault)(fault);
     }
 

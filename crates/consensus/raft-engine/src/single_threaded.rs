@@ -9,9 +9,9 @@ use crate::applier::{self, Applier};
 use crate::engine::{EngineParts, Parts, assemble};
 use crate::raft_loop::RaftLoop;
 use crate::shared::Shared;
-use crate::{Error, Handle, log_writer};
+use crate::{Error, Handle, log_reader, log_writer};
 
-/// Runs the three parts of an engine that [`Engine::start`](crate::Engine::start) runs in threads. A turn never blocks,
+/// Runs the parts of an engine that [`Engine::start`](crate::Engine::start) runs in threads. A turn never blocks,
 /// and does what the thread would do before it blocks again. The caller may run turns in any order and with any delay.
 ///
 /// The disk and the state machine are slow, so their turns have two halves: the first takes the queued jobs, the second
@@ -22,6 +22,7 @@ pub struct SingleThreadedEngine {
     wal: Wal,
     applier: Applier,
     write_jobs: Vec<log_writer::Job>,
+    read_jobs: Vec<std::ops::Range<u64>>,
     apply_jobs: Vec<applier::Job>,
     closed: bool,
 }
@@ -42,6 +43,7 @@ impl SingleThreadedEngine {
             wal,
             applier,
             write_jobs: Vec::new(),
+            read_jobs: Vec::new(),
             apply_jobs: Vec::new(),
             closed: false,
         })
@@ -87,11 +89,14 @@ impl SingleThreadedEngine {
         }
     }
 
-    /// Starts a write with all queued jobs. Returns `false` if none are queued or a write is already running.
+    /// Starts a write with all queued jobs, including reads of the log. Returns `false` if none are queued or a write is
+    /// already running.
     pub fn begin_write(&mut self) -> bool {
-        if !self.write_jobs.is_empty() || self.shared.write_jobs.is_empty() {
+        let is_running = !self.write_jobs.is_empty() || !self.read_jobs.is_empty();
+        if is_running || (self.shared.write_jobs.is_empty() && self.shared.read_jobs.is_empty()) {
             return false;
         }
+        self.read_jobs = self.shared.read_jobs.try_take();
         self.write_jobs = self.shared.write_jobs.try_take();
         self.shared.set_writing(true);
         true
@@ -100,6 +105,7 @@ impl SingleThreadedEngine {
     /// Finishes the running write.
     pub fn finish_write(&mut self) {
         let writes = std::mem::take(&mut self.write_jobs);
+        let reads = std::mem::take(&mut self.read_jobs);
         if !self.shared.has_failed() {
             self.shared
                 .run_guarded(|| log_writer::turn(&self.shared, &mut self.wal, writes));
@@ -107,6 +113,7 @@ impl SingleThreadedEngine {
             if !self.shared.has_failed() {
                 self.shared.run_guarded(|| {
                     self.wal.check_invariants();
+                    log_reader::turn(&self.shared, &self.wal.reader(), reads);
                     Ok(())
                 });
             }

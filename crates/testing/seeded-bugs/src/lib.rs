@@ -70,6 +70,7 @@ bugs! {
     OldTokenAccepted "etcd, auth revisions" "a token with an old auth revision is accepted";
     SentBeforeDurable "Raft 5.2" "votes and append responses are sent before they are durable";
     CompactionDropsReadable "etcd#17780" "compaction removes a readable version";
+    LogReleasedAfterSnapshot "a follower must catch up" "the log is released as soon as a snapshot has been sent";
 }
 
 #[cfg(feature = "on")]

@@ -90,7 +90,7 @@ fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
             ..config
         },
         // Members must lag behind while their processes, and so their watches, stay alive.
-        SeededBug::WatchNotRestored => SimConfig {
+        SeededBug::WatchNotRestored | SeededBug::LogReleasedAfterSnapshot => SimConfig {
             members: three,
             clients: 6,
             think_time: 5 * MILLI,

@@ -64,6 +64,8 @@ pub struct Simulation {
     pub(crate) healed: bool,
     /// Leader of each term.
     leaders: BTreeMap<u64, u64>,
+    /// Number of snapshots since the end of the faults, by receiver and its term.
+    late_snapshots: BTreeMap<(u64, u64), u64>,
     durability: DurabilityChecker,
     /// Captures crash images, if the run tests crash points.
     recorder: Option<Arc<CrashImageRecorder>>,
@@ -92,6 +94,7 @@ impl Simulation {
             dir: scratch()?,
             healed: false,
             leaders: BTreeMap::new(),
+            late_snapshots: BTreeMap::new(),
             durability: DurabilityChecker::default(),
             recorder: None,
             totals: Totals {

@@ -3,7 +3,7 @@
 //! Holds all entries since the last compaction, durable or not: raft may read an entry as soon as it has returned it,
 //! while the log writer makes it durable in parallel. Memory is bounded by the unapplied entries (`validate` rejects
 //! more beyond [`super::UNAPPLIED_BYTES_MAX`]) plus the entries retained for followers (count and bytes, options).
-//! Followers that are further behind get a snapshot, so nothing is ever read back from disk at run time.
+//! Followers that are further behind get a snapshot, and then the entries of the [`Backlog`].
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -13,6 +13,7 @@ use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use wal::Entry;
 
 use super::InvariantViolation;
+use super::backlog::Backlog;
 use super::invariants::ensure;
 use crate::AppliedPosition;
 use crate::configuration;
@@ -24,6 +25,10 @@ pub(super) struct InMemoryLog {
     /// Byte offset of the first entry, counted since the start and never reset. Allows measuring ranges in O(1).
     base_offset: u64,
     entries: VecDeque<Slot>,
+    /// Ends at `base`.
+    backlog: Backlog,
+    /// A part of the backlog that raft is about to send, and its first index.
+    lent: Option<(u64, Vec<Entry>)>,
     initial: RaftState,
     snapshot: Option<CheckpointHandle>,
     /// Peers that requested a snapshot while there was none. A `RefCell`, because raft requests them through `&self`.
@@ -49,6 +54,8 @@ impl InMemoryLog {
             base,
             base_offset: 0,
             entries: VecDeque::with_capacity(entries.len()),
+            backlog: Backlog::after(base),
+            lent: None,
             initial,
             snapshot: None,
             snapshot_requested_by: RefCell::default(),
@@ -92,16 +99,43 @@ impl InMemoryLog {
         self.base_offset = self.offset(self.last());
         self.base = (index, term);
         self.entries.clear();
+        self.backlog = Backlog::after(self.base);
     }
 
-    /// Removes entries up to `index`, which must be applied.
+    /// Removes entries up to `index`, which must be applied, and the backlog.
     pub fn compact(&mut self, index: u64) {
+        while self.base.0 < index && self.pop_front().is_some() {}
+        self.backlog = Backlog::after(self.base);
+    }
+
+    /// Moves entries up to `index`, which must be applied, to the backlog.
+    pub fn move_to_backlog(&mut self, index: u64) {
         while self.base.0 < index
-            && let Some(slot) = self.entries.pop_front()
+            && let Some(entry) = self.pop_front()
         {
-            self.base = (slot.entry.index, slot.entry.term);
-            self.base_offset = slot.end_offset;
+            self.backlog.push(entry.index, entry.term, memory_bytes(&entry));
         }
+    }
+
+    fn pop_front(&mut self) -> Option<Entry> {
+        let slot = self.entries.pop_front()?;
+        self.base = (slot.entry.index, slot.entry.term);
+        self.base_offset = slot.end_offset;
+        Some(slot.entry)
+    }
+
+    pub fn backlog(&self) -> &Backlog {
+        &self.backlog
+    }
+
+    /// Removes the entries of the backlog up to `index`.
+    pub fn release_backlog(&mut self, index: u64) {
+        self.backlog.release(index);
+    }
+
+    /// Sets the entries of the backlog that raft can read, and their first index.
+    pub fn lend(&mut self, entries: Option<(u64, Vec<Entry>)>) {
+        self.lent = entries;
     }
 
     /// Returns the size of the entries in `(after, to]` in bytes.
@@ -142,7 +176,7 @@ impl InMemoryLog {
     /// Removes and returns the snapshot if the log no longer continues from it, or if it was created before tick
     /// `oldest`.
     pub fn take_expired_snapshot(&mut self, oldest: u64) -> Option<CheckpointHandle> {
-        let base = self.base.0;
+        let base = self.backlog.base();
         self.snapshot
             .take_if(|checkpoint| checkpoint.applied.index < base || checkpoint.created_tick < oldest)
     }
@@ -213,7 +247,11 @@ impl Storage for InMemoryLog {
         _context: GetEntriesContext,
     ) -> raft::Result<Vec<eraftpb::Entry>> {
         if low < self.first() {
-            return Err(StorageError::Compacted.into());
+            return match &self.lent {
+                _ if low <= self.backlog.base() => Err(StorageError::Compacted.into()),
+                Some((first, entries)) if *first == low => Ok(entries.iter().map(to_raft).collect()),
+                _ => Err(StorageError::LogTemporarilyUnavailable.into()),
+            };
         }
         if high > self.last() + 1 {
             return Err(StorageError::Unavailable.into());
@@ -234,7 +272,8 @@ impl Storage for InMemoryLog {
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        self.term_of(index).ok_or_else(|| {
+        let term = self.term_of(index).or_else(|| self.backlog.term_of(index));
+        term.ok_or_else(|| {
             if index < self.base.0 {
                 StorageError::Compacted
             } else {
@@ -245,7 +284,7 @@ impl Storage for InMemoryLog {
     }
 
     fn first_index(&self) -> raft::Result<u64> {
-        Ok(self.first())
+        Ok(self.backlog.base() + 1)
     }
 
     fn last_index(&self) -> raft::Result<u64> {
@@ -256,7 +295,7 @@ impl Storage for InMemoryLog {
         // A member rejects a snapshot that was taken before it was added, so one made for another follower may be too
         // old.
         let usable = |checkpoint: &&CheckpointHandle| {
-            checkpoint.applied.index >= request_index.max(self.base.0).max(1)
+            checkpoint.applied.index >= request_index.max(self.backlog.base()).max(1)
                 && checkpoint.applied.configuration.contains(to)
         };
         let Some(checkpoint) = self.snapshot.as_ref().filter(usable) else {

@@ -9,10 +9,12 @@
 //!   (`reads`).
 //! - Some messages would make raft panic, so they are dropped (`validate`).
 //! - Several writes are in flight at once. Messages that do not depend on them are sent early (`ready`).
-//! - The log is kept as long as followers need it, and no longer (`retention`).
+//! - The log is kept as long as followers need it, and no longer (`retention`, `catch_up`).
 //! - A leader that removes itself, or whose disk stalls, transfers leadership (`leadership`).
 
 mod acknowledgements;
+mod backlog;
+mod catch_up;
 mod conf_history;
 mod event;
 mod invariants;
@@ -44,7 +46,7 @@ use reads::ReadIndexQueue;
 use ready::InFlightReady;
 
 /// Maximum size in bytes of the entries in one append message. A larger entry is sent alone.
-const MESSAGE_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 
 /// Maximum number of append messages in flight to one follower. Same as etcd.
 const INFLIGHT_MAX: usize = 512;
@@ -101,8 +103,7 @@ pub struct RaftCore {
     snapshot_marker_index: u64,
     /// Index and directory ID of the snapshot that raft has accepted but not yet returned in a Ready.
     pending_snapshot: Option<(u64, u64)>,
-    /// A checkpoint was requested and not reported yet.
-    making_snapshot: bool,
+    catch_up: catch_up::CatchUp,
     /// Tick before which no checkpoint is requested, because the last attempt failed.
     snapshot_retry_tick: u64,
     /// Tick of the last warning about a commit index beyond the log.
@@ -135,13 +136,17 @@ impl RaftCore {
                     let _ = self.raw.campaign();
                 }
             }
-            Event::Unreachable(id) => self.raw.report_unreachable(id),
+            Event::Unreachable(id) => {
+                self.raw.report_unreachable(id);
+                self.catch_up.unreachable(id);
+            }
             Event::SnapshotSent { to, ok } => {
                 let status = if ok {
                     SnapshotStatus::Finish
                 } else {
                     SnapshotStatus::Failure
                 };
+                self.note_snapshots();
                 self.raw.report_snapshot(to, status);
                 if ok {
                     self.append_empty();
@@ -149,7 +154,7 @@ impl RaftCore {
             }
             Event::SnapshotMade { token, applied } => self.snapshot_made(token, applied),
             Event::SnapshotNotMade => {
-                self.making_snapshot = false;
+                self.catch_up.checkpoint_from = None;
                 self.snapshot_retry_tick = self.now + self.options.election_ticks as u64;
             }
             Event::DiskStalled(stalled) => {
@@ -209,6 +214,10 @@ impl RaftCore {
         self.reads.tick(self.now);
         self.update_role();
         self.tick_leadership();
+        if !self.log().backlog().is_empty() {
+            self.compact(self.raw.raft.raft_log.applied);
+            self.probe_followers_in_backlog();
+        }
         self.drop_expired_snapshot();
     }
 
@@ -219,6 +228,7 @@ impl RaftCore {
             self.effects.rejected_snapshot_files.extend(files);
             return;
         }
+        self.catch_up.heard_from(message.from, self.now);
         match (message.get_msg_type(), files) {
             (MessageType::MsgSnapshot, Some(files)) => {
                 let index = message.get_snapshot().get_metadata().index;

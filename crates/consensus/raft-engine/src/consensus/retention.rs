@@ -1,37 +1,37 @@
 //! Log compaction, and checkpoints for followers that need compacted entries.
 
-use raft::{Progress, ProgressState, StateRole};
+use raft::{Progress, ProgressState};
 
 use super::RaftCore;
 use super::log::CheckpointHandle;
 use crate::AppliedPosition;
 
-/// While a snapshot is being sent, the retained entries may take this many times the configured bytes, so that the
-/// follower can continue from the snapshot.
-const SNAPSHOT_RETAIN_FACTOR: u64 = 4;
+/// If the caller does not read the log on disk, the entries for followers that catch up may take this many times the
+/// configured bytes in memory.
+const CATCH_UP_RETAIN_FACTOR: u64 = 4;
 
 /// Ticks for which a checkpoint is kept for further followers after no follower is being sent one.
 const SNAPSHOT_TICKS_MAX: u64 = 100;
 
 impl RaftCore {
     pub(super) fn compact(&mut self, applied: u64) {
-        let Self { raw, options, .. } = self;
-        let log = raw.store();
-        let bytes_from = |bytes| log.retained_from(applied, bytes);
-        let mut from = applied
-            .saturating_sub(options.log_retain_entries)
-            .max(bytes_from(options.log_retain_bytes));
-        if raw.raft.state == StateRole::Leader {
-            let sending = raw
-                .raft
-                .prs()
-                .iter()
-                .filter(|(_, peer)| peer.state == ProgressState::Snapshot);
-            if let Some(oldest) = sending.map(|(_, peer)| peer.pending_snapshot).min() {
-                from = from.min(oldest.max(bytes_from(SNAPSHOT_RETAIN_FACTOR * options.log_retain_bytes)));
+        let (entries, bytes) = (self.options.log_retain_entries, self.options.log_retain_bytes);
+        let from = applied
+            .saturating_sub(entries)
+            .max(self.log().retained_from(applied, bytes));
+        let needed_after = self.needed_after(from);
+        let log = self.raw.mut_store();
+        match needed_after {
+            None => log.compact(from),
+            Some(needed_after) if self.catch_up.reads_disk => {
+                log.move_to_backlog(from);
+                log.release_backlog(needed_after);
+            }
+            Some(needed_after) => {
+                let limit = log.retained_from(applied, CATCH_UP_RETAIN_FACTOR * bytes);
+                log.compact(from.min(needed_after.max(limit)));
             }
         }
-        raw.mut_store().compact(from);
     }
 
     /// Drops a checkpoint that no follower needs: it prevents files of the store from being deleted.
@@ -70,7 +70,7 @@ impl RaftCore {
     }
 
     pub(super) fn snapshot_made(&mut self, token: u64, applied: AppliedPosition) {
-        self.making_snapshot = false;
+        self.catch_up.checkpoint_from = None;
         let since = self.now;
         let old = self.raw.mut_store().set_snapshot(CheckpointHandle {
             token,
@@ -83,7 +83,7 @@ impl RaftCore {
         if self.is_leader() {
             // Send it at once to the followers that need it. Otherwise they would get it only after their next
             // heartbeat response.
-            let first = self.log().first();
+            let first = self.log().backlog().base() + 1;
             let peers = self
                 .raw
                 .raft
@@ -99,12 +99,15 @@ impl RaftCore {
     /// Requests a checkpoint if a follower needs entries that were compacted.
     pub(super) fn request_checkpoint(&mut self) {
         let followers = self.raw.mut_store().take_snapshot_requests();
-        if !followers.is_empty() && !self.making_snapshot && self.now >= self.snapshot_retry_tick {
+        if !followers.is_empty()
+            && self.catch_up.checkpoint_from.is_none()
+            && self.now >= self.snapshot_retry_tick
+        {
             tracing::info!(
                 ?followers,
                 "followers need compacted entries; creating a snapshot"
             );
-            self.making_snapshot = true;
+            self.catch_up.checkpoint_from = Some(self.raw.raft.raft_log.applied);
             self.effects.make_snapshot = true;
         }
     }

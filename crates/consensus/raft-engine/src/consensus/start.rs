@@ -152,7 +152,7 @@ impl RaftCore {
             history,
             snapshot_marker_index: start.index,
             pending_snapshot: None,
-            making_snapshot: false,
+            catch_up: Default::default(),
             snapshot_retry_tick: 0,
             last_acknowledgement: None,
             last_warning_tick: Cell::new(None),

@@ -124,12 +124,12 @@ async fn crash_everywhere(binary: OsString, names: Vec<&'static str>) -> (usize,
     cluster.start_all();
     cluster.wait_ready().await;
     let writer = Writer::start(&cluster.endpoints(), "points", 6);
+    // At full speed, the store would grow to 200,000 keys, and each snapshot would take seconds.
+    writer.set_pause(Duration::from_millis(20));
     let background_requests = background_requests(&cluster);
     let (mut crashes, mut reached) = (0, BTreeSet::new());
     for name in names {
         for at_leader in [false, true] {
-            // At full speed, the store would grow to 200,000 keys, and each snapshot would take seconds.
-            writer.set_pause(Duration::from_millis(20));
             let leader = cluster.leader().await;
             let lagging = (leader + 1) % 3;
             cluster.members[lagging].kill();
@@ -162,8 +162,6 @@ async fn crash_everywhere(binary: OsString, names: Vec<&'static str>) -> (usize,
             cluster.members[crashing].kill();
             set_failpoints(&mut cluster, crashing, "");
             cluster.members[crashing].start();
-            // The leader keeps five entries. A follower cannot catch up if more arrive while it installs a snapshot.
-            writer.set_pause(Duration::from_secs(5));
             cluster.wait_ready().await;
         }
     }

@@ -9,6 +9,10 @@ use crate::transport::{Endpoint, Envelope, Message};
 use model::MemberId;
 use node::Bootstrap;
 
+/// Snapshots that a member may get from one leader after the faults have ended: one that was delayed, one that it needs,
+/// and one more if it falls behind again.
+const LATE_SNAPSHOTS_MAX: u64 = 3;
+
 impl Simulation {
     /// Gives all sent messages to the network.
     pub(super) fn deliver_outbox(&mut self) {
@@ -146,6 +150,16 @@ impl Simulation {
             self.totals.snapshots += 1;
             let mut shared = self.shared.lock();
             shared.record(&format!("m{id:x} receives a snapshot"));
+            let count = self
+                .late_snapshots
+                .entry((id, process.node.term().0))
+                .or_default();
+            *count += u64::from(self.healed);
+            if *count > LATE_SNAPSHOTS_MAX {
+                shared.check(Err(format!(
+                    "m{id:x} does not catch up: it has received {count} snapshots"
+                )));
+            }
         }
         process.receive(id, envelope.from, envelope.message, &machine.dir, &self.outbox);
         self.wake(id, now);
