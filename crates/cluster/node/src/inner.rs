@@ -7,12 +7,13 @@ use crate::{Error, Result};
 use model::{Command, MemberId, Rejection, Request};
 use parking_lot::Mutex;
 use password_queue::PasswordQueue;
+use seeded_bugs::SeededBug;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Entries that may be committed but not yet applied before new requests are rejected.
+/// Entries that may be committed but not yet applied without any request being rejected.
 const APPLY_LAG_MAX: u64 = 5000;
 
 /// State of a running node. Dereferences to [`Shared`], the state that does not need the engine.
@@ -101,9 +102,10 @@ impl NodeInner {
         command
     }
 
-    /// Rejects new requests while too many committed entries wait to be applied.
+    /// Rejects new requests while this member applies entries so late that they would probably time out. Its clients can
+    /// then use another member. A shorter lag only delays them, and the leader slows down if a majority lags.
     pub fn check_apply_lag(&self) -> Result<(), Rejection> {
-        if self.apply_lag() > APPLY_LAG_MAX {
+        if self.apply_lag() > APPLY_LAG_MAX && self.engine.apply_delay() > self.request_timeout() / 2 {
             return Err(Rejection::TooManyRequests);
         }
         Ok(())
@@ -121,7 +123,23 @@ impl NodeInner {
             .fetch_max(at.as_nanos() as u64, Ordering::AcqRel);
     }
 
-    /// Returns whether a quorum followed this leader so recently that no other leader can have been elected since.
+    /// Waits until the leader lease of every earlier leader has ended. Call before a client learns that a lease is gone:
+    /// a leader that was wrongly taken for dead renews leases until then.
+    pub async fn wait_for_earlier_leaders(&self) {
+        /// Term of a cluster's first leader.
+        const FIRST_TERM: u64 = 2;
+        let Some(elected) = self.leadership.elected_at() else {
+            return;
+        };
+        let left = (elected + self.options.election_timeout / 2).saturating_sub(self.clock.now());
+        let has_rivals = || self.engine.term() > FIRST_TERM && self.state.cluster().voters().count() > 1;
+        if !left.is_zero() && has_rivals() && !SeededBug::LeaseEndKnownEarly.is_on() {
+            tokio::time::sleep(left).await;
+        }
+    }
+
+    /// Returns whether a quorum followed this leader within half an election timeout. If another leader has been elected
+    /// since, it gives every lease more time than this one can promise.
     pub fn has_leader_lease(&self) -> bool {
         let start = Duration::from_nanos(self.leader_lease_start.load(Ordering::Acquire));
         start > Duration::ZERO && self.clock.now() < start + self.options.election_timeout / 2

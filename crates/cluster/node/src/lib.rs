@@ -1,11 +1,70 @@
-//! One member of the cluster: the raft engine, the state machine and the watch hub behind one [`Handle`], and the
-//! background jobs (lease expiry, compaction, cluster version, publishing the member's attributes).
-//! Knows neither gRPC nor sockets: other members are reached through the [`Peers`] and the transport given in
-//! [`Options`].
+//! One member of the cluster: the raft engine, the state machine and the watch hub behind one [`Handle`].
 //!
-//! Start with [`Handle`], whose methods are the requests of clients and peers. Behind it, `state_machine.rs` applies
-//! committed entries, `effects.rs` carries out their effects, and `jobs.rs` lists the background work. A connection with
-//! many small requests uses [`PendingCalls`] instead of the handle's futures.
+//! The crates below this one know one thing each: `raft_engine` orders bytes, `apply` turns them into changes, `watch`
+//! delivers events. The node connects them, and adds everything that needs a clock. It knows neither gRPC nor sockets:
+//! other members are reached through the [`Peers`] and the transport in [`Options`], and time comes from an
+//! [`Environment`]. The simulator can therefore run the same node ([`SingleThreadedNode`]).
+//!
+//! A request is one of three kinds, depending on which member must know about it.
+//!
+//! # Writes: all members
+//!
+//! A write becomes an entry of the log. Its caller and the apply thread meet through a request ID:
+//!
+//! ```text
+//!   caller                                   apply thread, on every member
+//!   check quota, size and load
+//!   register ID 17            (pending.rs)
+//!   propose {17, put a=1} ───── raft ─────▶  execute the put             (state_machine.rs)
+//!   wait                                     commit the batch
+//!                                            publish events to watchers  (effects.rs)
+//!   response ◀── only where 17 is waiting ── send the result
+//! ```
+//!
+//! Checks before the log may use local settings. Everything after it must depend only on the entry and the replicated
+//! state, because all members must reach the same result. A rejection, such as a missing lease, is such a result.
+//!
+//! The caller notices no change of the leader, because the engine repeats a proposal that was lost. If the engine cannot
+//! tell whether it was, or the time is over, the caller gets a timeout. The write then took effect once or not at all.
+//!
+//! # Reads: this member
+//!
+//! Every member has all keys, but perhaps not the newest ones. A serializable read takes the current view of the store. A
+//! linearizable read first passes a *read barrier* (`requests.rs`):
+//!
+//! ```text
+//!   applied here: 40       leader, confirmed by a majority: "committed is 42"       wait for 42, then read
+//! ```
+//!
+//! Every write that was acknowledged before the read began is at index 42 or below, so the read sees it. A view never
+//! changes, so a long read does not delay the apply thread.
+//!
+//! # Renewals: the leader
+//!
+//! The log says which leases exist, but not when they expire: members have different clocks. Only the leader has the
+//! deadlines, so other members forward renewals to it (`handle/leases.rs`). When a deadline passes, the leader proposes a
+//! revocation, which is an ordinary write. Three rules keep a lease from ending early:
+//!
+//! 1. A leader renews only within half an election timeout after a majority has confirmed it.
+//! 2. A new leader gives every lease its TTL and one election timeout, which covers all renewals by its predecessor.
+//! 3. A revocation is valid only in the term in which it was decided.
+//!
+//! # Threads
+//!
+//! | thread | work | must not |
+//! | --- | --- | --- |
+//! | the caller's | checks, small reads, and often the raft loop | block |
+//! | the engine's apply thread | all changes of the state, then their effects | wait or propose |
+//! | one for each job (`jobs.rs`) | lease expiry, compaction, flushes, watchers that are behind | |
+//! | tasks (`tasks.rs`) | requests of the member itself: its attributes, the cluster version | block |
+//!
+//! Waking a thread costs more than a small request. Results therefore return in batches (`completion.rs`), and a
+//! connection with many small requests uses [`PendingCalls`] instead of the handle's futures.
+//!
+//! # Start and end
+//!
+//! `start.rs` opens the log and the store, and the engine applies the entries that the store has not flushed. After a
+//! local fault, such as a failed write, the node fails all waiting requests and stops: another member has the data.
 
 mod caller;
 mod clock;

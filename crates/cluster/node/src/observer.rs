@@ -3,7 +3,8 @@
 use crate::entry_traces::EntryTraces;
 use crate::shared::Shared;
 use bytes::Bytes;
-use raft_engine::{LeaderChange, LogWrite, Observer, Role};
+use model::Rejection;
+use raft_engine::{LeaderChange, LogWrite, Observer, Role, UnknownOutcome};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -50,6 +51,18 @@ impl Observer for RaftObserver {
         self.node
             .upgrade()
             .is_some_and(|node| node.requests.withdraw(proposal))
+    }
+
+    fn outcome_unknown(&self, proposal: &Bytes, reason: UnknownOutcome) {
+        let rejection = match reason {
+            UnknownOutcome::LeaderChange => Rejection::TimeoutLeaderFailure,
+            _ => Rejection::Timeout,
+        };
+        self.with(|node| {
+            if node.requests.fail(proposal, rejection) {
+                node.metrics.proposals_failed.inc();
+            }
+        });
     }
 
     fn log_written(&self, written: &LogWrite) {

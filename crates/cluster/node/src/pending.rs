@@ -119,7 +119,7 @@ impl PendingRequests {
             .is_ok_and(|command| command.id != 0 && !self.shard(command.id).lock().contains_key(&command.id))
     }
 
-    /// Fails the client's request in an entry that will never be in the log, with `no leader`. Returns false if the entry
+    /// Fails the client's request in an entry that will never be committed, with `no leader`. Returns false if the entry
     /// is not from a client: background tasks prefer to wait for a leader.
     pub fn withdraw(&self, entry: &Bytes) -> bool {
         let Ok(command) = Command::decode(entry.clone()) else {
@@ -136,6 +136,15 @@ impl PendingRequests {
             request.waiter.send(Err(Rejection::NoLeader));
         }
         is_from_client
+    }
+
+    /// Fails the request in an entry. Returns false if no caller waits for it.
+    pub fn fail(&self, entry: &Bytes, rejection: Rejection) -> bool {
+        let command = Command::decode(entry.clone());
+        let request = command.ok().and_then(|command| self.take(command.id));
+        request
+            .map(|request| request.waiter.send(Err(rejection)))
+            .is_some()
     }
 
     /// Returns the number of pending requests.

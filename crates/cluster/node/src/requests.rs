@@ -228,8 +228,6 @@ impl NodeInner {
                 }
                 Ok(())
             }
-            // As in etcd, the leader has changed only once there is a new one.
-            Some(Err(ReadError::LeaderChanged)) if self.leader().is_some() => Err(Rejection::LeaderChanged),
             Some(Err(ReadError::NoLeader)) => Err(Rejection::NoLeader),
             Some(Err(ReadError::Overloaded)) => Err(Rejection::TooManyRequests),
             Some(Err(ReadError::LeaderChanged | ReadError::TimedOut)) | None => Err(Rejection::Timeout),

@@ -249,6 +249,9 @@ async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
         if was_connected || !has_reverse_stream {
             shared.report_unreachable(peer.id);
         }
+        if was_connected {
+            tokio::spawn(crate::liveness::check(peer.clone(), shared.clone()));
+        }
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
             () = peer.retry.notified() => {}

@@ -18,6 +18,8 @@ pub trait Inbox: Send + Sync + 'static {
     fn install_snapshot(&self, message: Bytes, dir: PathBuf) -> Result<(), StepError>;
     /// Reports that messages to the member were lost.
     fn report_unreachable(&self, id: MemberId);
+    /// Reports that the process of the member seems to be gone.
+    fn report_down(&self, _id: MemberId) {}
     /// Reports whether the snapshot sent to the member arrived.
     fn report_snapshot(&self, id: MemberId, ok: bool);
     /// Appends an entry without effect if this member is the leader.
@@ -35,6 +37,10 @@ impl Inbox for raft_engine::Handle {
 
     fn report_unreachable(&self, id: MemberId) {
         raft_engine::Handle::report_unreachable(self, id.0);
+    }
+
+    fn report_down(&self, id: MemberId) {
+        raft_engine::Handle::report_down(self, id.0);
     }
 
     fn report_snapshot(&self, id: MemberId, ok: bool) {

@@ -11,6 +11,7 @@ mod peers;
 mod checksum;
 mod connection;
 mod direct;
+mod liveness;
 mod metrics;
 mod outbox;
 mod routes;

@@ -474,6 +474,12 @@ impl Shared {
         }
     }
 
+    pub(crate) fn report_down(&self, id: MemberId) {
+        if let Some(inbox) = self.inbox.get() {
+            inbox.report_down(id);
+        }
+    }
+
     pub(crate) fn report_unreachable(&self, id: MemberId) {
         if let Some(inbox) = self.inbox() {
             inbox.report_unreachable(id);

@@ -74,11 +74,21 @@ pub enum ProposeError {
     Stopped,
 }
 
+/// Reasons why a member cannot tell whether its proposal is committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum UnknownOutcome {
+    /// It was sent to a leader that runs etcd or an older version, and that leader was replaced.
+    LeaderChange,
+    /// It may be part of a snapshot that this member has received.
+    Snapshot,
+}
+
 /// Reasons why a read index was not confirmed. The caller may retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// The leader changed during the request.
+    /// The leader changed during the request. The engine does not return this: it asks the next leader.
     #[error("leader changed")]
     LeaderChanged,
     /// There is no leader, and [`Handle::withdraw_waiting`](crate::Handle::withdraw_waiting) was called.

@@ -47,6 +47,8 @@ pub(crate) struct EventBatch {
     pub events: Vec<Event>,
     /// Entries of the backlog, and the index from which they were read. There is one read at a time.
     pub backlog: Option<(u64, wal::Result<Vec<wal::Entry>>)>,
+    /// Members whose process seems to be gone.
+    pub down: Vec<u64>,
     /// Fail the requests that wait for a leader.
     pub withdraws_waiting: bool,
     /// Proposals between their arrival here and their release by the core.
@@ -189,6 +191,14 @@ impl EventQueue {
         self.update(|batch| batch.durable = batch.durable.max(index));
     }
 
+    pub fn down(&self, id: u64) {
+        self.update(|batch| {
+            if batch.down.len() < EVENTS_MAX {
+                batch.down.push(id);
+            }
+        });
+    }
+
     pub fn backlog_read(&self, from: u64, entries: wal::Result<Vec<wal::Entry>>) {
         self.update(|batch| batch.backlog = Some((from, entries)));
     }
@@ -285,6 +295,7 @@ impl EventBatch {
             || !self.transfers.is_empty()
             || !self.changes.is_empty()
             || !self.events.is_empty()
+            || !self.down.is_empty()
             || self.withdraws_waiting
             || self.backlog.is_some()
             || self.persisted > 0

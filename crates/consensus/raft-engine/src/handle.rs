@@ -34,8 +34,9 @@ pub struct Handle {
 
 impl Handle {
     /// Appends proposals to the log, in order, directly or through the leader. Accepts all of them or none. Without a
-    /// leader they wait, up to `request_timeout`. An accepted proposal may still be lost when the leader changes, or be
-    /// applied after its caller has given up.
+    /// leader they wait, up to `request_timeout`. Each is applied at most once, perhaps after its caller has given up. One
+    /// that is lost with a leader is repeated, or else [reported](crate::Observer::outcome_unknown). Proposals should
+    /// differ from each other: an equal entry counts as the commit of a proposal.
     pub fn propose(&self, proposals: Vec<Bytes>) -> Result<(), ProposeError> {
         check(&proposals)?;
         self.arrived(self.shared.events.propose(proposals))
@@ -140,6 +141,13 @@ impl Handle {
         self.report(Event::Unreachable(id));
     }
 
+    /// Reports that the process of `id` seems to be gone. If it is the leader, and a majority agrees, a successor is
+    /// elected at once.
+    pub fn report_down(&self, id: u64) {
+        self.shared.events.down(id);
+        self.shared.run_if_idle();
+    }
+
     /// Reports whether the snapshot sent to `id` arrived.
     pub fn report_snapshot(&self, id: u64, ok: bool) {
         self.report(Event::SnapshotSent { to: id, ok });
@@ -176,6 +184,13 @@ impl Handle {
     /// Returns how long the log writer's current write has been running; zero if it is idle.
     pub fn writing_for(&self) -> Duration {
         self.shared.writing_for(self.shared.now())
+    }
+
+    /// Returns how long the oldest committed entry has waited for the state machine, in whole heartbeat intervals.
+    pub fn apply_delay(&self) -> Duration {
+        let ticks = self.shared.apply_delay.load(Ordering::Relaxed);
+        let interval = self.shared.options.heartbeat_interval;
+        interval.saturating_mul(u32::try_from(ticks).unwrap_or(u32::MAX))
     }
 
     /// Returns the leader known to this member, 0 if none; one atomic load.

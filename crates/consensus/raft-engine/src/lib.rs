@@ -1,11 +1,34 @@
-//! Drives the `raft` crate: replicates one log of opaque bytes, stores it in a [`wal`], applies it in order to a
-//! [`StateMachine`], and exchanges messages with other members through a [`Transport`].
+//! Replicates one log of opaque bytes with Raft, and applies it in the same order on every member.
 //!
-//! The engine does not interpret the bytes and depends neither on sockets nor on tokio. Callers submit proposals, read
-//! requests and peer messages through a [`Handle`] that never blocks. Three threads do the rest:
+//! The `raft` crate decides who leads and what is committed, but does no I/O. This crate does the rest: it stores the log
+//! in a [`wal`], passes committed entries to a [`StateMachine`], and sends messages through a [`Transport`]. It does not
+//! interpret the bytes, and depends neither on sockets nor on tokio. Callers use a [`Handle`], which never blocks.
+//!
+//! # The way of a proposal
+//!
+//! A client writes `x` at follower B, and A leads in term 5:
 //!
 //! ```text
-//! Handle ─▶ event queue ─▶ raft ──messages──▶ Transport
+//!   B (follower)               A (leader)                       C (follower)
+//!   propose(x) ──forward──▶    append x at index 9
+//!   write, sync ◀──append──    write, sync       ──append──▶    write, sync
+//!               ──ack─────▶    a majority has 9  ◀─ack──────
+//!   apply 9     ◀─commit 9─    apply 9           ──commit 9─▶   apply 9
+//! ```
+//!
+//! The three disks write at the same time. B answers its client when it has applied the entry itself, so the engine
+//! returns no result: the state machine finds the caller by an ID in the bytes.
+//!
+//! A read needs no entry. The member asks the leader for its commit index, the leader confirms with a majority that it
+//! still leads, and the read runs when that index is applied ([`Handle::read_index`]). Concurrent reads share one round.
+//!
+//! # Threads
+//!
+//! All decisions are in [`consensus`], a pure state machine: events in, effects out. The raft loop feeds it, and leaves
+//! everything that can block to other threads:
+//!
+//! ```text
+//! Handle ─▶ event queue ─▶ raft loop ──messages──▶ Transport
 //!                          │ ▲ │
 //!                   writes │ │ │ committed entries, reads
 //!                          ▼ │ ▼
@@ -13,10 +36,35 @@
 //!                  append, sync              one group, one batch
 //! ```
 //!
-//! The raft thread waits only for its event queue, so ticks and heartbeats continue while a disk is slow. Each thread
-//! takes everything that was queued while it was busy, so batches grow with the load.
+//! Heartbeats therefore continue while a disk is slow. Each thread takes everything that was queued while it was busy, so
+//! batches grow with the load and no timer delays a request. [`SingleThreadedEngine`] runs the same parts in a simulation.
 //!
-//! Order of durability:
+//! # When the leader fails
+//!
+//! Suppose that A dies just after B has forwarded `x`. B cannot simply send it to the next leader: C may have it already,
+//! and it would be applied twice. But A may append it in term 5 only, and terms in the log never decrease. So B watches
+//! the committed entries, and one of two things happens:
+//!
+//! ```text
+//!   index    8      9          10
+//!   either   5:w    5:x        6:empty     x has survived; B applies it as usual
+//!   or       5:w    6:empty                x can never follow; B proposes it again
+//! ```
+//!
+//! Within a term, sequence numbers let B resend what a broken connection has lost. Without such a proof, the engine never
+//! guesses, and reports an [`UnknownOutcome`]. Reads change nothing, so they are simply repeated.
+//!
+//! The election begins as soon as the transport finds A's port closed ([`Handle::report_down`]), or else after one
+//! election timeout. Members that still hear the leader ignore it, so one member's mistake deposes no leader.
+//!
+//! # When a follower is behind
+//!
+//! The leader keeps the last applied entries in memory (`log_retain_entries`, `log_retain_bytes`). A follower that needs
+//! older ones gets a snapshot of the state. The entries written meanwhile stay in the log on disk, and the thread
+//! `raft-log-read` reads them back until the follower has caught up.
+//!
+//! # Order of durability
+//!
 //! - **An entry**: sent to followers and queued for the log at once. Acknowledged to the leader, or counted by the
 //!   leader, after the log's sync. Applied after that. A vote is sent after its sync.
 //! - **The state**: at any time after the entries in it. The log is released only up to [`StateMachine::durable`]; a
@@ -30,8 +78,7 @@
 //! After a failed write or sync, an error of the state machine, or a panic, the engine sends, writes, applies and
 //! acknowledges nothing more, and calls `on_fault`.
 //!
-//! Memory is bounded: queued requests by the options, unapplied entries by [`consensus`], entries kept for followers by
-//! `log_retain_entries` and `log_retain_bytes`.
+//! Memory is bounded: queued requests by the [`Options`], proposals in flight and unapplied entries by [`consensus`].
 
 mod engine;
 mod handle;
@@ -69,7 +116,9 @@ mod shuttle_tests;
 pub use change::{ChangeKind, ConfChange, ConfChangeStep, Transition};
 pub use configuration::{Configuration, InvalidConfChange};
 pub use engine::{Engine, EngineParts, is_uninitialized};
-pub use error::{Error, Fault, MachineError, ProposeError, ReadError, StepError, TransferError};
+pub use error::{
+    Error, Fault, MachineError, ProposeError, ReadError, StepError, TransferError, UnknownOutcome,
+};
 pub use handle::{Handle, ReadCallback, TransferCallback};
 pub use message::{MessageKind, PeerMessage};
 pub use observer::{EntryRange, LeaderChange, LogWrite, Observer};

@@ -21,6 +21,10 @@ const CONTEXT_BYTES_MAX: usize = 64;
 /// Limit for snapshot data. It holds only a token of the sender; the state itself is sent as files.
 const SNAPSHOT_DATA_BYTES_MAX: usize = 1024;
 
+/// Message type of a proposal that is bound to a term; see `consensus::forwarding`. Raft has no such type, so in memory
+/// it is a `MsgPropose` with a term.
+const BOUND_PROPOSAL: u8 = 64;
+
 /// A well-formed raft message from or for another member.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeerMessage(pub(crate) Message);
@@ -45,7 +49,13 @@ impl PeerMessage {
     /// Encodes the message.
     pub fn encode(&self) -> Bytes {
         // Fails only for messages that lack required fields, of which proto3 has none.
-        self.0.write_to_bytes().unwrap_or_default().into()
+        let mut bytes = self.0.write_to_bytes().unwrap_or_default();
+        if is_bound_proposal(&self.0)
+            && let [_tag, kind, ..] = &mut bytes[..]
+        {
+            *kind = BOUND_PROPOSAL;
+        }
+        bytes.into()
     }
 
     /// Returns the size of the message's entries in bytes.
@@ -83,7 +93,7 @@ impl PeerMessage {
         field("index", m.index);
         field("logterm", m.log_term);
         field("commit", m.commit);
-        field("hint", m.reject_hint);
+        field("hint", if m.reject { m.reject_hint } else { 0 });
         field("snapshot", m.get_snapshot().get_metadata().index);
         if m.reject {
             line.push_str(" rejected");
@@ -100,12 +110,25 @@ impl PeerMessage {
     }
 }
 
+fn is_bound_proposal(m: &Message) -> bool {
+    m.get_msg_type() == MessageType::MsgPropose && m.term != 0
+}
+
 fn read_message(bytes: Bytes) -> Result<Message, Malformed> {
     let mut m = Message::default();
+    let mut is_bound = false;
     let mut fields = Fields::new(bytes);
     while let Some((field, value)) = fields.next_field()? {
         match field {
-            1 => m.set_msg_type(message_type(value.number()?)?),
+            1 => {
+                let number = value.number()?;
+                is_bound = number == u64::from(BOUND_PROPOSAL);
+                m.set_msg_type(if is_bound {
+                    MessageType::MsgPropose
+                } else {
+                    message_type(number)?
+                });
+            }
             2 => m.to = value.number()?,
             3 => m.from = value.number()?,
             4 => m.term = value.number()?,
@@ -123,6 +146,9 @@ fn read_message(bytes: Bytes) -> Result<Message, Malformed> {
             16 => m.priority = value.number()? as i64,
             _ => {}
         }
+    }
+    if is_bound != is_bound_proposal(&m) {
+        return Err("missing or unexpected term");
     }
     Ok(m)
 }
@@ -224,7 +250,7 @@ fn check(m: &Message) -> Result<(), Malformed> {
     }
     // The `raft` crate treats a message with term 0 as local.
     let kind = m.get_msg_type();
-    if (m.term == 0) != matches!(kind, MsgPropose | MsgReadIndex) {
+    if kind != MsgPropose && (m.term == 0) != (kind == MsgReadIndex) {
         return Err("missing or unexpected term");
     }
     if !m.entries.is_empty() && !matches!(kind, MsgPropose | MsgAppend | MsgReadIndex | MsgReadIndexResp) {
@@ -233,6 +259,14 @@ fn check(m: &Message) -> Result<(), Malformed> {
     match kind {
         MsgAppend => check_append(m),
         MsgPropose if m.entries.is_empty() => Err("empty proposal"),
+        MsgPropose
+            if m.term != 0
+                && m.entries
+                    .iter()
+                    .any(|e| e.get_entry_type() != EntryType::EntryNormal) =>
+        {
+            Err("configuration change that is bound to a term")
+        }
         MsgPropose => m.entries.iter().try_for_each(check_proposed),
         MsgReadIndex | MsgReadIndexResp => match m.get_entries() {
             [entry] if !entry.data.is_empty() && entry.data.len() <= CONTEXT_BYTES_MAX => Ok(()),

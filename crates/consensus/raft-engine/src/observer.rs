@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::Role;
+use crate::{Role, UnknownOutcome};
 
 /// Receives events as they happen, on engine threads. Methods must return at once; by default they do nothing.
 pub trait Observer: Send + Sync + 'static {
@@ -15,11 +15,13 @@ pub trait Observer: Send + Sync + 'static {
     fn proposed(&self, _count: usize) {}
     /// Proposals were dropped: no leader was found in time, the log was full, or their callers had given up.
     fn proposals_failed(&self, _count: usize) {}
-    /// Returns whether a proposal is withdrawn that waits for a leader. If so, it will not be in the log. Called for each
+    /// Returns whether a proposal is withdrawn that waits for a leader. If so, it will never be committed. Called for each
     /// such proposal of this member after [`Handle::withdraw_waiting`](crate::Handle::withdraw_waiting).
     fn withdraw(&self, _proposal: &Bytes) -> bool {
         false
     }
+    /// A proposal of this member may or may not be committed, and is not repeated. It may also have been applied already.
+    fn outcome_unknown(&self, _proposal: &Bytes, _reason: UnknownOutcome) {}
     /// Number of queued proposals.
     fn proposals_waiting(&self, _count: usize) {}
     /// The commit index increased.

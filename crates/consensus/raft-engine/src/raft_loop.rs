@@ -160,7 +160,14 @@ impl RaftLoop {
         self.fail_abandoned_snapshots()?;
         self.flush_deferred_write();
         self.release_log();
-        self.handle_event(Event::Tick)
+        self.handle_event(Event::Tick)?;
+        shared
+            .apply_delay
+            .store(self.core.apply_delay(), Ordering::Relaxed);
+        for (proposal, reason) in self.core.take_unknown_outcomes() {
+            options.observer.outcome_unknown(&proposal, reason);
+        }
+        Ok(())
     }
 
     fn release_log(&mut self) {
@@ -233,6 +240,8 @@ impl RaftLoop {
             });
             self.handle_event(Event::Message(message, files))?;
         }
+        // After the messages, which may be the last ones of that process.
+        batch.down.into_iter().for_each(|id| self.core.suspect(id));
         if let Some((from, entries)) = batch.backlog {
             self.core.backlog_read(from, entries);
         }

@@ -26,6 +26,8 @@ pub(crate) struct Shared {
     pub leader: AtomicU64,
     pub committed: AtomicU64,
     pub applied: AtomicU64,
+    /// Ticks for which the oldest committed entry has waited for the state machine, as of the last tick.
+    pub apply_delay: AtomicU64,
     /// When the log writer's current write started, in nanoseconds since `started`; 0 while it is idle.
     pub writing_since: AtomicU64,
     pub started: Instant,
@@ -53,6 +55,7 @@ impl Shared {
             leader: AtomicU64::new(0),
             committed: AtomicU64::new(status.committed),
             applied: AtomicU64::new(status.applied),
+            apply_delay: AtomicU64::new(0),
             writing_since: AtomicU64::new(0),
             started: (options.clock)(),
             status: Mutex::new(status),

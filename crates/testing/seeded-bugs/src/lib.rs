@@ -71,6 +71,15 @@ bugs! {
     SentBeforeDurable "Raft 5.2" "votes and append responses are sent before they are durable";
     CompactionDropsReadable "etcd#17780" "compaction removes a readable version";
     LogReleasedAfterSnapshot "a follower must catch up" "the log is released as soon as a snapshot has been sent";
+    RepeatedAtElection "exactly once" "proposals are repeated when a term begins, before their fate is known";
+    RepeatedAfterSnapshot "exactly once" "proposals are repeated although a snapshot may contain them";
+    ResentProposalAppended "exactly once" "a leader appends a proposal again that a follower has resent";
+    ProposalOfOldTerm "exactly once" "a leader appends a proposal that was bound to an earlier term";
+    ProposalGapAccepted "exactly once" "a leader appends proposals although earlier ones of their sender are missing";
+    ProposalNotResent "no request fails" "a proposal that was lost on its way to the leader is not sent again";
+    SuspicionWithoutPreVote "Raft thesis 9.6" "a member that suspects its leader raises the term at once";
+    PromotedWithoutGrace "leases never end early" "a new leader allows no time for renewals by its predecessor";
+    LeaseEndKnownEarly "no renewal after the end" "a revocation is confirmed while an earlier leader may still renew the lease";
 }
 
 #[cfg(feature = "on")]

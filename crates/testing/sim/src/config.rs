@@ -68,10 +68,14 @@ pub struct SimConfig {
     pub alarms: bool,
     /// Corruption checks are enabled, both periodic and after compactions.
     pub corruption_checks: bool,
+    /// Members with even IDs do not offer bound proposals as leaders, like etcd and older versions.
+    pub older_members: bool,
+    /// All faults hit this member. No request at the others may fail.
+    pub faulty_member: Option<u64>,
 }
 
 /// Faults that a run may inject.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FaultKinds {
     /// Processes are killed; the page cache survives.
     pub kill: bool,
@@ -101,6 +105,10 @@ pub struct FaultKinds {
     pub members: bool,
     /// Leadership is transferred.
     pub transfer: bool,
+    /// Members are told that a running leader is down.
+    pub suspicion: bool,
+    /// Connections lose the messages in flight, and work again at once.
+    pub reset: bool,
 }
 
 impl SimConfig {
@@ -135,6 +143,7 @@ impl SimConfig {
             clocks: on(40),
             members: on(35),
             transfer: on(40),
+            ..FaultKinds::default()
         };
         let noisy = on(60);
         let pre_vote = rng.percent(85);
@@ -143,7 +152,7 @@ impl SimConfig {
         } else {
             10_000
         };
-        SimConfig {
+        let mut config = SimConfig {
             members,
             heartbeat,
             election,
@@ -176,6 +185,45 @@ impl SimConfig {
             users: rng.percent(30),
             alarms: rng.percent(15),
             corruption_checks: rng.percent(30),
+            older_members: rng.percent(20),
+            faulty_member: None,
+        };
+        config.faults.suspicion = !quiet && rng.percent(40);
+        config.faults.reset = !quiet && rng.percent(40);
+        match rng.percent(15) {
+            true => config.with_one_faulty_member(),
+            false => config,
         }
+    }
+
+    /// Returns a configuration in which only member 1 has faults, and the others can always form a quorum.
+    pub fn with_one_faulty_member(self) -> SimConfig {
+        SimConfig {
+            members: self.members.max(3),
+            pre_vote: true,
+            // A healthy member that needs a snapshot cannot know the outcome of its writes.
+            catch_up_entries: 5_000,
+            faults: FaultKinds {
+                blackout: false,
+                vote_crashes: false,
+                members: false,
+                clocks: false,
+                ..self.faults
+            },
+            loss_ppm: 0,
+            delay_ppm: 0,
+            older_members: false,
+            faulty_member: Some(1),
+            ..self
+        }
+    }
+
+    /// Returns whether the first leader must lead to the end: one member suspects it wrongly, and nothing else happens.
+    pub(crate) fn keeps_leader(&self) -> bool {
+        let suspicion_only = FaultKinds {
+            suspicion: true,
+            ..FaultKinds::default()
+        };
+        self.faulty_member.is_some() && self.faults == suspicion_only
     }
 }

@@ -21,6 +21,9 @@ enum Fault {
     Full,
     Flip,
     Clock,
+    Suspicion,
+    Reset,
+    TakeLead,
 }
 
 impl Simulation {
@@ -48,6 +51,8 @@ impl Simulation {
             (on.full, Fault::Full),
             (on.flip, Fault::Flip),
             (on.clocks, Fault::Clock),
+            (on.suspicion, Fault::Suspicion),
+            (on.reset, Fault::Reset),
         ];
         kinds.extend(all.iter().filter(|(on, _)| *on).map(|(_, fault)| *fault));
         if self.net.is_cut() {
@@ -56,7 +61,11 @@ impl Simulation {
         if kinds.is_empty() {
             return;
         }
-        let fault = *self.rng.pick(&kinds);
+        let mut fault = *self.rng.pick(&kinds);
+        // The failure of a leader is the harder case.
+        if self.config.faulty_member.is_some() && !self.config.keeps_leader() && self.rng.percent(30) {
+            fault = Fault::TakeLead;
+        }
         self.inject(fault);
     }
 
@@ -66,6 +75,7 @@ impl Simulation {
             .machines
             .values()
             .filter_map(|machine| Some((machine.id, machine.process.as_ref()?)));
+        let up = up.filter(|(id, _)| self.config.faulty_member.is_none_or(|faulty| faulty == *id));
         let up: Vec<(u64, bool)> = up.map(|(id, process)| (id, process.node.is_leader())).collect();
         if up.is_empty() {
             return None;
@@ -191,7 +201,62 @@ impl Simulation {
                     }
                 }
             }
+            Fault::Suspicion => self.suspect_leader(id),
+            Fault::Reset => {
+                let time = self.rng.within(MILLI, 100 * MILLI);
+                self.record(&format!(
+                    "connections of m{id:x} lose raft messages for {} ms",
+                    time / MILLI
+                ));
+                self.net.reset(id, self.now + time);
+            }
+            Fault::TakeLead => {
+                if let Some((leader, node)) = self.leader() {
+                    self.record(&format!("m{leader:x} hands leadership to m{id:x}"));
+                    node.raft().transfer_leader(id, Box::new(drop));
+                }
+            }
             Fault::Heal | Fault::Blackout => {}
+        }
+    }
+
+    /// Returns the running leader with the highest term.
+    fn leader(&self) -> Option<(u64, node::Handle)> {
+        let nodes = self.machines.values();
+        let nodes = nodes.filter_map(|machine| Some((machine.id, &machine.process.as_ref()?.node)));
+        let leaders = nodes.filter(|(_, node)| node.is_leader());
+        let (id, node) = leaders.max_by_key(|(_, node)| node.term())?;
+        Some((id, node.clone()))
+    }
+
+    /// Tells member `id` that the leader is down. If it is the leader itself, a firewall begins to reject its packets,
+    /// and all others are told.
+    fn suspect_leader(&mut self, id: u64) {
+        let Some((leader, _)) = self.leader() else { return };
+        if leader != id {
+            self.record(&format!("m{id:x} wrongly takes m{leader:x} for dead"));
+            self.schedule(self.now, Event::Down(id, leader));
+        } else if !self.config.keeps_leader() {
+            self.record(&format!(
+                "a firewall rejects all connections between m{id:x} and the others"
+            ));
+            self.totals.partitions += 1;
+            self.refuse_connections(id);
+            for other in self.machines.keys().filter(|other| **other != id) {
+                self.net.cut(id, *other);
+                self.net.cut(*other, id);
+            }
+        }
+    }
+
+    /// Lets the members that can reach a machine notice that its port refuses connections.
+    pub(crate) fn refuse_connections(&mut self, id: u64) {
+        let others = self.machines.keys().copied();
+        let others = others.filter(|other| *other != id && self.net.connected_since(id, *other).is_some());
+        for other in others.collect::<Vec<_>>() {
+            let first = self.now + self.rng.within(MILLI / 10, 5 * MILLI);
+            self.schedule(first, Event::Down(other, id));
+            self.schedule(first + 15 * MILLI, Event::Down(other, id));
         }
     }
 
@@ -209,6 +274,7 @@ impl Simulation {
         let ids: Vec<u64> = self.machines.keys().copied().collect();
         let group: Vec<u64> = match fault {
             Fault::Isolate => vec![id],
+            _ if self.config.faulty_member.is_some() => vec![id],
             _ => ids.iter().copied().filter(|_| self.rng.percent(50)).collect(),
         };
         let one_way = fault == Fault::OneWay || (fault == Fault::Isolate && self.rng.percent(30));

@@ -18,6 +18,8 @@ pub struct Net {
     since: BTreeMap<(u64, u64), Nanos>,
     /// Delivery time of the last message on each ordered stream. Later messages must not arrive before it.
     last: BTreeMap<(Endpoint, Endpoint), Nanos>,
+    /// Time until which raft messages from and to a member are lost.
+    resets: BTreeMap<u64, Nanos>,
     /// Loss, duplication and delays are enabled.
     pub noisy: bool,
     /// Incremented by every change of connections.
@@ -37,6 +39,11 @@ impl Net {
     pub fn cut(&mut self, from: u64, to: u64) {
         self.changed();
         self.cut.insert((from, to));
+    }
+
+    /// Drops the raft messages from and to a member until a time.
+    pub fn reset(&mut self, member: u64, until: Nanos) {
+        self.resets.insert(member, until);
     }
 
     /// Cuts a member off from all clients.
@@ -114,7 +121,9 @@ impl Net {
         };
         let raft = matches!(envelope.message, Message::Raft(_));
         let members_only = envelope.from != Endpoint::Clients && envelope.to != Endpoint::Clients;
-        if cut || (self.noisy && members_only && rng.chance(config.loss_ppm)) {
+        let is_reset = |end| matches!(end, Endpoint::Member(id) if self.resets.get(&id) > Some(&now));
+        let is_reset = raft && (is_reset(envelope.from) || is_reset(envelope.to));
+        if cut || is_reset || (self.noisy && members_only && rng.chance(config.loss_ppm)) {
             return DeliveryOutcome::Lost;
         }
         let mut time = rng.within(100 * MICRO, MILLI);

@@ -24,7 +24,10 @@ pub struct BugHuntResult {
 
 /// Returns the configuration of a seed, extended by the faults and load that the bug needs to show.
 fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
-    let config = SimConfig::of(seed);
+    let config = SimConfig {
+        faulty_member: None,
+        ..SimConfig::of(seed)
+    };
     let three = config.members.max(3);
     match bug {
         SeededBug::VoteNotPersisted | SeededBug::SentBeforeDurable => SimConfig {
@@ -137,6 +140,86 @@ fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
             watchers: 4,
             watch_queue: 1,
             keys: 3,
+            ..config
+        },
+        SeededBug::ProposalTwice => SimConfig {
+            members: three,
+            older_members: true,
+            duplicate_ppm: 100_000,
+            ..config
+        },
+        SeededBug::RepeatedAtElection
+        | SeededBug::RepeatedAfterSnapshot
+        | SeededBug::ResentProposalAppended
+        | SeededBug::ProposalGapAccepted => SimConfig {
+            members: three,
+            clients: 6,
+            think_time: 5 * MILLI,
+            snapshot_count: 10,
+            catch_up_entries: 5,
+            loss_ppm: 30_000,
+            delay_ppm: 100_000,
+            fault_interval: 500 * MILLI,
+            faults: FaultKinds {
+                one_way: true,
+                transfer: true,
+                ..FaultKinds::default()
+            },
+            ..config
+        },
+        // A proposal must be delayed until its receiver leads again.
+        SeededBug::ProposalOfOldTerm => SimConfig {
+            members: 3,
+            pre_vote: true,
+            older_members: false,
+            clients: 6,
+            think_time: 5 * MILLI,
+            delay_ppm: 200_000,
+            duplicate_ppm: 100_000,
+            fault_interval: 200 * MILLI,
+            faults: FaultKinds {
+                suspicion: true,
+                transfer: true,
+                ..FaultKinds::default()
+            },
+            ..config
+        },
+        SeededBug::ProposalNotResent => SimConfig {
+            faults: FaultKinds {
+                reset: true,
+                ..FaultKinds::default()
+            },
+            fault_interval: 300 * MILLI,
+            ..config.with_one_faulty_member()
+        },
+        SeededBug::SuspicionWithoutPreVote => SimConfig {
+            faults: FaultKinds {
+                suspicion: true,
+                ..FaultKinds::default()
+            },
+            ..config.with_one_faulty_member()
+        },
+        // A leader that was taken for dead must still serve clients.
+        SeededBug::PromotedWithoutGrace | SeededBug::LeaseEndKnownEarly => SimConfig {
+            members: 3,
+            pre_vote: true,
+            heartbeat: 100 * MILLI,
+            election: SECOND,
+            clients: 1,
+            watchers: 0,
+            think_time: 20 * MILLI,
+            users: false,
+            alarms: false,
+            lease_clients: 40,
+            lock_clients: 2,
+            faults_for: 60 * SECOND,
+            loss_ppm: 0,
+            delay_ppm: 0,
+            fault_interval: 2 * SECOND,
+            faults: FaultKinds {
+                suspicion: true,
+                ..FaultKinds::default()
+            },
             ..config
         },
         _ => config,

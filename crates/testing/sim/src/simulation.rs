@@ -24,6 +24,9 @@ use std::sync::Arc;
 /// Interval between two turns of an idle process. Its timers can be late by as much.
 const TURN_INTERVAL: Nanos = 10 * MILLI;
 
+/// Time by which the initial members have started.
+pub(crate) const STARTED_BY: Nanos = 500 * MILLI;
+
 /// Event of the simulation. Kept small because the queue moves its elements.
 pub(crate) enum Event {
     /// A process runs what is due.
@@ -42,6 +45,8 @@ pub(crate) enum Event {
     Start(u64),
     /// A paused process resumes.
     Resume(u64),
+    /// The transport of the first member reports that the second one is down.
+    Down(u64, u64),
 }
 
 /// State of one run.
@@ -105,10 +110,11 @@ impl Simulation {
             config,
         };
         simulation.net.noisy = true;
+        simulation.shared.lock().faulty_member = simulation.config.faulty_member;
         for id in 1..=simulation.config.members {
             let boot = bootstrap(id, simulation.config.members);
             simulation.add_machine(id, boot);
-            let at = simulation.rng.below(500 * MILLI);
+            let at = simulation.rng.below(STARTED_BY);
             simulation.schedule(at, Event::Start(id));
         }
         simulation.shared.lock().endpoints = simulation.machines.keys().copied().collect();
@@ -185,6 +191,16 @@ impl Simulation {
             }
             Event::Fault => self.next_fault(),
             Event::Start(id) => self.start(id),
+            Event::Down(id, other) => {
+                let machine = self
+                    .machines
+                    .get(&id)
+                    .filter(|machine| machine.is_awake(self.now));
+                if let Some(process) = machine.and_then(|machine| machine.process.as_ref()) {
+                    process.node.raft().report_down(other);
+                    self.wake(id, self.now);
+                }
+            }
             Event::Resume(id) => {
                 self.record(&format!("m{id:x} resumes"));
                 self.wake(id, self.now);

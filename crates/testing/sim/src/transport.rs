@@ -59,13 +59,28 @@ pub enum Message {
 }
 
 impl Message {
-    /// Returns whether the message contains forwarded proposals. The transport must not duplicate those: they would be
-    /// applied twice.
+    /// Returns whether the message contains proposals that are not bound to a term. The transport must not duplicate
+    /// those: they would be applied twice.
     pub fn proposes(&self) -> bool {
         // An encoded raft message begins with its type, field 1. 2 is MsgPropose.
         match self {
             Message::Raft(messages) => messages.iter().any(|message| message.starts_with(&[0x08, 0x02])),
             _ => false,
+        }
+    }
+
+    /// Removes the flag with which a leader offers bound proposals.
+    pub fn hide_bound_proposals(&mut self) {
+        let messages = match self {
+            Message::Raft(messages) => &mut messages[..],
+            Message::Snapshot(message, _) => std::slice::from_mut(message),
+            _ => return,
+        };
+        for message in messages {
+            // The flag is field 11 of appends, snapshots and heartbeats. The last value of a field counts.
+            if let [0x08, 3 | 7 | 8, ..] = message[..] {
+                *message = [&message[..], &[11 << 3, 0]].concat().into();
+            }
         }
     }
 }

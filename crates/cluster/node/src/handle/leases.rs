@@ -37,7 +37,9 @@ impl Handle {
     pub async fn lease_revoke(&self, id: LeaseId, caller: &Caller) -> Result<pb::LeaseRevokeResponse> {
         self.authorize_user(caller)?;
         let request = pb::LeaseRevokeRequest { id: id.0 };
-        match self.node.propose(Request::LeaseRevoke(request), caller).await? {
+        let result = self.node.propose(Request::LeaseRevoke(request), caller).await;
+        self.node.wait_for_earlier_leaders().await;
+        match result? {
             Response::LeaseRevoke(response) => Ok(response),
             other => Err(unexpected(&other)),
         }
@@ -149,6 +151,7 @@ impl Handle {
                 // The lease may have been granted by an entry that is committed but not applied here yet.
                 Renewal::NotFound if !caught_up => {
                     self.confirm_leader_and_applied().await?;
+                    self.node.wait_for_earlier_leaders().await;
                     caught_up = true;
                 }
                 Renewal::NotFound => ttls.push(0),
@@ -168,6 +171,16 @@ impl Handle {
     ) -> Result<pb::LeaseTimeToLiveResponse> {
         self.confirm_leader_and_applied().await?;
         let id = LeaseId(request.id);
+        let is_gone = self
+            .node
+            .state
+            .lessor
+            .lock()
+            .time_to_live(id, Duration::ZERO)
+            .is_none();
+        if is_gone {
+            self.node.wait_for_earlier_leaders().await;
+        }
         let now = self.node.clock.now();
         let lessor = self.node.state.lessor.lock();
         let Some(found) = lessor.time_to_live(id, now) else {
@@ -253,6 +266,8 @@ impl Handle {
                 };
                 return Err(rejection.into());
             }
+            let mut leaders = self.leader_watch();
+            leaders.mark_unchanged();
             let result = match self.node.leader() {
                 None => None,
                 Some(leader) if leader == self.node.member => {
@@ -278,7 +293,8 @@ impl Handle {
                 Some(Err(error)) if is_final(&error) => return Err(error),
                 Some(Err(_)) | None => {}
             }
-            tokio::time::sleep(RETRY.min(remaining)).await;
+            // A new leader is asked at once.
+            let _ = tokio::time::timeout(RETRY.min(remaining), leaders.changed()).await;
         }
     }
 }

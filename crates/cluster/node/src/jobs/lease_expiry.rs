@@ -83,7 +83,11 @@ impl LeaseExpiry {
             lessor.demote();
             if leading_term.is_some() {
                 failpoint::point!("leaseBeforePromote");
-                lessor.promote(node.clock.now(), node.options.election_timeout);
+                let grace = match SeededBug::PromotedWithoutGrace.is_on() {
+                    true => Duration::ZERO,
+                    false => node.options.election_timeout,
+                };
+                lessor.promote(node.clock.now(), grace);
             }
             self.primary_term = leading_term;
         }

@@ -2,6 +2,7 @@
 
 mod direct;
 mod http;
+mod liveness;
 mod messages;
 mod rejections;
 mod requests;

@@ -65,6 +65,7 @@ pub struct Received {
     pub batches: usize,
     pub snapshots: Vec<(Bytes, PathBuf)>,
     pub unreachable: Vec<MemberId>,
+    pub down: Vec<MemberId>,
     pub reports: Vec<(MemberId, bool)>,
 }
 
@@ -110,6 +111,10 @@ impl Inbox for FakeRaft {
     fn report_unreachable(&self, id: MemberId) {
         self.received
             .send_modify(|received| received.unreachable.push(id));
+    }
+
+    fn report_down(&self, id: MemberId) {
+        self.received.send_modify(|received| received.down.push(id));
     }
 
     fn report_snapshot(&self, id: MemberId, ok: bool) {

@@ -2,6 +2,7 @@
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{INVALID_ID, StateRole};
+use seeded_bugs::SeededBug;
 
 use super::{RaftCore, role_of};
 use crate::{LeaderChange, Role, TransferError};
@@ -41,6 +42,10 @@ impl RaftCore {
         }
         if (now.term, now.leader) != (before.term, before.leader) {
             self.reads.leader_changed();
+            self.end_suspicion();
+            if SeededBug::RepeatedAtElection.is_on() {
+                self.sent.lose_before(now.term);
+            }
         }
         log_change(self.id, before, now);
         self.effects.role = Some(now);

@@ -7,16 +7,21 @@
 //! It works around these properties of the `raft` crate's `RawNode`:
 //! - Raft drops proposals that it cannot take, so they are queued here (`proposals`). Read contexts are never reused
 //!   (`reads`).
+//! - Proposals are lost with a connection or a leader, so they are sent again (`forwarding`) or repeated (`sent`).
+//! - Elections wait for a random timeout, so they are started here, in a fixed order (`suspicion`).
+//! - Commits do not wait for the state machines, so proposals do (`apply_lag`).
 //! - Some messages would make raft panic, so they are dropped (`validate`).
 //! - Several writes are in flight at once. Messages that do not depend on them are sent early (`ready`).
 //! - The log is kept as long as followers need it, and no longer (`retention`, `catch_up`).
 //! - A leader that removes itself, or whose disk stalls, transfers leadership (`leadership`).
 
 mod acknowledgements;
+mod apply_lag;
 mod backlog;
 mod catch_up;
 mod conf_history;
 mod event;
+mod forwarding;
 mod invariants;
 mod leadership;
 mod log;
@@ -24,7 +29,9 @@ mod proposals;
 mod reads;
 mod ready;
 mod retention;
+mod sent;
 mod start;
+mod suspicion;
 mod validate;
 
 use std::cell::Cell;
@@ -38,7 +45,9 @@ use support::SplitMix64;
 pub use event::{AppliedChange, Effects, Event, HardState, ProposalStats, SnapshotInstall, Write};
 pub use start::{CoreOptions, RecoveredState, bootstrap_entries};
 
-use crate::{ConfChangeResult, LeaderChange, PeerMessage, Replication, Role, Status, configuration};
+use crate::{
+    ConfChangeResult, LeaderChange, PeerMessage, Replication, Role, Status, UnknownOutcome, configuration,
+};
 use conf_history::TermAndConfHistory;
 use log::InMemoryLog;
 use proposals::Proposals;
@@ -81,7 +90,11 @@ pub struct RaftCore {
     /// Role, term and leader as last returned in the effects.
     last_leader_change: LeaderChange,
     proposals: Proposals,
+    sent: sent::SentProposals,
+    forwarding: forwarding::Forwarding,
     reads: ReadIndexQueue,
+    suspicion: Option<suspicion::Suspicion>,
+    apply_lag: apply_lag::ApplyLag,
     transfer: Option<leadership::Transfer>,
     disk_stalled: bool,
     /// Readies that were not reported to raft as durable, oldest first.
@@ -178,6 +191,14 @@ impl RaftCore {
     /// given up. It is called only for proposals that have waited since an earlier tick.
     pub fn poll_without_abandoned(&mut self, is_abandoned: &dyn Fn(&Bytes) -> bool) -> Option<Effects> {
         self.campaign_if_single_voter();
+        self.campaign_on_suspicion();
+        if !self.sent.lost.is_empty() {
+            tracing::info!(
+                count = self.sent.lost.len(),
+                "repeating proposals that were lost with their leader"
+            );
+            self.proposals.repeat(std::mem::take(&mut self.sent.lost));
+        }
         self.flush_proposals(is_abandoned);
         self.flush_reads();
         self.update_role();
@@ -193,6 +214,11 @@ impl RaftCore {
         (!self.effects.is_empty()).then(|| std::mem::take(&mut self.effects))
     }
 
+    /// Returns the own proposals that may or may not be committed, and will not be repeated. Call after a poll.
+    pub fn take_unknown_outcomes(&mut self) -> Vec<(Bytes, UnknownOutcome)> {
+        std::mem::take(&mut self.sent.unknown)
+    }
+
     fn log(&self) -> &InMemoryLog {
         self.raw.store()
     }
@@ -203,6 +229,7 @@ impl RaftCore {
 
     fn tick(&mut self) {
         self.now += 1;
+        self.tick_suspicion();
         let raft = &self.raw.raft;
         let due = !self.is_leader() && raft.election_elapsed + 1 >= raft.randomized_election_timeout();
         // An election during a write or a snapshot installation would violate assertions in raft, so it is delayed. For
@@ -211,6 +238,8 @@ impl RaftCore {
             self.raw.tick();
         }
         self.proposals.tick(self.now);
+        self.tick_sent();
+        self.tick_apply_lag();
         self.reads.tick(self.now);
         self.update_role();
         self.tick_leadership();
@@ -219,6 +248,16 @@ impl RaftCore {
             self.probe_followers_in_backlog();
         }
         self.drop_expired_snapshot();
+    }
+
+    fn tick_sent(&mut self) {
+        if let Some(last) = self.now.checked_sub(self.options.request_ticks) {
+            self.sent.expire(last);
+        }
+        if let Some(term) = self.log().term_of(self.raw.raft.raft_log.applied) {
+            let grace = self.options.election_ticks as u64 / 2;
+            self.sent.give_up_unbound(term, self.now, grace);
+        }
     }
 
     fn message(&mut self, message: Message, files: Option<u64>) {
@@ -231,7 +270,10 @@ impl RaftCore {
         self.catch_up.heard_from(message.from, self.now);
         match (message.get_msg_type(), files) {
             (MessageType::MsgSnapshot, Some(files)) => {
-                let index = message.get_snapshot().get_metadata().index;
+                let metadata = message.get_snapshot().get_metadata();
+                let (index, term) = (metadata.index, metadata.term);
+                // The leader created the snapshot before this message, so it lacks the proposals received later.
+                let received = self.read_stamp(&message).filter(|_| term == message.term);
                 self.step(message);
                 let accepted = self
                     .raw
@@ -239,6 +281,7 @@ impl RaftCore {
                     .is_some_and(|snapshot| snapshot.get_metadata().index == index);
                 if accepted {
                     self.pending_snapshot = Some((index, files));
+                    self.sent.hidden_by_snapshot((term, received.unwrap_or(u64::MAX)));
                 } else {
                     self.effects.rejected_snapshot_files.push(files);
                 }
@@ -249,7 +292,20 @@ impl RaftCore {
                 self.effects.rejected_snapshot_files.extend(files);
                 self.handle_forwarded_proposal(message);
             }
-            (MessageType::MsgAppend, None) => self.step_append(message),
+            (MessageType::MsgAppend, None) => {
+                self.read_stamp(&message);
+                self.step_append(message);
+            }
+            (MessageType::MsgHeartbeat, None) => {
+                let (term, received) = (message.term, self.read_stamp(&message));
+                self.step(message);
+                self.resend_after(term, received.unwrap_or(0));
+            }
+            (MessageType::MsgHeartbeatResponse, None) => {
+                self.apply_lag.read_report(&message, self.now);
+                self.step(message);
+            }
+            (_, None) if self.ignores_candidate(&message) => {}
             (_, files) => {
                 self.effects.rejected_snapshot_files.extend(files);
                 self.step(message);
@@ -320,6 +376,7 @@ impl RaftCore {
             self.history.changed(index, configuration);
         }
         self.raw.advance_apply_to(index);
+        self.apply_lag.applied(index, self.now);
         self.step_down_if_removed();
         self.compact(index);
         self.drop_expired_snapshot();
@@ -366,7 +423,7 @@ impl RaftCore {
     pub fn waits_for_applied(&self) -> bool {
         let single_voter =
             self.options.advance_initial_election && !self.is_leader() && self.raw.raft.prs().is_singleton();
-        single_voter || self.proposals.has_change() || self.is_full() || self.is_installing()
+        single_voter || self.proposals.has_change() || self.is_full() || self.is_installing() || self.lags()
     }
 
     /// Returns the highest committed index.

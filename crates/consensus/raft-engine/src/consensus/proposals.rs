@@ -5,7 +5,7 @@
 //! until this module releases it.
 //!
 //! The caller of a proposal may give up while it waits. Only here can the proposal still be dropped: once it is in the
-//! log or on its way to the leader, it may be committed.
+//! log or on its way to the leader, it may be committed. It returns here if `sent` proves that it will not be.
 
 use std::collections::VecDeque;
 
@@ -14,12 +14,13 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use super::event::ProposalStats;
 use super::invariants::ensure;
+use super::sent::SentProposal;
 use super::{InvariantViolation, RaftCore, UNCOMMITTED_BYTES_MAX, log};
 use crate::{ChangeKind, ConfChange, ConfChangeStep, configuration};
 
 /// Maximum number of entries in one message, and their size in bytes: what fits into one append message.
-const BATCH_ENTRIES_MAX: usize = 1024;
-const BATCH_BYTES_MAX: usize = 1 << 20;
+pub(super) const BATCH_ENTRIES_MAX: usize = 1024;
+pub(super) const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of queued configuration changes; raft allows one at a time.
 const CHANGES_MAX: usize = 64;
@@ -73,6 +74,18 @@ enum Origin {
     TermBound,
     /// From another member; counted here.
     Forwarded,
+    /// From another member, for the current term only; counted here. Its sender relies on the order, so it is dropped
+    /// only together with all that follow it.
+    Bound,
+    /// From this member, after an attempt that was lost; not counted again.
+    Repeated,
+}
+
+impl Origin {
+    /// Returns whether the caller waits on this member.
+    fn is_own(self) -> bool {
+        matches!(self, Origin::Local | Origin::Repeated)
+    }
 }
 
 impl Proposals {
@@ -108,20 +121,55 @@ impl Proposals {
 
     /// Drops the proposals that were bound to a term, because the term or the leadership has ended.
     pub fn drop_term_bound(&mut self) {
-        self.queue.retain(|proposal| proposal.origin != Origin::TermBound);
+        self.drop_if(|proposal| matches!(proposal.origin, Origin::TermBound | Origin::Bound));
+    }
+
+    fn drop_if(&mut self, is_dropped: impl Fn(&QueuedProposal) -> bool) {
+        let mut queue = std::mem::take(&mut self.queue);
+        queue.retain(|proposal| {
+            let is_dropped = is_dropped(proposal);
+            if is_dropped {
+                self.count_dropped(proposal);
+            }
+            !is_dropped
+        });
+        self.queue = queue;
+    }
+
+    fn count_dropped(&mut self, proposal: &QueuedProposal) {
+        match proposal.origin {
+            Origin::Local => self.failed.add(proposal.data.len()),
+            Origin::TermBound | Origin::Repeated => {}
+            Origin::Forwarded | Origin::Bound => self.forwarded.remove(proposal.data.len()),
+        }
+    }
+
+    /// Queues own proposals again, before all others.
+    pub fn repeat(&mut self, lost: Vec<SentProposal>) {
+        for SentProposal { data, since, .. } in lost.into_iter().rev() {
+            let origin = Origin::Repeated;
+            self.queue.push_front(QueuedProposal { data, since, origin });
+        }
     }
 
     /// Adds a proposal from another member, or drops it if too many of them are queued.
     pub fn add_forwarded(&mut self, data: Bytes, now: u64) {
+        self.add_from_peer(data, now, Origin::Forwarded);
+    }
+
+    /// Adds a bound proposal from another member. Returns false if too many are queued.
+    pub fn add_bound(&mut self, data: Bytes, now: u64) -> bool {
+        self.add_from_peer(data, now, Origin::Bound)
+    }
+
+    fn add_from_peer(&mut self, data: Bytes, since: u64, origin: Origin) -> bool {
         let ProposalStats { proposals, bytes } = self.forwarded;
-        if proposals < FORWARDED_MAX && bytes + data.len() <= FORWARDED_BYTES_MAX {
+        let fits = proposals == 0 || (proposals < FORWARDED_MAX && bytes + data.len() <= FORWARDED_BYTES_MAX);
+        if fits {
             self.forwarded.add(data.len());
-            self.queue.push_back(QueuedProposal {
-                data,
-                since: now,
-                origin: Origin::Forwarded,
-            });
+            self.queue.push_back(QueuedProposal { data, since, origin });
         }
+        fits
     }
 
     pub fn add_change(&mut self, entry: Entry, now: u64) {
@@ -139,7 +187,7 @@ impl Proposals {
     pub fn check(&self) -> Result<(), InvariantViolation> {
         let mut queued = ProposalStats::default();
         for proposal in &self.queue {
-            if proposal.origin == Origin::Forwarded {
+            if matches!(proposal.origin, Origin::Forwarded | Origin::Bound) {
                 queued.add(proposal.data.len());
             }
         }
@@ -161,8 +209,14 @@ impl Proposals {
 
     /// Takes queued proposals, up to the limits of one message and to `room` bytes. The first one must fit. Drops own
     /// proposals that were abandoned; asks only about those that have waited since an earlier tick. The result is empty
-    /// if the first proposals were dropped and the next one may not fit.
-    pub fn next_batch(&mut self, room: usize, now: u64, is_abandoned: IsAbandoned<'_>) -> Vec<Entry> {
+    /// if the first proposals were dropped and the next one may not fit. Calls `on_taken` for each proposal of the result.
+    fn next_batch(
+        &mut self,
+        room: usize,
+        now: u64,
+        is_abandoned: IsAbandoned<'_>,
+        mut on_taken: impl FnMut(&QueuedProposal),
+    ) -> Vec<Entry> {
         let room = room.min(BATCH_BYTES_MAX);
         let mut batch = Vec::with_capacity(self.queue.len().min(BATCH_ENTRIES_MAX));
         let mut bytes = 0;
@@ -176,16 +230,17 @@ impl Proposals {
             let Some(next) = self.queue.pop_front() else {
                 break;
             };
-            if next.since < now && next.origin == Origin::Local && is_abandoned(&next.data) {
-                self.failed.add(next.data.len());
+            if next.since < now && next.origin.is_own() && is_abandoned(&next.data) {
+                self.count_dropped(&next);
                 continue;
             }
             bytes += next.data.len();
             match next.origin {
                 Origin::Local => self.accepted.add(next.data.len()),
-                Origin::TermBound => {}
-                Origin::Forwarded => self.forwarded.remove(next.data.len()),
+                Origin::TermBound | Origin::Repeated => {}
+                Origin::Forwarded | Origin::Bound => self.forwarded.remove(next.data.len()),
             }
+            on_taken(&next);
             batch.push(Entry {
                 data: next.data,
                 ..Entry::default()
@@ -217,28 +272,15 @@ impl Proposals {
 
     /// Drops the own proposals for which `withdraw` returns true.
     pub fn withdraw(&mut self, withdraw: &dyn Fn(&Bytes) -> bool) {
-        let failed = &mut self.failed;
-        self.queue.retain(|proposal| {
-            let is_withdrawn = proposal.origin == Origin::Local && withdraw(&proposal.data);
-            if is_withdrawn {
-                failed.add(proposal.data.len());
-            }
-            !is_withdrawn
-        });
+        self.drop_if(|proposal| proposal.origin.is_own() && withdraw(&proposal.data));
     }
 
     /// Drops proposals whose timeout has expired: their callers have given up.
     pub fn tick(&mut self, now: u64) {
         let timeout = self.timeout_ticks;
         let late = |since: u64| now - since >= timeout;
-        while self.queue.front().is_some_and(|next| late(next.since))
-            && let Some(next) = self.queue.pop_front()
-        {
-            match next.origin {
-                Origin::Local => self.failed.add(next.data.len()),
-                Origin::TermBound => {}
-                Origin::Forwarded => self.forwarded.remove(next.data.len()),
-            }
+        if self.queue.front().is_some_and(|next| late(next.since)) {
+            self.drop_if(|proposal| proposal.origin != Origin::Bound && late(proposal.since));
         }
         self.conf_changes.retain(|change| !late(change.since));
     }
@@ -246,7 +288,7 @@ impl Proposals {
 
 impl RaftCore {
     /// Fails the requests that wait for a leader, so that their callers can use another member: all reads, and each own
-    /// proposal for which `withdraw` returns true. Such a proposal has not been in the log and will never be. Does
+    /// proposal for which `withdraw` returns true. Such a proposal will never be committed. Does
     /// nothing if a leader is known.
     pub fn withdraw_waiting(&mut self, withdraw: &dyn Fn(&Bytes) -> bool) {
         if self.raw.raft.leader_id == 0 {
@@ -259,6 +301,9 @@ impl RaftCore {
     /// They cannot go round in circles, because each member that passes them on knows the leader of a later term than
     /// the one before.
     pub(super) fn handle_forwarded_proposal(&mut self, mut message: Message) {
+        if message.term != 0 {
+            return self.receive_bound(message);
+        }
         for entry in message.take_entries() {
             match entry.get_entry_type() {
                 EntryType::EntryNormal => self.proposals.add_forwarded(entry.data, self.now),
@@ -283,10 +328,7 @@ impl RaftCore {
         while !self.proposals.is_empty()
             && let Some(room) = self.room_for_proposals()
         {
-            let batch = self.proposals.next_batch(room, self.now, is_abandoned);
-            if !batch.is_empty() {
-                self.propose(batch);
-            }
+            self.flush_batch(room, is_abandoned);
         }
         if self.proposals.has_change()
             && !self.waits_for_new_leader()
@@ -300,6 +342,38 @@ impl RaftCore {
             } else {
                 self.propose(vec![entry]);
             }
+        }
+    }
+
+    /// Appends or forwards one batch, and records it in `sent`.
+    fn flush_batch(&mut self, room: usize, is_abandoned: IsAbandoned<'_>) {
+        let (term, now, is_leader) = (self.raw.raft.term, self.now, self.is_leader());
+        let forwards_bound = !is_leader && self.leader_binds_proposals();
+        let first_sequence = self.forwarding.last_sequence + 1;
+        let batch = self.proposals.next_batch(room, now, is_abandoned, |proposal| {
+            let (is_own, since) = (proposal.origin.is_own(), proposal.since);
+            if forwards_bound || (is_leader && is_own) {
+                self.forwarding.last_sequence += u64::from(forwards_bound);
+                self.sent.add_bound(SentProposal {
+                    data: proposal.data.clone(),
+                    since,
+                    is_own,
+                    term,
+                    sequence: if is_leader {
+                        0
+                    } else {
+                        self.forwarding.last_sequence
+                    },
+                    sent_tick: now,
+                });
+            } else if is_own {
+                self.sent.add_unbound(proposal.data.clone(), since, term);
+            }
+        });
+        match batch.is_empty() {
+            true => {}
+            false if forwards_bound => self.forward_bound(first_sequence, batch),
+            false => self.propose(batch),
         }
     }
 
@@ -361,13 +435,14 @@ impl RaftCore {
     fn room_for_proposals(&self) -> Option<usize> {
         let raft = &self.raw.raft;
         if !self.is_leader() {
-            return (raft.leader_id != 0).then_some(usize::MAX);
+            return (raft.leader_id != 0 && self.may_forward()).then_some(usize::MAX);
         }
         let uncommitted = raft.uncommitted_size();
         let room = (UNCOMMITTED_BYTES_MAX as usize).saturating_sub(uncommitted);
         let fits = uncommitted == 0 || self.proposals.next_bytes() <= room;
         let accepts = raft.lead_transferee.is_none() && fits && raft.promotable();
-        (accepts && !self.is_full() && !self.waits_for_own_disk()).then_some(room)
+        (accepts && !self.is_full() && !self.waits_for_own_disk() && !self.waits_for_appliers())
+            .then_some(room)
     }
 
     /// Returns whether nothing can be committed before a slow write is durable, because this is the only voter. New
@@ -388,6 +463,10 @@ impl RaftCore {
         if let Err(error) = self.raw.raft.step(message) {
             // Unexpected: `room_for_proposals` checks every reason for this.
             tracing::warn!(%error, "raft dropped proposals");
+            // Bound proposals that followed would leave a gap, so this term must end.
+            let term = self.raw.raft.term;
+            self.raw.raft.become_follower(term, raft::INVALID_ID);
+            self.update_role();
         }
     }
 }

@@ -104,17 +104,11 @@ impl ReadIndexQueue {
         }
     }
 
-    /// Fails the reads of all current rounds because the leader or the term has changed. They may never get a response,
-    /// and must not get one from the old leader. Requests that were not sent yet wait for the new leader.
+    /// Abandons all current rounds because the leader or the term has changed: they may never get a response. Their reads
+    /// wait for the new leader.
     pub fn leader_changed(&mut self) {
-        for round in self.rounds.drain(..) {
-            self.completed.extend(
-                round
-                    .reads
-                    .iter()
-                    .map(|read| (read.id, Err(ReadError::LeaderChanged))),
-            );
-        }
+        let reads = self.rounds.drain(..).flat_map(|round| round.reads);
+        self.waiting.splice(0..0, reads);
     }
 
     /// Fails the reads that wait for a leader.
@@ -229,16 +223,19 @@ mod tests {
     }
 
     #[test]
-    fn leader_change_fails_sent_reads_and_keeps_queued_ones() {
+    fn reads_wait_for_the_next_leader() {
         let mut reads = ReadIndexQueue::new(7, 9, 5, 70);
         reads.add(1, 0);
         let first = reads.next_round(0).unwrap();
         reads.add(2, 0);
         reads.leader_changed();
-        assert_eq!(reads.take_completed(), [(1, Err(ReadError::LeaderChanged))]);
         reads.confirmed(&first, 3);
         assert_eq!(reads.take_completed(), []);
+        let second = reads.next_round(1).unwrap();
+        reads.confirmed(&second, 4);
+        assert_eq!(reads.take_completed(), [(1, Ok(4)), (2, Ok(4))]);
+        reads.add(3, 0);
         reads.tick(70);
-        assert_eq!(reads.take_completed(), [(2, Err(ReadError::TimedOut))]);
+        assert_eq!(reads.take_completed(), [(3, Err(ReadError::TimedOut))]);
     }
 }

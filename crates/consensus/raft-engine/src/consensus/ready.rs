@@ -85,6 +85,7 @@ impl RaftCore {
         let committed = ready.take_committed_entries().into_iter().map(from_raft);
         for entry in committed {
             self.history.committed(entry.index, entry.term);
+            self.sent.committed(&entry);
             self.effects.committed.push(entry);
         }
         let messages = match self.raw.raft.state {
@@ -129,7 +130,9 @@ impl RaftCore {
         let term_is_durable = self.durable_vote == (raft.term, raft.vote);
         let is_leader = raft.state == StateRole::Leader;
         let mut deferred = Vec::new();
-        for message in messages {
+        for mut message in messages {
+            self.forwarding.stamp(&mut message);
+            self.report_apply_lag(&mut message);
             let depends_on_log = match message.get_msg_type() {
                 MessageType::MsgHeartbeatResponse
                 | MessageType::MsgReadIndex

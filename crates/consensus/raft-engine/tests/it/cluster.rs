@@ -201,7 +201,7 @@ impl Cluster {
         }
     }
 
-    fn poll(&mut self, id: u64) {
+    pub fn poll(&mut self, id: u64) {
         loop {
             let core = self.nodes.get_mut(&id).unwrap().core.as_mut().unwrap();
             let dropped = RefCell::new(&mut self.dropped);

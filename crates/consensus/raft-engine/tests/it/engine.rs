@@ -32,8 +32,8 @@ fn single_member_leads_at_once_and_applies_in_order() {
 
 #[test]
 fn acknowledged_commands_survive_crashes_and_restarts() {
-    // An unexpected election would drop proposals, and they are not repeated here. On a busy machine, threads can
-    // wait longer than the usual election timeout of 100 ms.
+    // On a busy machine, threads can wait longer than the usual election timeout of 100 ms. An unexpected election
+    // would change the order of the proposals.
     let mut cluster = Cluster::new(3, |options| {
         options.heartbeat_interval = Duration::from_millis(50);
     });

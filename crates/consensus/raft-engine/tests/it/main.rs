@@ -5,6 +5,7 @@ mod changes;
 mod cluster;
 mod elections;
 mod engine;
+mod failover;
 mod gate;
 mod hostile;
 mod machines;

@@ -43,10 +43,17 @@ pub async fn run(mut client: Client) {
             }
         }
         if client.rng.percent(40) {
-            client.call(Call::Revoke(LeaseId(id))).await;
+            revoke(&mut client, LeaseId(id)).await;
         } else if client.rng.percent(50) {
             client.sleep(ttl as u64 * 1000, ttl as u64 * 2000).await;
             client.call(Call::KeepAlive(LeaseId(id))).await;
         }
     }
+}
+
+/// Revokes a lease, and tries to renew it at a random member. None may renew a lease whose end is known.
+pub async fn revoke(client: &mut Client, id: LeaseId) {
+    client.call(Call::Revoke(id)).await;
+    let member = *client.rng.pick(&client.shared.lock().endpoints);
+    client.call_member(member, Call::KeepAlive(id)).await;
 }

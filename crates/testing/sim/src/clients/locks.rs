@@ -29,7 +29,7 @@ pub async fn run(mut client: Client) {
             client.shared.lock().locks += 1;
             work(&mut client, token).await;
         }
-        client.call(Call::Revoke(LeaseId(id))).await;
+        super::leases::revoke(&mut client, LeaseId(id)).await;
         client.sleep(10, 500).await;
     }
 }

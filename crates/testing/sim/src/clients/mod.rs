@@ -44,6 +44,8 @@ pub struct SharedState {
     pub stop: bool,
     /// All faults have ended.
     pub healed: bool,
+    /// The only member with faults, if the run has one.
+    pub faulty_member: Option<u64>,
     /// First violation found.
     pub violation: Option<Violation>,
     /// Checkers of the watches, by number.
@@ -59,6 +61,7 @@ pub struct SharedState {
 }
 
 struct Waiting {
+    member: u64,
     pending: PendingCall,
     response: oneshot::Sender<node::Result<CallResponse>>,
 }
@@ -95,6 +98,7 @@ impl SharedState {
             commands: Vec::new(),
             stop: false,
             healed: false,
+            faulty_member: None,
             violation: None,
             watches: BTreeMap::new(),
             locks: 0,
@@ -123,6 +127,7 @@ impl SharedState {
     /// Checks a response and wakes the client that waits for it.
     pub fn on_response(&mut self, number: u64, response: node::Result<CallResponse>) {
         let Some(Waiting {
+            member,
             pending,
             response: to,
         }) = self.waiting.remove(&number)
@@ -132,6 +137,18 @@ impl SharedState {
         let check = self.checker.end(&pending, &response, self.now);
         self.record(&format!("#{number} returned {}", summarize(&response)));
         self.check(check);
+        if self.faulty_member.is_some_and(|faulty| faulty != member)
+            && let Err(error) = &response
+            && (!is_definite(error) || *error == Error::Rejected(Rejection::TooManyRequests))
+            // A transfer to the faulty member may fail.
+            && !matches!(pending.call, Call::MoveLeader(_))
+            // A member refuses connections before its first start.
+            && pending.began > crate::simulation::STARTED_BY
+        {
+            self.check(Err(format!(
+                "call #{number} failed at the healthy member m{member:x}: {error}"
+            )));
+        }
         let _ = to.send(response);
     }
 
@@ -254,6 +271,7 @@ impl Client {
             shared.waiting.insert(
                 number,
                 Waiting {
+                    member: to,
                     pending,
                     response: sender,
                 },

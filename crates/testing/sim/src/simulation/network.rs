@@ -17,7 +17,10 @@ impl Simulation {
     /// Gives all sent messages to the network.
     pub(super) fn deliver_outbox(&mut self) {
         let mut voters = Vec::new();
-        for envelope in self.outbox.take() {
+        for mut envelope in self.outbox.take() {
+            if self.config.older_members && matches!(envelope.from, Endpoint::Member(id) if id % 2 == 0) {
+                envelope.message.hide_bound_proposals();
+            }
             if let Some(recorder) = &self.recorder {
                 recorder.sent(&envelope);
             }

@@ -102,6 +102,9 @@ impl Simulation {
             true => self.totals.power += 1,
             false => self.totals.kills += 1,
         }
+        if !power {
+            self.refuse_connections(id);
+        }
         self.close_watches(id, watches);
     }
 
@@ -175,6 +178,9 @@ impl Simulation {
             self.totals.leaders += 1;
             self.record(&format!("m{id:x} became leader in term {term}"));
             let first = *self.leaders.entry(term.0).or_insert(id);
+            if self.config.keeps_leader() && self.leaders.len() > 1 {
+                self.report_violation(format!("m{id:x} has deposed a healthy leader in term {term}"));
+            }
             if first != id {
                 self.report_violation(format!("two leaders in term {term}: m{first:x} and m{id:x}"));
             }

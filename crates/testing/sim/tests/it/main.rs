@@ -1,6 +1,7 @@
 //! Tests of the simulator, and the seeds that every change must pass.
 
 mod crash_points;
+mod failover;
 mod leases;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;
