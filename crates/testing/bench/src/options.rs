@@ -69,6 +69,9 @@ pub struct Options {
     /// Puts per second in the background, for workloads that have them.
     #[arg(long, default_value_t = 500.0)]
     pub background: f64,
+    /// Shell command that makes a member fail, for the workload failover.
+    #[arg(long, value_name = "COMMAND")]
+    pub fault: Option<String>,
     /// IDs of server processes on this machine, to report their resource usage.
     #[arg(long, value_delimiter = ',')]
     pub server_pid: Vec<u32>,

@@ -42,6 +42,9 @@ pub struct Phase {
     /// Message of the first failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
+    /// Longest time until an operation failed, in milliseconds.
+    #[serde(skip)]
+    pub longest_failure: f64,
     /// Operations per second.
     pub rate: f64,
     /// Items in the responses (keys, events) per second.
@@ -116,6 +119,7 @@ impl Phase {
             seconds: round(seconds),
             operations,
             errors: tally.errors,
+            longest_failure: round(tally.longest_failure as f64 / 1e6),
             failure: tally.failure.map(|failure| failure.to_string()),
             rate: round(operations as f64 / seconds),
             items_rate: round(tally.items as f64 / seconds),

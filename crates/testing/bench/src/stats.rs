@@ -62,6 +62,8 @@ pub struct Tally {
     pub errors: u64,
     /// The first failure.
     pub failure: Option<Failure>,
+    /// Longest time until an operation of a unary load failed.
+    pub longest_failure: Nanos,
 }
 
 impl Tally {
@@ -71,6 +73,7 @@ impl Tally {
         self.items += other.items;
         self.bytes += other.bytes;
         self.errors += other.errors;
+        self.longest_failure = self.longest_failure.max(other.longest_failure);
         if self.failure.is_none() {
             self.failure = other.failure;
         }

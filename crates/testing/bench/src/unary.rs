@@ -194,7 +194,10 @@ impl Load for Unary {
                     self.result.digest.add(number, hash);
                 }
             }
-            Err(failure) => tally.fail(failure),
+            Err(failure) => {
+                tally.longest_failure = tally.longest_failure.max(now.saturating_sub(due));
+                tally.fail(failure);
+            }
         }
         self.phase_clock.completed.fetch_add(1, Relaxed);
         let next = match &mut self.pace {

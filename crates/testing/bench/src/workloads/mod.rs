@@ -2,6 +2,7 @@
 
 mod background;
 mod expiry;
+mod failover;
 mod fill;
 mod first_answer;
 mod keep_alive;
@@ -171,6 +172,11 @@ pub const ALL: &[Workload] = &[
         "snapshot",
         "puts before and while a snapshot is taken",
         maintenance::snapshot,
+    ),
+    workload(
+        "failover",
+        "puts before and after --fault stops another member: the longest wait, and the failed requests",
+        failover::run,
     ),
 ];
 
