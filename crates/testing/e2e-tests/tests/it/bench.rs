@@ -18,7 +18,7 @@ fn bench(args: &[&str]) -> String {
 fn run(workload: &str, endpoint: &str, label: &str, file: &Path) -> serde_json::Value {
     let file_name = file.display().to_string();
     let small = "--seconds 0.2 --warmup 0.05 --keys 2000 --clients 16 --conns 4 --watchers 40 --events 200 \
-                 --leases 100 --ttl 3 --background 200";
+                 --leases 100 --ttl 3 --background 200 --fault true";
     let mut args = vec![
         "run",
         workload,
