@@ -17,6 +17,7 @@ mod damage;
 mod dev;
 mod discovery;
 mod etcd_histories;
+mod failover;
 mod failover_times;
 mod failpoints;
 mod faults;
