@@ -10,7 +10,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 const NO_LEADER: &str = "The member has no leader, because it cannot reach a majority: start the missing members, \
                          which 'quoratectl top' lists.";
-const NO_LOGIN: &str = "A login needs a leader: check that a majority of the members runs, or raise --dial-timeout.";
+const NO_LOGIN: &str =
+    "A login needs a leader: check that a majority of the members runs, or raise --dial-timeout.";
 const PEER_PORT: &str =
     "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";
 
@@ -105,7 +106,11 @@ async fn probe(context: &Context, message: &str) -> Option<&'static str> {
     }
     let status = async { Some(context.client().await.ok()?.status(StatusRequest {}).await) };
     let has_timed_out = message.contains("context deadline exceeded");
-    let limit = if has_timed_out { PROBE_TIMEOUT } else { context.timeout };
+    let limit = if has_timed_out {
+        PROBE_TIMEOUT
+    } else {
+        context.timeout
+    };
     match tokio::time::timeout(limit, status).await.ok().flatten() {
         Some(Ok(status)) => (status.leader == 0).then_some(NO_LEADER),
         Some(Err(error)) => of_endpoint(&error),

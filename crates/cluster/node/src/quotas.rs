@@ -136,7 +136,6 @@ fn ends(range: &KeyRange) -> Vec<Bytes> {
     }
 }
 
-
 /// Usage of one quota.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct ScopeUsage {

@@ -20,8 +20,8 @@ pub use api::methods::RequestType;
 pub use call::AuditedCall;
 pub use log::AuditLog;
 pub use parameters::KvRequest;
-pub use reflect::request_descriptor;
 pub use policy::{Level, Policy, Rule};
+pub use reflect::request_descriptor;
 
 use std::io;
 use std::sync::Arc;

@@ -82,9 +82,7 @@ impl CallAccount {
     /// Checks the limits of the client, and returns how long the call must wait.
     pub fn admit(&self, now: Instant) -> Result<Duration, Status> {
         match &self.client {
-            Some(client) if self.method.rules().quota >= Quota::Requests => {
-                client.admit(now)
-            }
+            Some(client) if self.method.rules().quota >= Quota::Requests => client.admit(now),
             _ => Ok(Duration::ZERO),
         }
     }

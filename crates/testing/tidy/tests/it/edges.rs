@@ -175,7 +175,10 @@ const INTERNAL: &[(&str, &[&str])] = &[
         "grpc-proxy",
         &["admission", "api", "client", "gateway", "http2", "model", "tls"],
     ),
-    ("ctl", &["client", "discovery", "model", "support", "console", "console-ui"]),
+    (
+        "ctl",
+        &["client", "discovery", "model", "support", "console", "console-ui"],
+    ),
     // ctl: Go's formats of tables, numbers and command lines. wal: options for the log of a restored
     // member. client: to restore keys into a running cluster.
     (
