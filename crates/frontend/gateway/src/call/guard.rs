@@ -21,7 +21,7 @@ pub(crate) struct RpcMetricsGuard {
     pub started: Instant,
     /// `None` unless the call counts for the limits of its client, or can have a record in the audit log.
     pub account: Option<Arc<CallAccount>>,
-    /// What the call has changed so far. Its error and its record derive from this.
+    /// Whether the call has changed anything so far. Its error and its record derive from this.
     pub outcome: Outcome,
     ended: bool,
     /// Set if the call was slow, until its response has been sent.
