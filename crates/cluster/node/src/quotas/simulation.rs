@@ -17,7 +17,7 @@ use storage::memory::MemoryBackend;
 const TENANTS: [&str; 2] = ["/a/", "/b/"];
 const TENANT_BYTES: u64 = 20_000;
 const STORE_BYTES: u64 = 200_000;
-/// What the store charges for a version, apart from its KeyValue.
+/// Accounted size of a version, apart from its KeyValue.
 const VERSION_BYTES: i64 = 48;
 
 type Outcome = Result<(), String>;
