@@ -3,7 +3,7 @@
 
 use super::Handle;
 use super::keys::unexpected;
-use crate::{Caller, Result};
+use crate::{BoxFuture, Caller, Result};
 use apply::LeaseKeys;
 use lease::{Renewal, raise_ttl, ttl_min};
 use model::pb::etcdserverpb as pb;
@@ -68,7 +68,7 @@ impl Handle {
         let ttls = self
             .forward_to_leader(
                 || self.keep_alives_as_leader(ids),
-                |leader| self.node.options.peers.keep_alives(leader, ids),
+                |leader| self.hedge(move || self.node.options.peers.keep_alives(leader, ids)),
             )
             .await?;
         match ttls.is_empty() && !ids.is_empty() {
@@ -89,7 +89,7 @@ impl Handle {
         let response = self
             .forward_to_leader(
                 || self.time_to_live_as_leader(request),
-                |leader| self.node.options.peers.time_to_live(leader, request),
+                |leader| self.hedge(move || self.node.options.peers.time_to_live(leader, request)),
             )
             .await?;
         if with_keys && self.auth().is_enabled() {
@@ -241,6 +241,25 @@ impl Handle {
         });
         self.node.propose_internal(request).await?;
         Ok(())
+    }
+
+    /// Sends an idempotent request again after each election timeout, because a connection can lose it without an error.
+    /// The first attempt continues, because the leader may only be slow.
+    async fn hedge<T>(&self, send: impl Fn() -> BoxFuture<T>) -> T {
+        let interval = self.node.options.election_timeout;
+        let further_attempts = async {
+            tokio::time::sleep(interval).await;
+            loop {
+                if let Ok(response) = tokio::time::timeout(interval, send()).await {
+                    return response;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            response = send() => response,
+            response = further_attempts => response,
+        }
     }
 
     /// Runs a request on the leader, locally or remotely. Retries while there is no leader or the leader has changed.
