@@ -123,19 +123,21 @@ impl NodeInner {
             .fetch_max(at.as_nanos() as u64, Ordering::AcqRel);
     }
 
-    /// Waits until the leader lease of every earlier leader has ended. Call before a client learns that a lease is gone:
-    /// a leader that was wrongly taken for dead renews leases until then.
-    pub async fn wait_for_earlier_leaders(&self) {
+    /// Waits until the leader lease of every earlier leader has ended: a leader that was wrongly taken for dead renews
+    /// leases until then. Call before a renewal, and before a client learns that a lease is gone. Returns whether it waited.
+    pub async fn wait_for_earlier_leaders(&self) -> bool {
         /// Term of a cluster's first leader.
         const FIRST_TERM: u64 = 2;
         let Some(elected) = self.leadership.elected_at() else {
-            return;
+            return false;
         };
         let left = (elected + self.options.election_timeout / 2).saturating_sub(self.clock.now());
         let has_rivals = || self.engine.term() > FIRST_TERM && self.state.cluster().voters().count() > 1;
-        if !left.is_zero() && has_rivals() && !SeededBug::LeaseEndKnownEarly.is_on() {
+        let must_wait = !left.is_zero() && has_rivals() && !SeededBug::LeaseEndKnownEarly.is_on();
+        if must_wait {
             tokio::time::sleep(left).await;
         }
+        must_wait
     }
 
     /// Returns whether a quorum followed this leader within half an election timeout. If another leader has been elected

@@ -130,6 +130,10 @@ impl Handle {
     /// is the first. Fails with `not a primary lessor` on other members.
     pub async fn keep_alives_as_leader(&self, ids: &[LeaseId]) -> Result<Vec<i64>> {
         self.confirm_leadership().await?;
+        // A renewal here ends the extra time that covers a later renewal by the previous leader.
+        while self.node.wait_for_earlier_leaders().await {
+            self.confirm_leadership().await?;
+        }
         failpoint::point_async!("beforeCheckpointInLeaseRenew");
         let mut caught_up = false;
         let mut ttls = Vec::with_capacity(ids.len());
