@@ -1,6 +1,6 @@
 //! Answer to requests of the v2 API, which etcd 3.6 has removed.
 
-use crate::body::ResponseBody;
+use crate::call::response_body::ResponseBody;
 use http::{Response, StatusCode};
 
 /// Returns whether a path belongs to the v2 API.
