@@ -32,7 +32,7 @@ struct Ledger {
 const CLOSED_CLIENTS_MAX: usize = 1000;
 
 /// Recent calls and open connections of one address.
-pub(crate) struct ClientCalls {
+pub struct ClientCalls {
     pub address: Option<IpAddr>,
     pub calls: usize,
     pub connections: usize,

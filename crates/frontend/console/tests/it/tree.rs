@@ -92,7 +92,7 @@ fn sizes_are_exact_or_close_wherever_the_large_values_are() {
     ] {
         let keys: Vec<String> = (0..count).map(|number| format!("{group}/{number:05}")).collect();
         let value = |number: usize| match every {
-            0 if number % 21 == 0 => &large[..3000],
+            0 if number.is_multiple_of(21) => &large[..3000],
             1.. if number % every < 3 => &large,
             _ => "small",
         };
