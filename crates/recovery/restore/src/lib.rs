@@ -2,7 +2,7 @@
 //!
 //! A restore returns the requested state or an error. It returns an earlier state only if the request accepts the loss.
 //! [`select`] and [`shortfall`] are pure. [`restore`] and [`verify`] read through an [`archive::Reader`], and apply the
-//! log with the state machine of the members. What can be restored comes from
+//! log with the state machine of the members. The restorable ranges come from
 //! [`archive::TimelineObjects::restorable_ranges`].
 
 mod error;
