@@ -39,7 +39,10 @@ async fn replay(
     };
     let (mut watcher, mut compacted, mut has_begun) = (watch(first), 0, false);
     // A watch from a future revision gets no progress.
-    while first <= last {
+    if first > last {
+        return Ok(compacted);
+    }
+    loop {
         let response = match tokio::time::timeout(PROGRESS_PAUSE, watcher.next()).await {
             Ok(Err(client::Error::WatchEnded(end))) if end.compact_revision > 0 && !has_begun => {
                 compacted = end.compact_revision;
@@ -134,9 +137,10 @@ pub async fn history(client: &Client, request: HistoryRequest) -> Result<History
     let position = Bytes::copy_from_slice(&(kept as u32).to_be_bytes());
     Ok(HistoryResponse {
         changes: changes.into_iter().skip(skipped).collect(),
-        cursor: has_more
-            .then(|| Cursor { revision, position }.encode())
-            .unwrap_or_default(),
+        cursor: match has_more {
+ true => Cursor { revision, position }.encode(),
+ false => Bytes::new(),
+},
         compact_revision,
         ..Default::default()
     })
