@@ -18,7 +18,6 @@ mod upstream;
 mod forward;
 mod kv;
 mod leases;
-mod locks;
 mod members;
 mod unary;
 mod watch_memory;

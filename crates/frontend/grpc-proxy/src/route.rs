@@ -4,7 +4,7 @@ use crate::methods::counted;
 use crate::proxy::Proxy;
 use crate::unary::{self, Call, serve_decoded};
 use crate::upstream::Lane;
-use crate::{forward, kv, leases, locks, members};
+use crate::{forward, kv, leases, members};
 use api::methods::{Effect, Kind, Method, Namespace, Service};
 use http::{Request, Response};
 use model::KeyRange;
@@ -41,14 +41,6 @@ async fn route(proxy: Arc<Proxy>, method: Method, request: Request<Body>) -> Res
         Method::MemberList => serve_decoded(proxy, method, request, members::list).await,
         _ if proxy.namespace.is_empty() => forward(proxy, method, request).await,
         Method::LeaseTimeToLive => serve_decoded(proxy, method, request, leases::time_to_live).await,
-        Method::LeaseRevoke => serve_decoded(proxy, method, request, leases::revoke).await,
-        Method::Lock => serve_decoded(proxy, method, request, locks::lock).await,
-        Method::Unlock => serve_decoded(proxy, method, request, locks::unlock).await,
-        Method::Campaign => serve_decoded(proxy, method, request, locks::campaign).await,
-        Method::Proclaim => serve_decoded(proxy, method, request, locks::proclaim).await,
-        Method::Resign => serve_decoded(proxy, method, request, locks::resign).await,
-        Method::Leader => serve_decoded(proxy, method, request, locks::leader).await,
-        Method::Observe => respond(Box::pin(locks::observe(&proxy, request)).await),
         _ => match method.rules().namespace {
             Namespace::NoKeys | Namespace::FullNames => forward(proxy, method, request).await,
             // A method that needs the prefix and has no handler above must not pass without it.
@@ -130,8 +122,14 @@ mod tests {
                 Namespace::Prefixed => assert!(!is_refused(&method.path()).await, "{method:?}"),
                 Namespace::Refused => assert!(is_refused(&method.path()).await, "{method:?}"),
                 Namespace::NoKeys => assert_eq!(rules.keys, api::methods::Keys::None, "{method:?}"),
-                // Permissions name ranges, but neither read nor write them.
-                Namespace::FullNames => assert_eq!(method.service(), Service::Auth, "{method:?}"),
+                // As in etcd's proxy. Proxies of different versions must agree on the keys of a lock.
+                Namespace::FullNames => assert!(
+                    matches!(
+                        method.service(),
+                        Service::Auth | Service::Lock | Service::Election
+                    ) || *method == Method::Snapshot,
+                    "{method:?}"
+                ),
             }
         }
         assert!(is_refused("/etcdserverpb.KV/Future").await);

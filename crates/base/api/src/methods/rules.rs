@@ -134,7 +134,7 @@ pub enum Namespace {
     NoKeys,
     /// The proxy adds its prefix to the keys of requests, and removes it from those of responses.
     Prefixed,
-    /// Forwarded with full names of keys. Only for permissions, which neither read nor write their keys.
+    /// Forwarded with full names of keys, as by etcd's proxy: locks, elections, permissions and snapshots.
     FullNames,
     /// Rejected, because its responses would show keys outside the namespace.
     Refused,

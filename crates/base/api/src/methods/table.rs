@@ -90,7 +90,7 @@ methods! {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
         LeaseKeepAlive "LeaseKeepAlive"             BidiStream   None    User       Steps     Own       Bytes    Write       Steps  NoKeys,
         LeaseGrant "LeaseGrant"                     Unary        None    User       Never     Encoded   Requests Write       Atomic NoKeys,
-        LeaseRevoke "LeaseRevoke"                   Unary        Any     User       Never     Encoded   Requests Write       Atomic Prefixed,
+        LeaseRevoke "LeaseRevoke"                   Unary        Any     User       Never     Encoded   Requests Write       Atomic NoKeys,
         LeaseTimeToLive "LeaseTimeToLive"           Unary        None    User       Never     Encoded   Requests Read        None   Prefixed,
         LeaseLeases "LeaseLeases"                   Unary        None    User       Never     Encoded   Requests Read        None   NoKeys,
     }
@@ -109,7 +109,7 @@ methods! {
         Defragment "Defragment"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
         Hash "Hash"                                 Unary        None    Root       Never     Encoded   Requests Read        None   NoKeys,
         HashKv "HashKV"                             Unary        None    Root       Never     Encoded   Requests Read        None   NoKeys,
-        Snapshot "Snapshot"                         ServerStream Any     Root       Responses Own       Requests Maintenance None   Refused,
+        Snapshot "Snapshot"                         ServerStream Any     Root       Responses Own       Requests Maintenance None   FullNames,
         MoveLeader "MoveLeader"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
         Downgrade "Downgrade"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
     }
@@ -135,16 +135,16 @@ methods! {
     }
     Lock "v3lockpb.Lock" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        Lock "Lock"                                 Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  Prefixed,
-        Unlock "Unlock"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic Prefixed,
+        Lock "Lock"                                 Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  FullNames,
+        Unlock "Unlock"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic FullNames,
     }
     Election "v3electionpb.Election" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        Campaign "Campaign"                         Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  Prefixed,
-        Proclaim "Proclaim"                         Unary        Request Keys       Steps     Encoded   Space    Write       Steps  Prefixed,
-        Leader "Leader"                             Unary        Queue   Keys       Never     Encoded   Requests Read        None   Prefixed,
-        Observe "Observe"                           Subscription Queue   Keys       Responses Streamed  Requests Read        None   Prefixed,
-        Resign "Resign"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic Prefixed,
+        Campaign "Campaign"                         Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  FullNames,
+        Proclaim "Proclaim"                         Unary        Request Keys       Steps     Encoded   Space    Write       Steps  FullNames,
+        Leader "Leader"                             Unary        Queue   Keys       Never     Encoded   Requests Read        None   FullNames,
+        Observe "Observe"                           Subscription Queue   Keys       Responses Streamed  Requests Read        None   FullNames,
+        Resign "Resign"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic FullNames,
     }
     Console "quorate.console.v1.Console" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace

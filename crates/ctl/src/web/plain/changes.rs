@@ -138,9 +138,9 @@ pub async fn history(client: &Client, request: HistoryRequest) -> Result<History
     Ok(HistoryResponse {
         changes: changes.into_iter().skip(skipped).collect(),
         cursor: match has_more {
- true => Cursor { revision, position }.encode(),
- false => Bytes::new(),
-},
+            true => Cursor { revision, position }.encode(),
+            false => Bytes::new(),
+        },
         compact_revision,
         ..Default::default()
     })

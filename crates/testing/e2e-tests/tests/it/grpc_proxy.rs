@@ -4,10 +4,7 @@ use anyhow::{Context, ensure};
 use e2e_tests::{
     Authority, Cluster, Setup, WatcherConfig, Watchers, Writer, binary, eventually, get, server_binary,
 };
-use etcd_client::{
-    Client, ConnectOptions, GetOptions, LeaderKey, LockOptions, Permission, ProclaimOptions, PutOptions,
-    ResignOptions,
-};
+use etcd_client::{Client, ConnectOptions, GetOptions, LockOptions, Permission, PutOptions};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -144,67 +141,6 @@ async fn a_namespace_hides_its_prefix() {
         .unwrap();
     inside.lease_revoke(lease).await.unwrap();
     assert_eq!(inside.get("key", None).await.unwrap().count(), 0);
-}
-
-/// Fault: locks, elections, leases or snapshots let a client read, write or delete keys of other namespaces.
-#[tokio::test(flavor = "multi_thread")]
-async fn other_services_stay_in_the_namespace() {
-    let cluster = Cluster::start(1).await;
-    let proxy = Proxy::start(&cluster.endpoints(), &["--namespace=team/"]).await;
-    let (mut inside, mut outside) = (proxy.client().await, cluster.client().await);
-    let foreign = outside.lease_grant(600, None).await.unwrap().id();
-    let with_lease = Some(PutOptions::new().with_lease(foreign));
-    let put = outside.put("other/db", "secret", with_lease).await.unwrap();
-    let created = put.header().unwrap().revision();
-
-    let lease = inside.lease_grant(600, None).await.unwrap().id();
-    let forged = LeaderKey::new().with_name("other").with_key("other/db");
-    let forged = forged.with_rev(created).with_lease(lease);
-    assert!(inside.leader("other").await.is_err());
-    let as_leader = ProclaimOptions::new().with_leader(forged.clone());
-    assert!(inside.proclaim("changed", Some(as_leader)).await.is_err());
-    inside
-        .resign(Some(ResignOptions::new().with_leader(forged)))
-        .await
-        .unwrap();
-    inside.unlock("other/db").await.unwrap();
-    assert!(inside.lease_revoke(foreign).await.is_err());
-    assert!(inside.snapshot().await.is_err());
-    let kept = outside.get("other/db", None).await.unwrap();
-    assert_eq!(kept.kvs()[0].value(), b"secret");
-
-    let won = inside.campaign("other", "first", lease).await.unwrap();
-    let leader = won.leader().unwrap().clone();
-    let key = format!("other/{lease:x}");
-    assert_eq!((leader.name(), leader.key()), (&b"other"[..], key.as_bytes()));
-    assert_eq!(outside.get(format!("team/{key}"), None).await.unwrap().count(), 1);
-    let mut observed = inside.observe("other").await.unwrap();
-    let mut next = async || {
-        let response = observed.message().await.unwrap().unwrap();
-        assert_eq!(response.kv().unwrap().key(), key.as_bytes());
-        response.kv().unwrap().value().to_vec()
-    };
-    assert_eq!(next().await, b"first");
-    let as_leader = ProclaimOptions::new().with_leader(leader.clone());
-    inside.proclaim("second", Some(as_leader)).await.unwrap();
-    assert_eq!(next().await, b"second");
-    assert_eq!(
-        inside.leader("other").await.unwrap().kv().unwrap().key(),
-        key.as_bytes()
-    );
-    inside
-        .resign(Some(ResignOptions::new().with_leader(leader)))
-        .await
-        .unwrap();
-
-    let locked = inside
-        .lock("jobs", Some(LockOptions::new().with_lease(lease)))
-        .await
-        .unwrap();
-    assert_eq!(inside.get(locked.key(), None).await.unwrap().count(), 1);
-    inside.unlock(locked.key()).await.unwrap();
-    let all = Some(GetOptions::new().with_all_keys());
-    assert_eq!(outside.get("", all).await.unwrap().count(), 1);
 }
 
 /// Fault: a serializable read through the proxy returns a value from before a finished write through the same proxy.
