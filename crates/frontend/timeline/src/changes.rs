@@ -12,7 +12,7 @@ const LEADERLESS_MS: i64 = 2000;
 /// Time before an election in which a handover or a restart explains it.
 const CAUSE_MS: i64 = 5000;
 
-/// What a member knows of the cluster without asking others.
+/// State of the cluster, as a member knows it without asking others.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ClusterState {
     /// The observing member.

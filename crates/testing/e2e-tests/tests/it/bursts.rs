@@ -63,7 +63,6 @@ async fn go_client_survives_its_bursts() {
     send_bursts(cluster.members[0].client_port, 9000);
 }
 
-/// Catches: HAProxy passes on the reset of a stream, and not the error that precedes it.
 #[needs("go", "haproxy")]
 #[tokio::test(flavor = "multi_thread")]
 async fn go_client_survives_its_bursts_through_haproxy() {

@@ -23,6 +23,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
@@ -98,10 +99,14 @@ func expireToken(ctx context.Context, client *clientv3.Client, prefix string) {
 	check("grant root", err)
 	_, err = client.AuthEnable(ctx)
 	check("enable authentication", err)
+	// clientv3 would log in and repeat each put, up to 100 times.
+	plain, err := grpc.NewClient(client.Endpoints()[0], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	check("connect", err)
+	defer plain.Close()
 	expired := metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, "expired.1")
 	put := &pb.PutRequest{Key: []byte(prefix + "large"), Value: make([]byte, 1<<20)}
 	together("large puts with an expired token", 100, func(int) error {
-		_, err := pb.NewKVClient(client.ActiveConnection()).Put(expired, put)
+		_, err := pb.NewKVClient(plain).Put(expired, put)
 		if !errors.Is(rpctypes.Error(err), rpctypes.ErrInvalidAuthToken) {
 			return fmt.Errorf("the client would not log in again: %v", err)
 		}
