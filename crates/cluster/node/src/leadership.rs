@@ -5,12 +5,15 @@ use model::MemberId;
 use parking_lot::Mutex;
 use raft_engine::{LeaderChange, Role};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::futures::Notified;
+use tokio::sync::{Notify, watch};
 
 pub(crate) struct LeadershipState {
     clock: Clock,
     state: Mutex<State>,
     leader: watch::Sender<Option<MemberId>>,
+    /// A `watch` wakes its receivers in random order, which the simulator cannot repeat.
+    changed: Notify,
 }
 
 #[derive(Clone, Copy)]
@@ -37,6 +40,7 @@ impl LeadershipState {
             clock,
             state: Mutex::new(state),
             leader: watch::Sender::new(None),
+            changed: Notify::new(),
         }
     }
 
@@ -60,8 +64,10 @@ impl LeadershipState {
             state.term = change.term;
             new_leader
         };
-        self.leader
-            .send_if_modified(|known| std::mem::replace(known, leader) != leader);
+        let replace = |known: &mut Option<MemberId>| std::mem::replace(known, leader) != leader;
+        if self.leader.send_if_modified(replace) {
+            self.changed.notify_waiters();
+        }
         new_leader
     }
 
@@ -82,6 +88,11 @@ impl LeadershipState {
             .lock()
             .leaderless_since
             .is_some_and(|since| since <= start)
+    }
+
+    /// Completes at the first change of the leader after this call.
+    pub fn changed(&self) -> Notified<'_> {
+        self.changed.notified()
     }
 
     /// Subscribes to changes of the leader.

@@ -289,8 +289,7 @@ impl Handle {
                 };
                 return Err(rejection.into());
             }
-            let mut leaders = self.leader_watch();
-            leaders.mark_unchanged();
+            let changed = self.node.leadership.changed();
             let result = match self.node.leader() {
                 None => None,
                 Some(leader) if leader == self.node.member => {
@@ -298,9 +297,14 @@ impl Handle {
                 }
                 Some(leader) => {
                     // A leader that is frozen or cut off does not close its connections.
-                    let mut current = self.leader_watch();
-                    let replaced = async move {
-                        drop(current.wait_for(|current| *current != Some(leader)).await);
+                    let replaced = async {
+                        loop {
+                            let changed = self.node.leadership.changed();
+                            if *self.leader_watch().borrow() != Some(leader) {
+                                break;
+                            }
+                            changed.await;
+                        }
                     };
                     tokio::select! {
                         biased;
@@ -317,7 +321,7 @@ impl Handle {
                 Some(Err(_)) | None => {}
             }
             // A new leader is asked at once.
-            let _ = tokio::time::timeout(RETRY.min(remaining), leaders.changed()).await;
+            let _ = tokio::time::timeout(RETRY.min(remaining), changed).await;
         }
     }
 }
