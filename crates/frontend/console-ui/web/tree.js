@@ -44,6 +44,12 @@ export function keyTree(select) {
     try {
       const request = { prefix: node.name, separator: separator(), limit: PAGE, cursor };
       const response = await api.read('console/tree', request, signal);
+      // The reload for the new separator has found this one running, and has done nothing.
+      if (request.separator !== separator()) {
+        node.isLoading = false;
+        await load(node, true);
+        return;
+      }
       const nodes = response.nodes ?? [];
       node.children = isRefresh ? merge(node, nodes) : [...node.children, ...nodes.map((child) => branch(child, node))];
       node.cursor = response.cursor ?? '';

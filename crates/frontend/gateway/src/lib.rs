@@ -88,6 +88,7 @@ mod messages;
 mod metrics;
 mod options;
 mod quorum_loss;
+mod recorded;
 mod route;
 mod rpc_thread;
 mod serve;
@@ -107,9 +108,9 @@ pub use json::requests as json_requests;
 pub use options::{
     Backup, ConsoleOptions, Options, SnapshotWriter, StatusExchange, StatusSource, WriteBackup,
 };
+pub use recorded::record_log_message;
 pub use serve::serve;
 pub use serve_service::serve_service;
-pub use services::record_log_message;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};
 pub use transport::preface_timeout::PrefaceTimeout;

@@ -89,6 +89,7 @@ impl JsonEncoder {
         };
         let expected = match field.kind {
             FieldKind::String | FieldKind::Bytes | FieldKind::Message(_) => WireType::LengthDelimited,
+            FieldKind::Float => WireType::ThirtyTwoBit,
             _ => WireType::Varint,
         };
         if wire_type == WireType::LengthDelimited && expected == WireType::Varint && field.is_repeated {
@@ -107,7 +108,10 @@ impl JsonEncoder {
             return Err(corrupt("unexpected wire type"));
         }
         // The value of a number, or the length of anything else.
-        let number = decode_varint(&mut self.input).map_err(invalid)?;
+        let number = match expected {
+            WireType::ThirtyTwoBit => self.input.try_get_u32_le().map_err(invalid)?.into(),
+            _ => decode_varint(&mut self.input).map_err(invalid)?,
+        };
         if number == 0 && !field.is_repeated && !field.has_presence {
             return Ok(());
         }
@@ -167,6 +171,12 @@ fn write_number(json: &mut String, kind: &FieldKind, number: u64) {
         FieldKind::Int32 => write!(json, "{}", number as i32),
         FieldKind::Uint32 => write!(json, "{}", number as u32),
         FieldKind::Int64 => write!(json, "\"{}\"", number as i64),
+        FieldKind::Float => match f32::from_bits(number as u32) {
+            f32::INFINITY => write!(json, "\"Infinity\""),
+            f32::NEG_INFINITY => write!(json, "\"-Infinity\""),
+            float if float.is_nan() => write!(json, "\"NaN\""),
+            float => write!(json, "{}", serde_json::to_string(&float).unwrap_or_default()),
+        },
         FieldKind::Enum(values) => match values.iter().find(|(value, _)| *value == number as i32) {
             Some((_, name)) => write!(json, "\"{name}\""),
             None => write!(json, "{}", number as i32),
@@ -227,6 +237,7 @@ mod tests {
             Kind::Uint32 => Value::U32(number as u32),
             Kind::Int64 => Value::I64(number),
             Kind::Uint64 => Value::U64(number as u64),
+            Kind::Float => Value::F32([number as f32 / 7.0, f32::INFINITY, f32::NAN][len % 3]),
             Kind::Enum(_) => Value::EnumNumber(random.random_range(-1..4)),
             Kind::Bytes => Value::Bytes((0..len).map(|_| random.random()).collect()),
             Kind::String => {

@@ -28,6 +28,8 @@ pub(super) enum FieldKind {
     Uint32,
     Int64,
     Uint64,
+    /// Not repeated.
+    Float,
     /// Numbers and names of the values.
     Enum(Vec<(i32, String)>),
     String,
@@ -37,7 +39,7 @@ pub(super) enum FieldKind {
 }
 
 impl Layout {
-    /// Returns `None` if a field has a type that no response of etcd contains, for example a floating-point number.
+    /// Returns `None` if a field has a type that no response contains, for example a map.
     pub fn new(message: &MessageDescriptor) -> Option<Layout> {
         let mut types = vec![message.clone()];
         let mut indexes = HashMap::from([(message.full_name().to_owned(), 0)]);
@@ -74,6 +76,7 @@ fn field(descriptor: &FieldDescriptor, index: &mut impl FnMut(MessageDescriptor)
         Kind::Uint32 => FieldKind::Uint32,
         Kind::Int64 => FieldKind::Int64,
         Kind::Uint64 => FieldKind::Uint64,
+        Kind::Float if !descriptor.is_list() => FieldKind::Float,
         Kind::Enum(values) => {
             let values = values.values();
             FieldKind::Enum(

@@ -16,8 +16,7 @@ mod snapshot;
 mod watch;
 mod watch_permissions;
 
-pub use self::console::record_log_message;
-pub(crate) use self::console::{QueryThread, Recorder, member_status, record};
+pub(crate) use self::console::{QueryThread, member_status, record};
 pub(crate) use kv::{reads_one_key, returns_values, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 

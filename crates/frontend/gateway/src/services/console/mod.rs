@@ -1,7 +1,6 @@
 //! Console service: read-only queries for the web console and quoratectl. The queries themselves are in the crate
 //! `console`.
 
-mod gauges;
 mod locks;
 mod queries;
 mod query_thread;
@@ -10,8 +9,7 @@ mod scan;
 mod status;
 
 pub(crate) use query_thread::QueryThread;
-pub use recorder::record_log_message;
-pub(crate) use recorder::{Recorder, record};
+pub(crate) use recorder::record;
 pub(crate) use status::member_status;
 
 use super::range_stream::read_error;

@@ -1,15 +1,14 @@
 //! Feeds the timeline of the console with what this member observes.
 
-use super::gauges::Gauges;
 use super::status;
+use crate::recorded::{Gauges, time_ms};
 use crate::shared::Shared;
 use console::pb::cluster_event::Kind;
-use console::pb::{Change, ClientLoad, ClusterEvent, MemberStatus, OverviewResponse, RevisionTime};
+use console::pb::{ClientLoad, ClusterEvent};
 use mvcc::Read;
-use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
-use timeline::{Changes, ClusterState, Events, RecentEvents, RevisionTimes, Series};
+use std::time::Duration;
+use timeline::ClusterState;
 use tokio::time::{Instant, MissedTickBehavior};
 
 /// Time between looks at this member's own state, which cost microseconds.
@@ -18,92 +17,6 @@ const TICK: Duration = Duration::from_secs(1);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// Number of clients that are shown.
 const CLIENTS_MAX: usize = 10;
-
-/// Events from the log, until the recorder takes them. There is one log per process, and it begins before the gateway.
-static LOGGED: Mutex<RecentEvents> = Mutex::new(RecentEvents::new());
-
-/// Passes a log message to the console's timeline. Only for a process that runs one member.
-pub fn record_log_message(message: &str, fields: &[(&str, String)]) {
-    if let Some(event) = timeline::event_of_log(message, fields) {
-        let time_ms = time_ms();
-        LOGGED.lock().add(ClusterEvent { time_ms, ..event });
-    }
-}
-
-/// Returns the time of day in milliseconds since 1970.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an edge: the time of day is for people who compare events"
-)]
-pub(super) fn time_ms() -> i64 {
-    let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    time.unwrap_or_default().as_millis() as i64
-}
-
-/// Everything that has been recorded.
-#[derive(Default)]
-pub(crate) struct Recorder(Mutex<Recorded>);
-
-#[derive(Default)]
-struct Recorded {
-    series: Series,
-    events: Events,
-    changes: Changes,
-    revisions: RevisionTimes,
-    own_events: RecentEvents,
-    gauges: Gauges,
-    clients: Vec<ClientLoad>,
-}
-
-impl Recorded {
-    fn take_logged(&mut self, member: u64) {
-        let logged = LOGGED.lock().take();
-        for event in logged {
-            self.events.add(ClusterEvent {
-                member,
-                ..event.clone()
-            });
-            self.own_events.add(event);
-        }
-    }
-}
-
-impl Recorder {
-    /// Adds what was recorded about this member, whose ID is `own`.
-    pub(super) fn add_to_status(&self, own: u64, status: &mut MemberStatus) {
-        let mut recorded = self.0.lock();
-        // A member that has just seen an election asks for its reason.
-        recorded.take_logged(own);
-        status.backup.clone_from(&recorded.gauges.backup);
-        status.certificates.clone_from(&recorded.gauges.certificates);
-        status.clients.clone_from(&recorded.clients);
-        status.recent_events = recorded.own_events.recent(time_ms());
-    }
-
-    /// Adds samples and events.
-    pub(super) fn add_to_overview(&self, overview: &mut OverviewResponse, samples_after_ms: i64) {
-        let recorded = self.0.lock();
-        overview.samples = recorded.series.after(samples_after_ms);
-        overview.events = recorded.events.all().to_vec();
-    }
-
-    /// Returns the times of changes, as far as they are known.
-    pub(super) fn times(&self, changes: &[Change]) -> Vec<RevisionTime> {
-        let (recorded, now_ms) = (self.0.lock(), time_ms());
-        let time = |change: &Change| {
-            let revision = mvcc::Kv::decode(change.event.as_ref()?.kv.clone()).ok()?.modified;
-            let (time_ms, error_ms) = recorded.revisions.time(revision, now_ms)?;
-            Some(RevisionTime {
-                revision,
-                time_ms,
-                error_ms,
-            })
-        };
-        let mut times: Vec<RevisionTime> = changes.iter().filter_map(time).collect();
-        times.dedup();
-        times
-    }
-}
 
 /// Records until it is dropped.
 pub(crate) async fn record(shared: Arc<Shared>) {

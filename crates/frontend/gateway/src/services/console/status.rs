@@ -1,7 +1,7 @@
 //! State of this member and of the cluster.
 
-use super::recorder;
 use crate::options::StatusExchange;
+use crate::recorded;
 use crate::shared::Shared;
 use crate::status::status as to_status;
 use console::pb::{MemberOverview, MemberStatus, OverviewRequest, OverviewResponse};
@@ -53,7 +53,7 @@ pub(super) async fn overview(
         compact_revision: view.compacted().0.max(0),
         leases: node.lessor().lock().len() as i64,
         auth_enabled: node.auth().is_enabled(),
-        time_ms: recorder::time_ms(),
+        time_ms: recorded::time_ms(),
         samples: Vec::new(),
         events: Vec::new(),
     };

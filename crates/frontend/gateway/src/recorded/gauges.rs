@@ -10,7 +10,7 @@ const CERTIFICATES_MAX: usize = 10;
 
 /// One reading.
 #[derive(Default)]
-pub(super) struct Gauges {
+pub(crate) struct Gauges {
     pub backup: Option<BackupStatus>,
     pub certificates: Vec<Certificate>,
     /// Slow fsyncs of the log since the start.
