@@ -11,7 +11,7 @@ use crate::transport::client_body::ClientBody;
 use crate::transport::content_type::is_call;
 use crate::transport::grpc_frames::GrpcFrameParser;
 use crate::transport::limited_body::LimitedBody;
-use crate::transport::threads;
+use crate::transport::{refusal, threads};
 use admission::memory::{CallCharge, Charge, ConnectionMemory};
 use api::methods::{Effect, Kind, Method};
 use api::outcome::Outcome;
@@ -129,9 +129,9 @@ async fn read_whole(mut body: LimitedBody<ClientBody>) -> Result<(Body, Option<C
         let data = frame?.into_data().unwrap_or_default();
         messages += frames.feed(&data, usize::MAX).map_or(0, |stats| stats.messages);
         if messages > 1 {
-            return Err(Status::internal(
+            return Err(refusal::malformed(Status::internal(
                 "grpc: received more than one message for a unary call",
-            ));
+            )));
         }
         bytes.extend_from_slice(&data);
     }

@@ -121,6 +121,8 @@ mod tests {
             match rules.namespace {
                 Namespace::Prefixed => assert!(!is_refused(&method.path()).await, "{method:?}"),
                 Namespace::Refused => assert!(is_refused(&method.path()).await, "{method:?}"),
+                // A lease belongs to no namespace, as in etcd's proxy.
+                Namespace::NoKeys if *method == Method::LeaseRevoke => {}
                 Namespace::NoKeys => assert_eq!(rules.keys, api::methods::Keys::None, "{method:?}"),
                 // As in etcd's proxy. Proxies of different versions must agree on the keys of a lock.
                 Namespace::FullNames => assert!(

@@ -78,6 +78,8 @@ impl ApiVersion {
             "Txn" if has("revision") && (has("lease") || has("ignore_value") || has("ignore_lease")) => {
                 return false;
             }
+            // 3.5 reports the missing key before the missing lease.
+            "Txn" if has("lease") && has("ignore_value") => return false,
             _ => {}
         }
         // 3.4 does not validate enum values.

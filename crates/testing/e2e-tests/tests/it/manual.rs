@@ -210,6 +210,11 @@ fn the_page_on_migration_works() {
             ),
             ("quorate --name m1", "stop 1; start 1 {}; healthy 1"),
             ("imported etcd's", logged),
+            // The page shows a member with TLS.
+            (
+                "sudo quorate check",
+                "quorate check --pid ${PIDS[2]} | grep 'Quorate can start'…",
+            ),
             ("joining a cluster", logged),
             ("ready to serve", logged),
             ("etcdctl member add", "eventually {} >added"),
