@@ -4,7 +4,9 @@ use crate::util::Node;
 
 #[tokio::test]
 async fn only_a_member_whose_port_refuses_is_reported_as_down() {
-    let (one, two) = (Node::start(1).await, Node::start(2).await);
+    // Its end closes all sockets of the member, as the end of a process does.
+    let process = tokio::runtime::Runtime::new().unwrap();
+    let (one, two) = (Node::start(1).await, process.spawn(Node::start(2)).await.unwrap());
     one.add_peer(&two);
     one.connected(&two).await;
     one.network.cut();
@@ -15,8 +17,7 @@ async fn only_a_member_whose_port_refuses_is_reported_as_down() {
     one.connected(&two).await;
     assert_eq!(one.raft.now().down, []);
 
-    let id = two.id;
-    drop(two);
+    process.shutdown_background();
     let received = one.raft.until("the report", |received| !received.down.is_empty());
-    assert_eq!(received.await.down[0], id);
+    assert_eq!(received.await.down[0], two.id);
 }
