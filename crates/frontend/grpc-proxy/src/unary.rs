@@ -26,6 +26,8 @@ use tonic::{Code, Status};
 
 /// Time for a member to answer a call whose client has left. Longer than a member waits for a proposal.
 const ABANDONED_TIMEOUT: Duration = Duration::from_secs(10);
+/// Charged for a call in addition to what a member charges: its headers, its futures, and its stream to the cluster.
+const STATE_BYTES: usize = 16 << 10;
 
 /// The call of a client.
 pub struct Call {
@@ -56,6 +58,8 @@ where
     let timeout = timeout.and_then(|value| http2::grpc_timeout(value.as_bytes()));
     let call = Arc::new(Call::new(proxy, method, head.headers, head.extensions.remove()));
     let response = async {
+        let memory = call.memory.as_ref();
+        let _state = memory.map(|memory| memory.charge(STATE_BYTES)).transpose()?;
         let request = receive_request(&call.proxy, &mut body).await?;
         handler(call, request).await.map(messages::response)
     };
