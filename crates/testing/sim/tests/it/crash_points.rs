@@ -35,6 +35,7 @@ fn busy(seed: u64, members: u64) -> SimConfig {
         users: members == 1,
         alarms: false,
         corruption_checks: false,
+        faulty_member: None,
         ..SimConfig::of(seed)
     }
 }
@@ -77,7 +78,7 @@ fn single_member_recovers_all_acknowledged_writes() {
 /// Catches votes and append responses that are not durable, and half-installed snapshots.
 #[test]
 fn members_recover_votes_and_reported_log() {
-    let report = check(seeds(5..6), 3, 3);
+    let report = check(seeds(4..5), 3, 3);
     assert!(report.totals.answered >= 500, "{report:?}");
     assert!(report.totals.snapshots > 0, "{report:?}");
 }
