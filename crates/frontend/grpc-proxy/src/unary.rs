@@ -198,7 +198,7 @@ impl Call {
     }
 }
 
-/// Runs an exchange in a task, which goes on for a while if the caller is dropped. `held` lives as long as that task.
+/// Runs an exchange in a task, which continues for a while if the caller is dropped. `held` lives as long as that task.
 async fn detach<T: Send + 'static>(
     exchange: impl Future<Output = Result<T, Status>> + Send + 'static,
     held: impl Send + 'static,

@@ -186,7 +186,7 @@ async fn writes_count_for_the_quota_of_their_prefix() {
     server.stop().await;
 }
 
-/// Fault: a stream goes on delivering values after its user has lost the permission.
+/// Fault: a stream keeps delivering values after its user has lost the permission.
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_end_when_their_user_loses_the_permission() {
     let endless = |out: &mut dyn std::io::Write| loop {
