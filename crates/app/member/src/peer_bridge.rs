@@ -31,6 +31,14 @@ impl node::Peers for PeerClient {
         Box::pin(async move { peers.keep_alives(leader, ids).await.map_err(to_node_error) })
     }
 
+    fn hand_over_leases(&self, to: MemberId, handover: node::LeaseHandover) -> BoxFuture<node::Result<bool>> {
+        let peers = self.peers.clone();
+        Box::pin(async move {
+            let accepted = peers.hand_over_leases(to, handover.term, handover.leases).await;
+            accepted.map_err(to_node_error)
+        })
+    }
+
     fn time_to_live(
         &self,
         leader: MemberId,
@@ -167,6 +175,12 @@ impl peer::Requests for PeerRequestHandler {
         let ids: Vec<LeaseId> = ids.into_iter().map(LeaseId).collect();
         let ttls = self.handle()?.keep_alives_as_leader(&ids).await;
         ttls.map_err(node_rejection)
+    }
+
+    fn inherit_leases(&self, term: u64, leases: Vec<(LeaseId, Duration)>) -> Result<bool, Rejection> {
+        Ok(self
+            .handle()?
+            .inherit_leases(&node::LeaseHandover { term, leases }))
     }
 
     async fn time_to_live(

@@ -12,6 +12,11 @@ pub trait Environment: Send + Sync + 'static {
     /// Returns the time since the Unix epoch, for ids that must not repeat across restarts and for JWTs.
     fn time_of_day(&self) -> Duration;
 
+    /// Returns the total time for which the machine was suspended. [`Environment::now`] does not count it.
+    fn suspended(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns unpredictable bits.
     fn random(&self) -> u128;
 }
@@ -36,6 +41,14 @@ impl Environment for SystemEnvironment {
     )]
     fn time_of_day(&self) -> Duration {
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn suspended(&self) -> Duration {
+        use rustix::time::{ClockId, clock_gettime};
+        let read = |clock: ClockId| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
+        // In this order, a delay between the two calls is not taken for a suspension.
+        read(ClockId::Boottime).saturating_sub(read(ClockId::Monotonic))
     }
 
     fn random(&self) -> u128 {

@@ -2,6 +2,7 @@
 
 mod password_queue;
 
+use crate::leader_lease::LeaderLease;
 use crate::shared::Shared;
 use crate::{Error, Result};
 use model::{Command, MemberId, Rejection, Request};
@@ -10,7 +11,6 @@ use password_queue::PasswordQueue;
 use seeded_bugs::SeededBug;
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Entries that may be committed but not yet applied without any request being rejected.
@@ -23,8 +23,7 @@ pub(crate) struct NodeInner {
     pub password_checks: Arc<PasswordQueue>,
     /// Held during a membership change proposed by this member.
     pub member_changes: tokio::sync::Mutex<()>,
-    /// Start of the leader lease, in nanoseconds of `clock`; see [`NodeInner::extend_leader_lease`].
-    leader_lease_start: AtomicU64,
+    leader_lease: Mutex<LeaderLease>,
     /// Threads of the background jobs, joined at shutdown.
     pub threads: Mutex<Vec<std::thread::JoinHandle<()>>>,
     /// Set if the node has no threads of its own: blocking work then runs inline.
@@ -46,7 +45,7 @@ impl NodeInner {
             engine,
             password_checks: PasswordQueue::new(),
             member_changes: tokio::sync::Mutex::default(),
-            leader_lease_start: AtomicU64::new(0),
+            leader_lease: Mutex::default(),
             threads: Mutex::default(),
             single_threaded,
         }
@@ -119,32 +118,34 @@ impl NodeInner {
     /// Extends the leader lease: a quorum followed this leader at `at`, the time at which the confirmation was
     /// requested.
     pub fn extend_leader_lease(&self, at: Duration) {
-        self.leader_lease_start
-            .fetch_max(at.as_nanos() as u64, Ordering::AcqRel);
+        self.leader_lease.lock().extend(at);
     }
 
     /// Waits until the leader lease of every earlier leader has ended: a leader that was wrongly taken for dead renews
-    /// leases until then. Call before a renewal, and before a client learns that a lease is gone. Returns whether it waited.
-    pub async fn wait_for_earlier_leaders(&self) -> bool {
+    /// leases until then. Call before a client learns that a lease is gone.
+    pub async fn wait_for_earlier_leaders(&self) {
         /// Term of a cluster's first leader.
         const FIRST_TERM: u64 = 2;
         let Some(elected) = self.leadership.elected_at() else {
-            return false;
+            return;
         };
         let left = (elected + self.options.election_timeout / 2).saturating_sub(self.clock.now());
         let has_rivals = || self.engine.term() > FIRST_TERM && self.state.cluster().voters().count() > 1;
-        let must_wait = !left.is_zero() && has_rivals() && !SeededBug::LeaseEndKnownEarly.is_on();
-        if must_wait {
+        if !left.is_zero() && has_rivals() && !SeededBug::LeaseEndKnownEarly.is_on() {
             tokio::time::sleep(left).await;
         }
-        must_wait
     }
 
     /// Returns whether a quorum followed this leader within half an election timeout. If another leader has been elected
     /// since, it gives every lease more time than this one can promise.
     pub fn has_leader_lease(&self) -> bool {
-        let start = Duration::from_nanos(self.leader_lease_start.load(Ordering::Acquire));
-        start > Duration::ZERO && self.clock.now() < start + self.options.election_timeout / 2
+        let (suspended, length) = (
+            self.options.environment.suspended(),
+            self.options.election_timeout / 2,
+        );
+        self.leader_lease
+            .lock()
+            .holds(self.clock.now(), suspended, length)
     }
 }
 

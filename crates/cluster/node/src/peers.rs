@@ -34,6 +34,14 @@ pub trait Peers: Send + Sync + 'static {
         request: pb::etcdserverpb::LeaseTimeToLiveRequest,
     ) -> BoxFuture<Result<pb::etcdserverpb::LeaseTimeToLiveResponse>>;
 
+    /// Sends the remaining times of leases to the next leader. Returns the result of its
+    /// [`Handle::inherit_leases`](crate::Handle::inherit_leases).
+    fn hand_over_leases(&self, successor: MemberId, handover: lease::Handover) -> BoxFuture<Result<bool>> {
+        let _ = (successor, handover);
+        let error = Error::Fault("handovers of leases are not supported".to_owned());
+        Box::pin(std::future::ready(Err(error)))
+    }
+
     /// Asks the leader to promote a learner. Returns all members after the change. A leader that runs etcd checks
     /// the client's `token` again.
     fn promote(

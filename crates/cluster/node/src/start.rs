@@ -43,6 +43,7 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     let state = machine.applied_state().clone();
     archive_recovered(&options, &log.recovered, &machine);
     let node = Shared::new(options, (log.member, log.cluster), state, backend).map_err(fault("metrics"))?;
+    node.load_lease_times(machine.applied().index.0);
     let node = Arc::new(node);
     let state_machine = NodeStateMachine::new(node.clone(), machine, data_dir.clone());
     let engine = raft_engine::EngineParts {
@@ -112,6 +113,7 @@ impl NodeInner {
             }
             // Streams may have been opened since the background work was stopped.
             node.hub.close();
+            node.save_lease_times();
             node.store.flush(node.applied_index.get())
         });
         let result = match ended.await {
@@ -141,9 +143,13 @@ impl NodeInner {
         let done = Box::new(move |result: Result<(), TransferError>| {
             let _ = sender.send(result);
         });
+        let term = self.engine.term();
         self.engine.transfer_leader(transferee.0, done);
         match tokio::time::timeout(self.request_timeout(), receiver).await {
-            Ok(Ok(Ok(()))) => tracing::info!(to = %transferee, "transferred leadership before shutdown"),
+            Ok(Ok(Ok(()))) => {
+                tracing::info!(to = %transferee, "transferred leadership before shutdown");
+                self.hand_over_leases(term, transferee).await;
+            }
             _ => tracing::warn!(to = %transferee, "leadership transfer failed; continuing shutdown"),
         }
     }

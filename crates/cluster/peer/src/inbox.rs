@@ -65,6 +65,15 @@ pub trait Requests: Send + Sync + 'static {
         request: pb::LeaseTimeToLiveRequest,
     ) -> Result<pb::LeaseTimeToLiveResponse, Rejection>;
 
+    /// Receives the remaining times of leases from the leader of `term`. Returns whether this member has used them.
+    fn inherit_leases(
+        &self,
+        _term: u64,
+        _leases: Vec<(model::LeaseId, std::time::Duration)>,
+    ) -> Result<bool, Rejection> {
+        Err(Rejection::NotLeader)
+    }
+
     /// Promotes a learner to a voter. Requires that this member is the leader.
     async fn promote(
         &self,

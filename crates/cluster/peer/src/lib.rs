@@ -11,6 +11,7 @@ mod peers;
 mod checksum;
 mod connection;
 mod direct;
+mod lease_handover;
 mod liveness;
 mod metrics;
 mod outbox;

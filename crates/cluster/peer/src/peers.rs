@@ -326,12 +326,26 @@ impl Peers {
         }
     }
 
-    /// Sends a unary request over the connection used for raft messages.
+    /// Calls a unary method of the service `Peer`.
     async fn ask<Q, A>(
         &self,
         id: MemberId,
         message: Q,
         call: impl AsyncFnOnce(PeerClient<Channel>, Request<Q>) -> Result<Response<A>, Status>,
+    ) -> Result<A, Error> {
+        let limit = self.shared.message_bytes_max;
+        self.call(id, message, async |channel, request| {
+            call(PeerClient::new(channel).max_decoding_message_size(limit), request).await
+        })
+        .await
+    }
+
+    /// Sends a unary request over the connection used for raft messages.
+    pub(crate) async fn call<Q, A>(
+        &self,
+        id: MemberId,
+        message: Q,
+        call: impl AsyncFnOnce(Channel, Request<Q>) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
         let peer = self.shared.peer(id).ok_or(Error::UnknownMember(id))?;
         let unreachable = |reason: String| Error::Unreachable {
@@ -341,10 +355,9 @@ impl Peers {
         let channel = peer
             .channel()
             .ok_or_else(|| unreachable("not connected".to_owned()))?;
-        let client = PeerClient::new(channel).max_decoding_message_size(self.shared.message_bytes_max);
         let mut request = Request::new(message);
         self.shared.add_sender_headers(request.metadata_mut(), id);
-        match tokio::time::timeout(self.shared.request_timeout, call(client, request)).await {
+        match tokio::time::timeout(self.shared.request_timeout, call(channel, request)).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
             Ok(Err(status)) => Err(match rejection(&status) {
                 Some(rejection) => rejection.into(),

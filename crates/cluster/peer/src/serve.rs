@@ -3,9 +3,10 @@
 use crate::connection::{CONNECTION_WINDOW_BYTES, PROBE_INTERVAL, PROBE_TIMEOUT, STREAM_WINDOW_BYTES};
 use crate::etcd::is_etcd_path;
 use crate::service::Service;
-use crate::{BoxIo, IncomingConnection, Requests, direct, foundings, http, join};
+use crate::{BoxIo, IncomingConnection, Requests, direct, foundings, http, join, lease_handover};
 use ::http::header::{CONTENT_TYPE, ORIGIN};
 use ::http::{Method, Request, Response, StatusCode, Version};
+use api::quorate::peer::lease_handover_server::LeaseHandoverServer;
 use api::quorate::peer::peer_server::PeerServer;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -165,7 +166,10 @@ impl Router {
             if let Err(reason) = self.service.shared().check_founding(request.headers()) {
                 return tonic::Status::unavailable(reason).into_http();
             }
-            let Ok(response) = self.grpc.call(request).await;
+            let Ok(response) = match request.uri().path().starts_with(lease_handover::PATH) {
+                true => LeaseHandoverServer::new(self.service).call(request).await,
+                false => self.grpc.call(request).await,
+            };
             return response;
         }
         // Browsers add this header to every POST, and members never do.

@@ -37,6 +37,10 @@ impl Service {
         &self.shared
     }
 
+    pub(crate) fn requests(&self) -> &dyn Requests {
+        &*self.requests
+    }
+
     pub(crate) fn cluster(&self) -> ClusterId {
         self.shared.identity.cluster
     }
@@ -201,7 +205,7 @@ impl Peer for Service {
     }
 }
 
-fn into_response<T>(result: Result<T, Rejection>) -> Result<Response<T>, Status> {
+pub(crate) fn into_response<T>(result: Result<T, Rejection>) -> Result<Response<T>, Status> {
     match result {
         Ok(message) => Ok(Response::new(message)),
         Err(rejection) => Err(Status::new(

@@ -163,6 +163,19 @@ impl Peers {
         limit(&shared, leader, client.keep_alives(&urls, &ids)).await
     }
 
+    /// Sends the remaining times of leases to the next leader, if that runs Quorate.
+    pub async fn hand_over_leases(
+        &self,
+        to: MemberId,
+        term: u64,
+        leases: Vec<(model::LeaseId, Duration)>,
+    ) -> Result<bool, Error> {
+        match self.etcd(to) {
+            Some(_) => Err(model::Rejection::NotLeader.into()),
+            None => self.quorate.hand_over_leases(to, term, leases).await,
+        }
+    }
+
     /// Queries `leader` for the remaining time to live of a lease.
     pub async fn time_to_live(
         &self,

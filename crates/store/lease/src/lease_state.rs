@@ -17,6 +17,8 @@ pub(crate) struct LeaseState {
     pub expiry_timer: Nanos,
     /// Time of the current checkpoint timer.
     pub checkpoint_timer: Nanos,
+    /// The lease is from before the promotion, and was not renewed since.
+    pub is_inherited: bool,
     #[expect(
         clippy::box_collection,
         reason = "eight bytes, not 48, for the many leases without keys"
@@ -32,6 +34,7 @@ impl LeaseState {
             deadline: NEVER,
             expiry_timer: NEVER,
             checkpoint_timer: NEVER,
+            is_inherited: false,
             keys: None,
         }
     }

@@ -1,5 +1,6 @@
 //! The lessor: leases, their keys and their deadlines.
 
+use crate::handover::{Handover, Reign};
 use crate::lease_state::LeaseState;
 use crate::timers::{NEVER, Nanos, TimerQueue, later, nanos, seconds};
 use crate::ttl::TTL_MAX;
@@ -47,7 +48,7 @@ impl Default for Options {
 ///
 /// * A lease never expires before its deadline. If its timer fires earlier, the timer is set again.
 /// * A lease has at most one current timer, whose time the lease stores. A renewal changes only the deadline.
-/// * While not primary there are no timers, and deadlines are invalid.
+/// * While not primary there are no timers, and only [`Lessor::hand_over`] reads the deadlines.
 #[derive(Debug)]
 pub struct Lessor {
     options: Options,
@@ -57,6 +58,9 @@ pub struct Lessor {
     pub(crate) unscheduled: Vec<LeaseId>,
     pub(crate) expiries: TimerQueue,
     pub(crate) checkpoints: TimerQueue,
+    pub(crate) reign: Option<Reign>,
+    /// Handover from before the restart, until the next promotion.
+    pub(crate) saved: Option<Handover>,
 }
 
 impl Lessor {
@@ -69,6 +73,8 @@ impl Lessor {
             unscheduled: Vec::new(),
             expiries: TimerQueue::default(),
             checkpoints: TimerQueue::default(),
+            reign: None,
+            saved: None,
         }
     }
 
@@ -218,6 +224,7 @@ impl Lessor {
         }
 
         self.primary = true;
+        self.reign = None;
         self.unscheduled.clear();
         self.expiries = TimerQueue::default();
         self.checkpoints = TimerQueue::default();
@@ -226,6 +233,7 @@ impl Lessor {
                 state.deadline = deadline;
                 state.expiry_timer = deadline;
                 state.checkpoint_timer = NEVER;
+                state.is_inherited = true;
                 self.expiries.set(deadline, id);
                 schedule_checkpoint(&mut self.checkpoints, &self.options, id, state, now);
             }
@@ -258,7 +266,10 @@ impl Lessor {
         if state.deadline <= now {
             return Renewal::Expired;
         }
-        state.deadline = later(now, seconds(state.ttl));
+        let from = self.reign.map_or(now, |reign| reign.renewed_from(now));
+        let ttl = seconds(state.ttl);
+        state.deadline = state.deadline.clamp(later(now, ttl), later(from, ttl));
+        state.is_inherited = false;
         // The extension and spreading at the promotion may have set the deadline and the timer later than this renewal.
         if state.deadline < state.expiry_timer {
             state.expiry_timer = state.deadline;
@@ -390,7 +401,7 @@ impl Lessor {
     }
 
     /// Removes the timers of revoked leases once they are the majority, because a timer can be centuries ahead.
-    fn compact_timers(&mut self) {
+    pub(crate) fn compact_timers(&mut self) {
         let leases = &self.leases;
         self.expiries.compact(leases.len(), |at, id| {
             leases.get(&id).is_some_and(|state| state.expiry_timer == at)

@@ -9,6 +9,7 @@
 //! [`lock`] has the rules of locks and elections, and explains how they work.
 
 mod error;
+mod handover;
 mod invariants;
 mod lease;
 mod lease_state;
@@ -19,6 +20,7 @@ mod timers;
 mod ttl;
 
 pub use error::Error;
+pub use handover::{Handover, HandoverBug};
 pub use lease::{Checkpoint, Lease, Renewal, TimeToLive};
 pub use lessor::{Lessor, Options, SPREAD_FROM, SPREAD_PER_SECOND};
 pub use ttl::{TTL_MAX, raise_ttl, ttl_min};

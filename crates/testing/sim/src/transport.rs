@@ -86,8 +86,10 @@ impl Message {
 }
 
 /// Requests between members.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub enum PeerRequest {
+    /// Passes on the remaining times of leases.
+    HandOver(node::LeaseHandover),
     /// Renews a lease.
     KeepAlive(LeaseId),
     /// Returns the remaining TTL of a lease.
@@ -103,6 +105,8 @@ pub enum PeerRequest {
 /// Responses between members.
 #[derive(Clone, Debug)]
 pub enum PeerResponse {
+    /// Whether the handover was used.
+    Inherited(bool),
     /// TTL.
     KeepAlive(i64),
     /// Remaining TTL.
@@ -121,6 +125,7 @@ pub const VERSION: &str = "3.7.1";
 /// Executes a request of another member.
 pub async fn serve_peer(node: &Handle, request: PeerRequest) -> Result<PeerResponse> {
     Ok(match request {
+        PeerRequest::HandOver(handover) => PeerResponse::Inherited(node.inherit_leases(&handover)),
         PeerRequest::KeepAlive(lease) => PeerResponse::KeepAlive(node.keep_alive_as_leader(lease).await?),
         PeerRequest::TimeToLive(request) => {
             PeerResponse::TimeToLive(node.time_to_live_as_leader(request).await?)
@@ -243,6 +248,16 @@ impl Peers for SimTransport {
         Box::pin(async move {
             match response.await? {
                 PeerResponse::KeepAlive(ttl) => Ok(ttl),
+                _ => wrong_type(),
+            }
+        })
+    }
+
+    fn hand_over_leases(&self, to: MemberId, handover: node::LeaseHandover) -> BoxFuture<Result<bool>> {
+        let response = self.request(to, PeerRequest::HandOver(handover));
+        Box::pin(async move {
+            match response.await? {
+                PeerResponse::Inherited(accepted) => Ok(accepted),
                 _ => wrong_type(),
             }
         })

@@ -12,7 +12,7 @@ use seeded_bugs::SeededBug;
 use std::time::Duration;
 
 /// Interval between two attempts to reach a leader, or to see an expired lease revoked.
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY: Duration = Duration::from_millis(20);
 
 impl Handle {
     /// Grants a lease. Chooses an id if none is given, and raises the TTL to the minimum.
@@ -130,10 +130,6 @@ impl Handle {
     /// is the first. Fails with `not a primary lessor` on other members.
     pub async fn keep_alives_as_leader(&self, ids: &[LeaseId]) -> Result<Vec<i64>> {
         self.confirm_leadership().await?;
-        // A renewal here ends the extra time that covers a later renewal by the previous leader.
-        while self.node.wait_for_earlier_leaders().await {
-            self.confirm_leadership().await?;
-        }
         failpoint::point_async!("beforeCheckpointInLeaseRenew");
         let mut caught_up = false;
         let mut ttls = Vec::with_capacity(ids.len());
@@ -207,6 +203,19 @@ impl Handle {
             },
             ..Default::default()
         })
+    }
+
+    /// Shortens leases to the times that the previous leader has promised. Returns false unless this member has taken up
+    /// the leases as its direct successor.
+    pub fn inherit_leases(&self, handover: &lease::Handover) -> bool {
+        let accepted = self
+            .node
+            .state
+            .lessor
+            .lock()
+            .inherit(handover, self.node.clock.now());
+        self.node.wakeups.leases.wake();
+        accepted
     }
 
     /// Confirms that a quorum follows this member, because only the deadlines of the current leader are valid. Cheap

@@ -206,9 +206,13 @@ impl Handle {
         let done = Box::new(move |result: Result<(), TransferError>| {
             let _ = sender.send(result);
         });
+        let term = self.node.engine.term();
         self.node.engine.transfer_leader(target.0, done);
         match tokio::time::timeout(self.node.request_timeout(), receiver).await {
-            Ok(Ok(Ok(()))) => Ok(()),
+            Ok(Ok(Ok(()))) => {
+                self.node.hand_over_leases(term, target).await;
+                Ok(())
+            }
             Ok(Ok(Err(TransferError::NotLeader))) => Err(Rejection::NotLeader.into()),
             Ok(Ok(Err(TransferError::NotVoter))) => Err(Rejection::BadLeaderTransferee.into()),
             Ok(Ok(Err(TransferError::Overloaded))) => Err(Rejection::TooManyRequests.into()),

@@ -30,6 +30,8 @@ pub(crate) struct LeaseExpiry {
     node: Arc<NodeInner>,
     /// Term in which this member promoted its lessor; `None` if it is not leader.
     primary_term: Option<u64>,
+    /// Term that this member has begun to lead in, and whether it has applied the entries of all earlier terms.
+    promotion: Option<(u64, oneshot::Receiver<bool>)>,
     /// Time of the last proposed batch.
     last_batch: Duration,
     pending: Option<PendingRevocations>,
@@ -65,6 +67,7 @@ impl LeaseExpiry {
         LeaseExpiry {
             node,
             primary_term: None,
+            promotion: None,
             last_batch: Duration::ZERO,
             pending: None,
         }
@@ -72,29 +75,42 @@ impl LeaseExpiry {
 
     /// Promotes or demotes the lessor after a change of role, and collects expired leases.
     fn expire(&mut self, now: Duration) -> Duration {
-        let node = &self.node;
-        let leading_term = node.leadership.leading_term();
+        let leading_term = self.node.leadership.leading_term();
         if leading_term != self.primary_term {
-            let mut lessor = node.state.lessor.lock();
             if SeededBug::RevokeByFollower.is_on() && leading_term.is_none() {
-                drop(lessor);
                 return self.collect(now, self.primary_term.unwrap_or_default());
             }
-            lessor.demote();
-            if leading_term.is_some() {
-                failpoint::point!("leaseBeforePromote");
-                let grace = match SeededBug::PromotedWithoutGrace.is_on() {
-                    true => Duration::ZERO,
-                    false => node.options.election_timeout,
-                };
-                lessor.promote(node.clock.now(), grace);
-            }
-            self.primary_term = leading_term;
+            self.node.state.lessor.lock().demote();
+            self.primary_term = leading_term.filter(|term| self.promote(*term));
         }
         match self.primary_term {
             Some(term) => self.collect(now, term),
+            None if leading_term.is_some() => now + self.node.options.heartbeat,
             None => now + INTERVAL,
         }
+    }
+
+    /// Promotes the lessor once the entries of earlier terms are applied, so that every lease that the previous leader
+    /// may still renew gets the extra time. Returns whether it has.
+    fn promote(&mut self, term: u64) -> bool {
+        let node = &self.node;
+        let requested = self.promotion.take().filter(|(known, _)| *known == term);
+        let (_, mut barrier) = requested.unwrap_or_else(|| (term, request_barrier(node)));
+        match barrier.try_recv() {
+            Ok(true) => {}
+            Err(TryRecvError::Empty) => {
+                self.promotion = Some((term, barrier));
+                return false;
+            }
+            Ok(false) | Err(TryRecvError::Closed) => return false,
+        }
+        failpoint::point!("leaseBeforePromote");
+        let grace = match SeededBug::PromotedWithoutGrace.is_on() {
+            true => Duration::ZERO,
+            false => node.options.election_timeout,
+        };
+        node.state.lessor.lock().promote_in(term, node.clock.now(), grace);
+        true
     }
 
     /// Collects the leases to revoke, and requests the confirmation of leadership that this needs.
@@ -122,13 +138,8 @@ impl LeaseExpiry {
         // A leader that was paused or partitioned may have been replaced long ago, and the new leader may have renewed
         // these leases (etcd #15247). Therefore a quorum must confirm leadership first. Leases that are not revoked now
         // are returned again later.
-        let (sender, confirmation) = oneshot::channel();
         let requested_at = node.clock.now();
-        let wakeup = node.wakeups.leases.clone();
-        node.engine.read_index(Box::new(move |result| {
-            let _ = sender.send(result.is_ok());
-            wakeup.wake();
-        }));
+        let confirmation = request_barrier(node);
         self.pending = Some(PendingRevocations {
             expired,
             checkpoints,
@@ -183,4 +194,18 @@ impl LeaseExpiry {
             }
         }
     }
+}
+
+/// Requests a read barrier. The receiver gets whether it has succeeded.
+fn request_barrier(node: &NodeInner) -> oneshot::Receiver<bool> {
+    let (sender, receiver) = oneshot::channel();
+    let wakeup = node.wakeups.leases.clone();
+    node.engine.read_index(Box::new(move |result| {
+        let _ = sender.send(result.is_ok());
+        // After a failure, the job's timer keeps it from asking in a loop.
+        if result.is_ok() {
+            wakeup.wake();
+        }
+    }));
+    receiver
 }

@@ -102,6 +102,11 @@ impl Peers for Link {
         Box::pin(async move { peer?.keep_alives_as_leader(&leases).await })
     }
 
+    fn hand_over_leases(&self, to: MemberId, handover: node::LeaseHandover) -> BoxFuture<Result<bool>> {
+        let peer = self.peer(to);
+        Box::pin(async move { Ok(peer?.inherit_leases(&handover)) })
+    }
+
     fn time_to_live(
         &self,
         leader: MemberId,

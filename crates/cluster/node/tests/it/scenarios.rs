@@ -149,6 +149,43 @@ async fn leases_can_be_renewed_through_any_member_and_survive_a_leader_change() 
     assert_eq!(within(new.keep_alive(LeaseId(lease), &caller)).await, Ok(0));
 }
 
+/// Catches leases that never end because each restart gives them their full TTL.
+#[tokio::test(flavor = "multi_thread")]
+async fn leases_keep_their_remaining_time_when_the_leader_stops_in_order() {
+    let patient = |options: &mut node::Options| options.election_timeout = Duration::from_secs(1);
+    for size in [1, 3] {
+        let mut cluster = Cluster::start_with(size, patient).await;
+        let id = grant(&cluster.leader().await, 1000).await;
+        let remaining = async |node: &Handle| {
+            let request = pb::LeaseTimeToLiveRequest { id, keys: false };
+            within(node.time_to_live(request, &Caller::anonymous()))
+                .await
+                .unwrap()
+                .ttl
+        };
+        eventually("a shorter TTL", async || {
+            remaining(&cluster.leader().await).await < 999
+        })
+        .await;
+        // A busy machine can lose a handover, but not each one.
+        let mut was_kept = false;
+        for _ in 0..5 {
+            let leader = cluster.leader().await;
+            let (before, member) = (remaining(&leader).await, leader.member_id().0);
+            drop(leader);
+            cluster.stop(member).await;
+            let restarted = cluster.run(member, patient);
+            within(restarted.ready()).await;
+            was_kept = remaining(&restarted).await <= before && before < 999;
+            if was_kept {
+                break;
+            }
+            eventually("a shorter TTL", async || remaining(&restarted).await < 999).await;
+        }
+        assert!(was_kept, "{size} members");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_grows_by_a_learner_that_is_promoted() {
     let mut cluster = Cluster::start(1).await;
