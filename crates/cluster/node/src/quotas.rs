@@ -17,7 +17,7 @@ pub(crate) use measurement::{Measurement, Step};
 
 use crate::Result;
 use crate::space::SpaceBug;
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb::request_op::Request as Op;
@@ -25,10 +25,17 @@ use model::pb::etcdserverpb::{PutRequest, RequestOp};
 use model::{KeyRange, Request};
 use mvcc::{Read, Usage, UsageChanges, View};
 use std::fmt;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// Approximate size of a new key apart from its key and value: revisions, version and lease.
 const KEY_OVERHEAD: usize = 16;
+
+/// The most that a request reads of a quota whose usage is not measured yet.
+const READ_MAX: Usage = Usage {
+    keys: 2000,
+    bytes: 4 << 20,
+};
 
 /// Limits for the live keys of a scope. The limit of their history follows from `bytes_max` and the quota of the store.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -148,12 +155,16 @@ pub(crate) struct ScopeUsage {
 
 /// Usage of all quotas of this member.
 #[derive(Default)]
-pub(crate) struct QuotaUsage(ArcSwap<Measured>);
+pub(crate) struct QuotaUsage {
+    measured: ArcSwap<Measured>,
+    /// Permissions of users that the parts of the measurement follow from.
+    auth: ArcSwapOption<AuthSnapshot>,
+}
 
 /// Result of measuring the usage of each quota.
 #[derive(Default)]
 pub(crate) enum Measured {
-    /// Not measured since the start, or since a snapshot replaced the store. Nothing is rejected.
+    /// Not measured since the start, or since a snapshot replaced the store.
     #[default]
     Unknown,
     /// Last known usage of each quota, while it is being measured for other ranges.
@@ -170,12 +181,12 @@ pub(crate) enum Measured {
 
 impl QuotaUsage {
     pub fn set(&self, measured: Measured) {
-        self.0.store(Arc::new(measured));
+        self.measured.store(Arc::new(measured));
     }
 
     /// Returns the usage of a quota, by its position in the options; `None` if it is not known yet.
     pub fn get(&self, quota: usize, view: &View) -> Option<ScopeUsage> {
-        match &**self.0.load() {
+        match &**self.measured.load() {
             Measured::Unknown => None,
             Measured::Last(usage) => usage.get(quota).copied(),
             Measured::Counted {
@@ -197,6 +208,18 @@ impl QuotaUsage {
                 Some(usage)
             }
         }
+    }
+
+    /// Returns whether the counts are those of the keys that the quota has now.
+    fn is_current(&self, quota: &Quota, auth: &AuthSnapshot) -> bool {
+        // In this order, because a measurement discards its counts before it records new permissions.
+        let has_same_keys = matches!(quota.scope, QuotaScope::Prefix(_))
+            || self
+                .auth
+                .load()
+                .as_deref()
+                .is_some_and(|known| std::ptr::eq(known, auth));
+        has_same_keys && matches!(**self.measured.load(), Measured::Counted { .. })
     }
 
     /// Rejects a write that would exceed a quota. Deletes are always allowed. Puts that the user has no permission for are
@@ -225,8 +248,11 @@ impl QuotaUsage {
             if most.keys == 0 {
                 continue;
             }
-            let Some(usage) = self.get(number, view) else {
-                continue;
+            let is_current = self.is_current(quota, auth);
+            let usage = match self.get(number, view) {
+                Some(usage) if is_current => usage,
+                _ if SpaceBug::UnmeasuredIsUnlimited.is_on() => continue,
+                last => read_usage(&quota.scope.ranges(auth), view, last.unwrap_or_default())?,
             };
             let history_max = quota.history_max(quotas, store);
             if quota.admits(usage, most, history_max).is_ok() {
@@ -241,6 +267,29 @@ impl QuotaUsage {
         }
         Ok(())
     }
+}
+
+/// Reads the usage of a quota that is not measured yet. A request must stay cheap, so for a large quota the result is
+/// only a lower bound, or the `last` known usage.
+fn read_usage(ranges: &[KeyRange], view: &View, last: ScopeUsage) -> Result<ScopeUsage> {
+    let is_enough = |live: Usage| live.keys >= READ_MAX.keys || live.bytes >= READ_MAX.bytes;
+    let mut live = Usage::default();
+    for range in ranges {
+        view.visit(range, 0, &mut |found| {
+            let bytes = found.bytes() as i64;
+            live += Usage { keys: 1, bytes };
+            Ok(match is_enough(live) {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            })
+        })?;
+        if is_enough(live) {
+            live.keys = live.keys.max(last.live.keys);
+            live.bytes = live.bytes.max(last.live.bytes);
+            break;
+        }
+    }
+    Ok(ScopeUsage { live, ..last })
 }
 
 /// Adds up what the puts of a request add to the usage. Counts the larger branch of a transaction, and no deletes.

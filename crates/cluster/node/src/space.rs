@@ -26,6 +26,8 @@ seeded_bugs::declare! {
         HistoryUnlimited,
         /// The history from before the start does not count.
         HistoryNotMeasured,
+        /// Nothing is rejected until the usage is measured.
+        UnmeasuredIsUnlimited,
         /// A full quota rejects every growth.
         NoReserve,
         /// Small writes can grow without a limit.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// Interval of checks whether permissions have changed or a snapshot has replaced the store.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Interval of checks whether the writer has begun to count. Until the usage is known, nothing is rejected.
+/// Interval of checks whether the writer has begun to count.
 const COUNT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs the [`Measurement`] of a node.

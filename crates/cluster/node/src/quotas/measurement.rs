@@ -43,7 +43,7 @@ impl Measurement {
             return;
         }
         let parts = Parts::new(quotas, &auth);
-        if self.auth.replace(auth).is_none() || parts != self.parts {
+        if self.auth.replace(auth.clone()).is_none() || parts != self.parts {
             let view = store.view();
             let last = (0..quotas.len()).map(|quota| usage.get(quota, &view));
             if let Some(last) = last.collect() {
@@ -53,6 +53,7 @@ impl Measurement {
             self.parts = parts;
             self.count = None;
         }
+        usage.auth.store(Some(auth));
     }
 
     /// Reads the next part. After the last one, reads the history and publishes the result in `usage`.

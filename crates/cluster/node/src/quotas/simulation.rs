@@ -224,6 +224,32 @@ fn a_full_tenant_deletes(rng: &mut StdRng) -> Outcome {
     Ok(())
 }
 
+/// A quota holds before, during and after the measurement that follows a start.
+fn quotas_hold_while_they_are_measured(rng: &mut StdRng) -> Outcome {
+    let mut member = Member::open(Arc::new(MemoryBackend::new()));
+    let mut written = 0;
+    for key in 0..60 {
+        match rng.random_range(0..8) {
+            0 => member = Member::open(member.backend.clone()),
+            1 => member.measurement.update_parts(
+                &member.quotas,
+                member.auth.clone(),
+                &member.store,
+                &member.usage,
+            ),
+            2 | 3 => drop(
+                member
+                    .measurement
+                    .step(&member.store.view(), &member.usage, &|| false),
+            ),
+            _ => {}
+        }
+        written += u64::from(member.put(format!("/a/{key}").into(), 1000)) * 1000;
+    }
+    ensure!(written == TENANT_BYTES - 1000, "{written} bytes were written");
+    Ok(())
+}
+
 /// A full store is compacted if, and only if, an API server compacts it. It keeps its newer history.
 fn a_full_store_recovers(rng: &mut StdRng) -> Outcome {
     let mut member = Member::open(Arc::new(MemoryBackend::new()));
@@ -263,6 +289,7 @@ fn run() -> Outcome {
         for scenario in [
             a_full_store_recovers,
             a_full_tenant_deletes,
+            quotas_hold_while_they_are_measured,
             tenants_share_a_store,
         ] {
             scenario(&mut StdRng::seed_from_u64(seed)).map_err(|error| format!("seed {seed}: {error}"))?;
