@@ -109,6 +109,10 @@ fn missing_leader() -> Status {
     Status::unknown("\"leader\" field must be provided")
 }
 
+fn not_leader() -> Status {
+    Status::unknown("election: not leader")
+}
+
 fn response(header: pb::ResponseHeader, kv: KeyValue) -> LeaderResponse {
     LeaderResponse {
         header: Some(header),
@@ -128,6 +132,13 @@ async fn campaign(queue: Arc<WaitQueue>, request: CampaignRequest) -> Result<Cam
     let result = queue.wait_until_first(&entry).await;
     leave.keep();
     result?;
+    // The lease may have ended during the wait. The next candidate leads then.
+    if !joined.is_first {
+        let own = queue.range(entry.get()).await?;
+        if !entry.is_in(&own).map_err(queue::malformed)? {
+            return Err(not_leader());
+        }
+    }
     Ok(CampaignResponse {
         header,
         leader: Some(LeaderKey {
@@ -149,7 +160,7 @@ async fn proclaim(
     let response = queue.txn(entry.proclaim(lease, value)).await?;
     match response.succeeded {
         true => Ok(response.header),
-        false => Err(Status::unknown("election: not leader")),
+        false => Err(not_leader()),
     }
 }
 

@@ -12,6 +12,7 @@ use model::{LeaseId, Rejection};
 use node::Caller;
 use prost::Message;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tonic::{Code, Status};
 
 /// TTL in seconds of a lease granted for a caller without one. It is not kept alive.
@@ -20,7 +21,9 @@ const LEASE_SECONDS: i64 = 60;
 /// A queue, accessed on behalf of one caller.
 pub(super) struct WaitQueue {
     pub shared: Arc<Shared>,
-    pub caller: Caller,
+    caller: Caller,
+    /// A request has succeeded with the credentials of the call.
+    is_admitted: AtomicBool,
     pub rules: Queue,
 }
 
@@ -38,8 +41,19 @@ impl WaitQueue {
         WaitQueue {
             shared,
             caller,
+            is_admitted: AtomicBool::new(false),
             rules: Queue::new(name),
         }
+    }
+
+    /// Returns the caller for the next request. A call that waits outlives its token, so after the first request only the
+    /// current permissions of the user count.
+    fn caller(&self) -> Caller {
+        let mut caller = self.caller.clone();
+        if self.is_admitted.load(Ordering::Relaxed) {
+            caller.auth_revision = self.shared.node.auth().revision();
+        }
+        caller
     }
 
     /// Returns the caller's lease, or grants a new one.
@@ -146,9 +160,10 @@ impl WaitQueue {
         let mut response = self
             .shared
             .node
-            .range(request, &self.caller)
+            .range(request, &self.caller())
             .await
             .map_err(status)?;
+        self.is_admitted.store(true, Ordering::Relaxed);
         self.shared.fill(&mut response.header);
         Ok(response)
     }
@@ -158,9 +173,10 @@ impl WaitQueue {
         let mut response = self
             .shared
             .node
-            .txn(request, &self.caller)
+            .txn(request, &self.caller())
             .await
             .map_err(status)?;
+        self.is_admitted.store(true, Ordering::Relaxed);
         self.shared.fill(&mut response.header);
         Ok(response)
     }

@@ -1,6 +1,7 @@
 //! Locks and elections.
 
-use crate::support::{Server, get, put, rejection, within};
+use crate::auth::{token, with_token};
+use crate::support::{Server, enable_auth, get, put, rejection, within};
 use model::pb::etcdserverpb as pb;
 use model::pb::v3electionpb::{CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
 use model::pb::v3lockpb::{LockRequest, UnlockRequest};
@@ -213,6 +214,79 @@ async fn leadership_passes_to_the_next_candidate() {
         .resign(ResignRequest { leader: Some(first) })
         .await
         .unwrap();
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_candidate_whose_lease_has_ended_does_not_lead() {
+    let server = Server::start().await;
+    lease(&server, 1).await;
+    lease(&server, 2).await;
+    let campaign = |lease| CampaignRequest {
+        name: "q".into(),
+        lease,
+        value: "v".into(),
+    };
+    let mut client = server.election().await;
+    client.campaign(campaign(1)).await.unwrap();
+    let waiter = tokio::spawn(async move { client.campaign(campaign(2)).await });
+    wait_for_keys(&server, 2).await;
+    for id in [2, 1] {
+        server
+            .lease()
+            .await
+            .lease_revoke(pb::LeaseRevokeRequest { id })
+            .await
+            .unwrap();
+    }
+    assert_eq!(
+        rejection(within(waiter).await.unwrap()),
+        (Code::Unknown, "election: not leader".into())
+    );
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_waiting_lock_outlives_an_unrelated_change_of_roles() {
+    let server = Server::start().await;
+    lease(&server, 1).await;
+    lease(&server, 2).await;
+    enable_auth(&server).await;
+    let root = token(&server, "root").await;
+    let mut client = server.lock().await;
+    let key = client
+        .lock(with_token(lock(1), "token", &root))
+        .await
+        .unwrap()
+        .into_inner()
+        .key;
+    let (mut other, request) = (client.clone(), with_token(lock(2), "token", &root));
+    let waiter = tokio::spawn(async move { other.lock(request).await });
+    let mut kv = server.kv().await;
+    within(async {
+        while kv
+            .range(with_token(get("q/2"), "token", &root))
+            .await
+            .unwrap()
+            .into_inner()
+            .count
+            == 0
+        {}
+    })
+    .await;
+
+    let role = pb::AuthRoleAddRequest { name: "other".into() };
+    server
+        .auth()
+        .await
+        .role_add(with_token(role, "token", &root))
+        .await
+        .unwrap();
+    client
+        .unlock(with_token(UnlockRequest { key }, "token", &root))
+        .await
+        .unwrap();
+    assert_eq!(within(waiter).await.unwrap().unwrap().into_inner().key, "q/2");
     server.stop().await;
 }
 
