@@ -57,6 +57,7 @@ pub struct Global {
         long,
         global = true,
         value_delimiter = ',',
+        value_parser = unquote,
         default_value = "127.0.0.1:2379",
         value_name = "ADDRESSES"
     )]
@@ -273,6 +274,11 @@ pub fn grammar() -> clap::Command {
 /// Returns `etcdctl` if the program is installed under that name, else `quoratectl`.
 pub fn program_name() -> String {
     grammar::program_name("etcdctl", "quoratectl")
+}
+
+/// Removes spaces and quotes. etcdctl reads the list as CSV, and `docker run --env-file` keeps the quotes of a value.
+fn unquote(endpoint: &str) -> std::result::Result<String, std::convert::Infallible> {
+    Ok(endpoint.trim().trim_matches(['"', '\'']).trim().to_owned())
 }
 
 /// Returns the global flags that environment variables set.

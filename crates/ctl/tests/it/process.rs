@@ -168,6 +168,19 @@ fn a_flag_and_its_environment_variable_conflict() {
 }
 
 #[test]
+fn quotes_around_endpoints_are_ignored() {
+    for list in [r#""a:1","b:2""#, r#""a:1,b:2""#, "'a:1, b:2'"] {
+        // The format is rejected before any connection is opened.
+        let output = run(
+            &["get", "a", "--debug", "-w", "xml"],
+            &[("ETCDCTL_ENDPOINTS", list)],
+        );
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains("[a:1,b:2]"), "{stderr}");
+    }
+}
+
+#[test]
 fn commands_can_be_abbreviated_and_boolean_flags_take_a_value() {
     // The error is about the arguments, so the command was recognized.
     check(&["mem", "rem"], 128, "member ID is not provided");
