@@ -41,6 +41,10 @@ pub(crate) struct Session<'a> {
     tokens: HashMap<String, String>,
     /// Watch streams by name.
     streams: BTreeMap<String, WatchStream>,
+    /// Transcripts of the streams that were closed, by name.
+    closed: BTreeMap<String, WatchTranscript>,
+    /// Whether authentication is enabled.
+    has_auth: bool,
     /// Largest revision in a response header so far.
     revision: i64,
     /// Steps as they were sent, with resolved revisions.
@@ -54,6 +58,8 @@ impl<'a> Session<'a> {
             dialect,
             tokens: HashMap::new(),
             streams: BTreeMap::new(),
+            closed: BTreeMap::new(),
+            has_auth: false,
             revision: 1,
             sent: Vec::new(),
         }
@@ -79,6 +85,7 @@ impl<'a> Session<'a> {
         let transcripts = self.streams.iter();
         transcripts
             .map(|(name, stream)| (name.clone(), stream.transcript()))
+            .chain(self.closed.clone())
             .collect()
     }
 
@@ -94,6 +101,16 @@ impl<'a> Session<'a> {
             "Watch" => return self.watch(&step).await,
             // An unsynced watcher either receives its events or the error that they are compacted.
             "Compact" => self.settle().await,
+            "AuthEnable" if !self.has_auth => self.close_streams().await,
+            "UserDelete"
+            | "UserRevokeRole"
+            | "RoleDelete"
+            | "RoleRevokePermission"
+            | "RoleGrantPermission"
+                if self.has_auth =>
+            {
+                self.close_streams().await;
+            }
             _ => {}
         }
         let response = call(self.endpoint, &step, self.token(&step)).await;
@@ -132,6 +149,9 @@ impl<'a> Session<'a> {
             && let Some(revision) = header.get_field_by_name("revision")
         {
             self.revision = self.revision.max(revision.as_i64().unwrap_or(0));
+        }
+        if let name @ ("AuthEnable" | "AuthDisable") = step.method.name() {
+            self.has_auth = name == "AuthEnable";
         }
         if step.method.name() == "Authenticate" {
             let text = |message: &DynamicMessage, field| {
@@ -187,6 +207,18 @@ impl<'a> Session<'a> {
         match start {
             Some(start) if start > self.revision => format!("{user}, future"),
             _ => user.to_owned(),
+        }
+    }
+
+    /// Closes all streams before a step that can take a permission away. Quorate would cancel watchers, and etcd not.
+    async fn close_streams(&mut self) {
+        self.settle().await;
+        for (name, stream) in std::mem::take(&mut self.streams) {
+            // Events of the other streams may still be on their way.
+            if !name.ends_with(", future") {
+                let name = format!("{name} until step {}", self.sent.len());
+                self.closed.insert(name, stream.transcript());
+            }
         }
     }
 
