@@ -14,6 +14,8 @@ pub(crate) struct LeadershipState {
     leader: watch::Sender<Option<MemberId>>,
     /// A `watch` wakes its receivers in random order, which the simulator cannot repeat.
     changed: Notify,
+    /// Whether this member is far behind the leader.
+    pub lagging: watch::Sender<bool>,
 }
 
 #[derive(Clone, Copy)]
@@ -41,6 +43,7 @@ impl LeadershipState {
             state: Mutex::new(state),
             leader: watch::Sender::new(None),
             changed: Notify::new(),
+            lagging: watch::Sender::new(false),
         }
     }
 

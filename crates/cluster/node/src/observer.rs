@@ -4,7 +4,7 @@ use crate::entry_traces::EntryTraces;
 use crate::shared::Shared;
 use bytes::Bytes;
 use model::Rejection;
-use raft_engine::{LeaderChange, LogWrite, Observer, Role, UnknownOutcome};
+use raft_engine::{HandoverReason, LeaderChange, LogWrite, Observer, Role, UnknownOutcome};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -92,6 +92,17 @@ impl Observer for RaftObserver {
         if !ok {
             self.with(|node| node.metrics.reads_failed.inc_by(count as u64));
         }
+    }
+
+    fn handover(&self, reason: HandoverReason) {
+        self.with(|node| node.metrics.health.count_handover(reason));
+    }
+
+    fn lagging(&self, is_lagging: bool) {
+        self.with(|node| {
+            node.metrics.health.lagging.set(i64::from(is_lagging));
+            node.leadership.lagging.send_replace(is_lagging);
+        });
     }
 
     fn heartbeat_late(&self, _by: Duration) {

@@ -101,12 +101,13 @@ impl Applier {
 
     pub fn run(mut self) -> Result<(), Fault> {
         while let Some(jobs) = self.shared.apply_jobs.take() {
+            self.shared.apply_time.start(self.shared.now());
             self.turn(jobs)?;
         }
         Ok(())
     }
 
-    /// Runs all jobs, in order.
+    /// Runs all jobs, in order. The caller has started `apply_time`; this function stops it.
     pub fn turn(&mut self, jobs: Vec<Job>) -> Result<(), Fault> {
         let mut entries = Vec::new();
         for job in jobs {
@@ -115,11 +116,18 @@ impl Applier {
                 Job::Entries(more) => entries.extend(more),
                 job => {
                     self.apply(std::mem::take(&mut entries))?;
+                    let is_long = !matches!(job, Job::Reads(..));
                     self.run_job(job)?;
+                    // Only groups of entries are compared between members.
+                    if is_long {
+                        self.shared.apply_time.start(self.shared.now());
+                    }
                 }
             }
         }
-        self.apply(entries)
+        self.apply(entries)?;
+        self.shared.apply_time.stop();
+        Ok(())
     }
 
     /// Applies entries in groups.
@@ -219,10 +227,9 @@ impl Applier {
         failpoint::point!("applyAfterGroup");
         self.applied = index;
         self.shared.applied.store(index, Ordering::Release);
-        self.shared
-            .options
-            .observer
-            .applied(index, count, self.shared.now() - began);
+        let ended = self.shared.now();
+        self.shared.apply_time.lap(ended);
+        self.shared.options.observer.applied(index, count, ended - began);
         let change = change.map(|(change, result)| AppliedChange {
             index,
             change,

@@ -11,7 +11,7 @@ use crate::consensus::Event;
 use crate::shared::Shared;
 use crate::waiter::{ReadWaiter, TransferWaiter};
 use crate::{
-    ConfChange, MessageKind, PeerMessage, ProposeError, ReadError, Status, StepError, TransferError,
+    ConfChange, Health, MessageKind, PeerMessage, ProposeError, ReadError, Status, StepError, TransferError,
     directory,
 };
 
@@ -70,8 +70,8 @@ impl Handle {
         self.shared.run_if_idle();
     }
 
-    /// Fails the requests that wait for a leader, if there is none: reads with [`ReadError::NoLeader`], and the proposals
-    /// that the observer [withdraws](crate::Observer::withdraw).
+    /// Fails the requests that wait for a leader, if there is none or this member [lags](Health::is_lagging): reads with
+    /// [`ReadError::NoLeader`], and the proposals that the observer [withdraws](crate::Observer::withdraw).
     pub fn withdraw_waiting(&self) {
         self.shared.events.withdraw_waiting();
         self.shared.run_if_idle();
@@ -183,7 +183,18 @@ impl Handle {
 
     /// Returns how long the log writer's current write has been running; zero if it is idle.
     pub fn writing_for(&self) -> Duration {
-        self.shared.writing_for(self.shared.now())
+        self.shared.log_time.running_for(self.shared.now())
+    }
+
+    /// Returns the state of this member's log and state machine.
+    pub fn health(&self) -> Health {
+        *self.shared.health.lock()
+    }
+
+    /// Sets the leader priority of this member, from the next tick on. A leader hands over to a member with a higher one
+    /// once that has caught up and is healthy, unless it leads because of [`transfer_leader`](Self::transfer_leader).
+    pub fn set_leader_priority(&self, priority: u16) {
+        self.shared.priority.store(priority, Ordering::Relaxed);
     }
 
     /// Returns how long the oldest committed entry has waited for the state machine, in whole heartbeat intervals.

@@ -57,6 +57,12 @@
 //! The election begins as soon as the transport finds A's port closed ([`Handle::report_down`]), or else after one
 //! election timeout. Members that still hear the leader ignore it, so one member's mistake deposes no leader.
 //!
+//! # When a disk is slow
+//!
+//! Members report the duration of their syncs and applies in their heartbeat responses. A leader hands over if another
+//! member is much faster, or has a higher priority ([`HandoverReason`]). A follower that is far behind says so in its
+//! [`Health`], so that its clients can go elsewhere.
+//!
 //! # When a follower is behind
 //!
 //! The leader keeps the last applied entries in memory (`log_retain_entries`, `log_retain_bytes`). A follower that needs
@@ -86,6 +92,7 @@ mod state_machine;
 mod transport;
 
 mod error;
+mod health;
 mod observer;
 mod options;
 mod status;
@@ -98,6 +105,7 @@ mod queue;
 mod raft_loop;
 mod shared;
 mod single_threaded;
+mod stopwatch;
 mod sync;
 mod waiter;
 
@@ -120,6 +128,7 @@ pub use error::{
     Error, Fault, MachineError, ProposeError, ReadError, StepError, TransferError, UnknownOutcome,
 };
 pub use handle::{Handle, ReadCallback, TransferCallback};
+pub use health::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health};
 pub use message::{MessageKind, PeerMessage};
 pub use observer::{EntryRange, LeaderChange, LogWrite, Observer};
 pub use options::{Bootstrap, Member, Options};

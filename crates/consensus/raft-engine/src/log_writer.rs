@@ -34,16 +34,20 @@ struct WriteGroup {
 
 pub(crate) fn run(shared: &Arc<Shared>, mut wal: Wal) -> Result<(), Fault> {
     while let Some(jobs) = shared.write_jobs.take() {
-        shared.set_writing(true);
+        shared.log_time.start(shared.now());
         turn(shared, &mut wal, jobs)?;
     }
     Ok(())
 }
 
-/// Runs all jobs and reports what is durable now. The caller has called `set_writing(true)`; this function resets it.
+/// Runs all jobs and reports what is durable now. The caller has started `log_time`; this function stops it.
 pub(crate) fn turn(shared: &Shared, wal: &mut Wal, jobs: Vec<Job>) -> Result<(), Fault> {
     let outcome = write(shared, wal, jobs);
-    shared.set_writing(false);
+    // Writes without a sync say nothing about the disk.
+    if matches!(outcome, Ok(Some(_))) {
+        shared.log_time.lap(shared.now());
+    }
+    shared.log_time.stop();
     if let Some(number) = outcome.map_err(Fault::Log)? {
         failpoint::point!("raftBeforePersisted");
         shared.events.persisted(number);

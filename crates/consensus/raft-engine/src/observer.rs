@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::{Role, UnknownOutcome};
+use crate::{HandoverReason, Role, UnknownOutcome};
 
 /// Receives events as they happen, on engine threads. Methods must return at once; by default they do nothing.
 pub trait Observer: Send + Sync + 'static {
@@ -32,6 +32,10 @@ pub trait Observer: Send + Sync + 'static {
     fn log_written(&self, _written: &LogWrite) {}
     /// The WAL's disk has not completed a write within the election timeout (`true`), or has recovered (`false`).
     fn disk_stalled(&self, _stalled: bool) {}
+    /// This leader has begun to hand over by itself.
+    fn handover(&self, _reason: HandoverReason) {}
+    /// This member has begun to [lag](crate::Health::is_lagging) (`true`), or has caught up (`false`).
+    fn lagging(&self, _is_lagging: bool) {}
     /// A ReadIndex round was confirmed or failed.
     fn reads_confirmed(&self, _count: usize, _ok: bool) {}
     /// A tick, and with it the leader's heartbeat, was late.

@@ -36,6 +36,7 @@ pub(crate) struct RaftLoop {
     /// Index up to which the log writer was told to release the log.
     released: u64,
     disk_stalled: bool,
+    store_stalled: bool,
     next_tick: Instant,
 }
 
@@ -80,6 +81,7 @@ impl RaftLoop {
     ) -> Self {
         let start = shared.now();
         core.keep_backlog_on_disk();
+        core.set_tick_length(shared.options.heartbeat_interval);
         Self {
             released: core.releasable(),
             next_tick: start + shared.options.heartbeat_interval,
@@ -95,6 +97,7 @@ impl RaftLoop {
             last_id: 0,
             deferred_write: None,
             disk_stalled: false,
+            store_stalled: false,
         }
     }
 
@@ -147,7 +150,7 @@ impl RaftLoop {
         // would start an election before the queued messages are read.
         self.next_tick = (self.next_tick + interval).max(time);
 
-        let stalled = shared.writing_for(time) > interval * options.election_ticks as u32;
+        let stalled = shared.log_time.running_for(time) > interval * options.election_ticks as u32;
         if stalled != self.disk_stalled {
             self.disk_stalled = stalled;
             match stalled {
@@ -160,7 +163,11 @@ impl RaftLoop {
         self.fail_abandoned_snapshots()?;
         self.flush_deferred_write();
         self.release_log();
+        self.core.set_priority(shared.priority.load(Ordering::Relaxed));
+        self.core
+            .observe_activity(shared.log_time.read(time), shared.apply_time.read(time));
         self.handle_event(Event::Tick)?;
+        self.publish_health();
         shared
             .apply_delay
             .store(self.core.apply_delay(), Ordering::Relaxed);
@@ -168,6 +175,31 @@ impl RaftLoop {
             options.observer.outcome_unknown(&proposal, reason);
         }
         Ok(())
+    }
+
+    fn publish_health(&mut self) {
+        let observer = &self.shared.options.observer;
+        let health = self.core.health();
+        let before = std::mem::replace(&mut *self.shared.health.lock(), health);
+        if self.core.is_store_stalled() != self.store_stalled {
+            self.store_stalled = !self.store_stalled;
+            match self.store_stalled {
+                true => tracing::warn!("store stalled: no entry applied within two election timeouts"),
+                false => tracing::info!("store recovered"),
+            }
+        }
+        if health.is_lagging != before.is_lagging {
+            match health.is_lagging {
+                true => {
+                    tracing::warn!(sync_time = ?health.sync_time, apply_time = ?health.apply_time, "member lags behind the others")
+                }
+                false => tracing::info!("member has stopped lagging"),
+            }
+            observer.lagging(health.is_lagging);
+        }
+        if let Some(reason) = self.core.take_handover() {
+            observer.handover(reason);
+        }
     }
 
     fn release_log(&mut self) {

@@ -3,17 +3,18 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::applier;
 use crate::event_queue::{EventBatch, EventQueue, QueueLimits};
 use crate::log_writer;
 use crate::queue::Queue;
 use crate::raft_loop::RaftLoop;
+use crate::stopwatch::Stopwatch;
 use crate::sync::Mutex;
-use crate::{Fault, LeaderChange, Options, Status};
+use crate::{DEFAULT_LEADER_PRIORITY, Fault, Health, LeaderChange, Options, Status};
 
 pub(crate) struct Shared {
     pub options: Options,
@@ -28,9 +29,11 @@ pub(crate) struct Shared {
     pub applied: AtomicU64,
     /// Ticks for which the oldest committed entry has waited for the state machine, as of the last tick.
     pub apply_delay: AtomicU64,
-    /// When the log writer's current write started, in nanoseconds since `started`; 0 while it is idle.
-    pub writing_since: AtomicU64,
-    pub started: Instant,
+    pub log_time: Stopwatch,
+    pub apply_time: Stopwatch,
+    /// As of the last tick.
+    pub health: Mutex<Health>,
+    pub priority: AtomicU16,
     pub status: Mutex<Status>,
     /// The raft loop. The thread that holds the lock runs it. `None` before the start, after the end, and without
     /// threads.
@@ -56,8 +59,10 @@ impl Shared {
             committed: AtomicU64::new(status.committed),
             applied: AtomicU64::new(status.applied),
             apply_delay: AtomicU64::new(0),
-            writing_since: AtomicU64::new(0),
-            started: (options.clock)(),
+            log_time: Stopwatch::default(),
+            apply_time: Stopwatch::default(),
+            health: Mutex::default(),
+            priority: AtomicU16::new(DEFAULT_LEADER_PRIORITY),
             status: Mutex::new(status),
             raft_loop: Mutex::new(None),
             failed: AtomicBool::new(false),
@@ -125,24 +130,6 @@ impl Shared {
         self.term.store(change.term, Ordering::Release);
         self.leader.store(change.leader, Ordering::Release);
         self.options.observer.leader_changed(&change);
-    }
-
-    /// Records that the log writer starts (`true`) or has finished a potentially slow operation.
-    pub fn set_writing(&self, starting: bool) {
-        let since = if starting {
-            (self.now() - self.started).as_nanos().max(1) as u64
-        } else {
-            0
-        };
-        self.writing_since.store(since, Ordering::Relaxed);
-    }
-
-    /// Returns how long the log writer's current operation has been running.
-    pub fn writing_for(&self, now: Instant) -> Duration {
-        match self.writing_since.load(Ordering::Relaxed) {
-            0 => Duration::ZERO,
-            since => (now - self.started).saturating_sub(Duration::from_nanos(since)),
-        }
     }
 }
 

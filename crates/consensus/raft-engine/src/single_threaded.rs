@@ -98,7 +98,7 @@ impl SingleThreadedEngine {
         }
         self.read_jobs = self.shared.read_jobs.try_take();
         self.write_jobs = self.shared.write_jobs.try_take();
-        self.shared.set_writing(true);
+        self.shared.log_time.start(self.shared.now());
         true
     }
 
@@ -126,6 +126,7 @@ impl SingleThreadedEngine {
             return false;
         }
         self.apply_jobs = self.shared.apply_jobs.try_take();
+        self.shared.apply_time.start(self.shared.now());
         true
     }
 

@@ -80,6 +80,12 @@ bugs! {
     SuspicionWithoutPreVote "Raft thesis 9.6" "a member that suspects its leader raises the term at once";
     PromotedWithoutGrace "leases never end early" "a new leader allows no time for renewals by its predecessor";
     LeaseEndKnownEarly "no renewal after the end" "a revocation is confirmed while an earlier leader may still renew the lease";
+    SlowLeaderStays "a slow leader hands over" "a leader with slow syncs or applies keeps leading";
+    StalledStoreLeads "a slow leader hands over" "a leader whose store has stalled keeps leading";
+    HandoverToSlowMember "no flapping" "a slow leader hands over to a member that is as slow";
+    PriorityOfSlowMember "no flapping" "leadership returns to a slow member because of its priority";
+    PriorityOverridesOperator "no flapping" "a leader that an operator has chosen hands over because of its priority";
+    StalledFollowerServes "clients leave a stalled member" "a follower whose disk has stalled does not report that it lags";
 }
 
 #[cfg(feature = "on")]

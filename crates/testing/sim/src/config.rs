@@ -3,6 +3,7 @@
 //! Every run leaves some faults out, so that those that hide others do not always do so (swarm testing).
 
 use crate::rng::Rng;
+use crate::scenario::Scenario;
 use crate::time::{MILLI, Nanos, SECOND};
 use model::ClusterId;
 
@@ -72,6 +73,10 @@ pub struct SimConfig {
     pub older_members: bool,
     /// All faults hit this member. No request at the others may fail.
     pub faulty_member: Option<u64>,
+    /// Members have different leader priorities.
+    pub priorities: bool,
+    /// Played instead of random faults.
+    pub scenario: Option<Scenario>,
 }
 
 /// Faults that a run may inject.
@@ -109,6 +114,8 @@ pub struct FaultKinds {
     pub suspicion: bool,
     /// Connections lose the messages in flight, and work again at once.
     pub reset: bool,
+    /// Syncs or applies take tenths of a second, or the store stalls.
+    pub crawl: bool,
 }
 
 impl SimConfig {
@@ -187,7 +194,13 @@ impl SimConfig {
             corruption_checks: rng.percent(30),
             older_members: rng.percent(20),
             faulty_member: None,
+            priorities: false,
+            scenario: None,
         };
+        // A stream of its own keeps the other choices of a seed.
+        let mut later = Rng::new(config.faults_for ^ config.fault_interval);
+        config.faults.crawl = !quiet && later.percent(30);
+        config.priorities = later.percent(20);
         config.faults.suspicion = !quiet && rng.percent(40);
         config.faults.reset = !quiet && rng.percent(40);
         match rng.percent(15) {
@@ -224,6 +237,6 @@ impl SimConfig {
             suspicion: true,
             ..FaultKinds::default()
         };
-        self.faulty_member.is_some() && self.faults == suspicion_only
+        self.faulty_member.is_some() && self.faults == suspicion_only && !self.priorities
     }
 }

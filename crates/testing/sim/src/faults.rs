@@ -23,6 +23,7 @@ enum Fault {
     Clock,
     Suspicion,
     Reset,
+    Crawl,
     TakeLead,
 }
 
@@ -53,6 +54,7 @@ impl Simulation {
             (on.clocks, Fault::Clock),
             (on.suspicion, Fault::Suspicion),
             (on.reset, Fault::Reset),
+            (on.crawl, Fault::Crawl),
         ];
         kinds.extend(all.iter().filter(|(on, _)| *on).map(|(_, fault)| *fault));
         if self.net.is_cut() {
@@ -210,6 +212,7 @@ impl Simulation {
                 ));
                 self.net.reset(id, self.now + time);
             }
+            Fault::Crawl => self.crawl(id),
             Fault::TakeLead => {
                 if let Some((leader, node)) = self.leader() {
                     self.record(&format!("m{leader:x} hands leadership to m{id:x}"));
@@ -220,8 +223,26 @@ impl Simulation {
         }
     }
 
+    /// Stalls the store of a member, or changes the speed of its syncs and applies.
+    fn crawl(&mut self, id: u64) {
+        let Some(machine) = self.machines.get_mut(&id) else {
+            return;
+        };
+        let line = if self.rng.percent(40) {
+            let time = duration(&mut self.rng);
+            machine.store_stalled_until = self.now + time;
+            self.totals.pauses += 1;
+            format!("store of m{id:x} stalls for {} ms", time / MILLI)
+        } else {
+            let [sync, apply] = [(); 2].map(|()| *self.rng.pick(&[0, 0, 30, 300]));
+            (machine.sync_delay, machine.apply_delay) = (sync * MILLI, apply * MILLI);
+            format!("syncs of m{id:x} take {sync} ms longer, and applies {apply} ms")
+        };
+        self.record(&line);
+    }
+
     /// Returns the running leader with the highest term.
-    fn leader(&self) -> Option<(u64, node::Handle)> {
+    pub(crate) fn leader(&self) -> Option<(u64, node::Handle)> {
         let nodes = self.machines.values();
         let nodes = nodes.filter_map(|machine| Some((machine.id, &machine.process.as_ref()?.node)));
         let leaders = nodes.filter(|(_, node)| node.is_leader());

@@ -20,6 +20,7 @@ mod oracle;
 mod parallel;
 mod rng;
 mod run;
+mod scenario;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;
 mod simulation;
@@ -34,6 +35,7 @@ pub use crashes::{CrashReport, crash_points};
 pub use oracle::Violation;
 pub use parallel::{run_seeds, threads};
 pub use run::{Failure, Report, run_seed};
+pub use scenario::{Part, Scenario};
 #[cfg(feature = "bugs")]
 pub use seeded_bugs::{BugHuntResult, find_seeded_bug};
 pub use time::{Nanos, SECOND};

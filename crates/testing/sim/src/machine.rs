@@ -50,6 +50,14 @@ pub struct Machine {
     pub stalled_until: Nanos,
     /// Duration of disk writes, in percent of the normal time.
     pub disk_percent: u64,
+    /// Time added to each write of the log.
+    pub sync_delay: Nanos,
+    /// Time added to each turn of the applier.
+    pub apply_delay: Nanos,
+    /// Nothing is applied before this time.
+    pub store_stalled_until: Nanos,
+    /// Leader priority.
+    pub priority: u16,
     /// A fault has corrupted the disk: the member may refuse to start.
     pub corrupted: bool,
     /// Disk faults were injected: the process may stop, or fail to start.
@@ -107,6 +115,10 @@ impl Machine {
             freeze: None,
             stalled_until: 0,
             disk_percent: 100,
+            sync_delay: 0,
+            apply_delay: 0,
+            store_stalled_until: 0,
+            priority: raft_engine::DEFAULT_LEADER_PRIORITY,
             corrupted: false,
             may_fail: false,
             removed: false,
@@ -186,6 +198,7 @@ impl Machine {
             Handle::start_single_threaded(options)
         };
         let (node, parts) = started?;
+        node.raft().set_leader_priority(self.priority);
         if config.corruption_checks {
             let _guard = runtime.enter();
             node.start_corruption_checks(CorruptionChecks {
@@ -204,6 +217,14 @@ impl Machine {
             network_version: None,
         });
         Ok(())
+    }
+
+    /// Sets the leader priority of this process and of later ones.
+    pub fn set_priority(&mut self, priority: u16) {
+        self.priority = priority;
+        if let Some(process) = &self.process {
+            process.node.raft().set_leader_priority(priority);
+        }
     }
 
     /// Returns whether a process is running and not paused.

@@ -3,6 +3,7 @@
 use crate::config::{FaultKinds, SimConfig};
 use crate::parallel::{run_seeds, threads};
 use crate::run::{Failure, run_seed};
+use crate::scenario::{Part, Scenario};
 use crate::time::{MILLI, SECOND};
 use seeded_bugs::SeededBug;
 use std::ops::{ControlFlow, Range};
@@ -26,6 +27,7 @@ pub struct BugHuntResult {
 fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
     let config = SimConfig {
         faulty_member: None,
+        priorities: false,
         ..SimConfig::of(seed)
     };
     let three = config.members.max(3);
@@ -222,6 +224,13 @@ fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
             },
             ..config
         },
+        SeededBug::SlowLeaderStays => Scenario::SlowLeader(Part::Log).config(seed),
+        SeededBug::StalledStoreLeads => Scenario::StalledLeader(Part::Store).config(seed),
+        SeededBug::HandoverToSlowMember => Scenario::AllSlow(Part::Log).config(seed),
+        SeededBug::PriorityOfSlowMember | SeededBug::PriorityOverridesOperator => {
+            Scenario::Priority.config(seed)
+        }
+        SeededBug::StalledFollowerServes => Scenario::StalledFollower(Part::Store).config(seed),
         _ => config,
     }
 }

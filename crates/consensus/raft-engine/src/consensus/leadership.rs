@@ -35,6 +35,7 @@ impl RaftCore {
         if (now.term, now.role) != (before.term, before.role) {
             self.draw_election_timeout();
             self.proposals.drop_term_bound();
+            self.health.role_changed();
         } else {
             self.raw
                 .raft
@@ -121,6 +122,7 @@ impl RaftCore {
             to = format_args!("{to:x}"),
             "leadership transfer starting"
         );
+        self.health.transfer_requested();
         self.raw.transfer_leader(to);
         // Raft itself aborts a transfer after the same time.
         let until = self.now + self.options.election_ticks as u64;
@@ -148,24 +150,7 @@ impl RaftCore {
                 .transfers
                 .push((transfer.number, Err(TransferError::TimedOut)));
         }
-        self.step_down_on_disk_stall();
         self.leave_joint();
-    }
-
-    /// Transfers leadership if this leader's disk has stalled. It could still send heartbeats, and would stay leader
-    /// for ever without applying anything. Its followers have the entries, because a leader sends them before they are
-    /// durable locally.
-    pub(super) fn step_down_on_disk_stall(&mut self) {
-        if !self.disk_stalled || !self.is_leader() || self.raw.raft.lead_transferee.is_some() {
-            return;
-        }
-        if let Some((to, true)) = self.best_successor() {
-            tracing::warn!(
-                to = format_args!("{to:x}"),
-                "WAL disk stalled; transferring leadership"
-            );
-            self.raw.transfer_leader(to);
-        }
     }
 
     /// Leaves a joint configuration. Raft 0.7 proposes this only when the joint entry is applied, and only if this
@@ -201,12 +186,16 @@ impl RaftCore {
         self.raw.raft.become_follower(term, raft::INVALID_ID);
     }
 
-    /// Returns the voter with the longest matching log, preferring active ones, and whether it is active.
+    /// Returns the voter that is most fit to lead, or else the one with the longest matching log, preferring active ones.
+    /// Also returns whether it is active.
     pub(super) fn best_successor(&self) -> Option<(u64, bool)> {
         if !self.is_leader() {
             return None;
         }
         let voters = self.raw.raft.prs().conf().voters();
+        if let Some(fittest) = self.health.successor().filter(|id| voters.contains(*id)) {
+            return Some((fittest, true));
+        }
         let others = self
             .raw
             .raft

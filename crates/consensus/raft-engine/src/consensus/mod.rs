@@ -13,7 +13,7 @@
 //! - Some messages would make raft panic, so they are dropped (`validate`).
 //! - Several writes are in flight at once. Messages that do not depend on them are sent early (`ready`).
 //! - The log is kept as long as followers need it, and no longer (`retention`, `catch_up`).
-//! - A leader that removes itself, or whose disk stalls, transfers leadership (`leadership`).
+//! - A leader that removes itself transfers leadership (`leadership`), and so does a slow one (`health`).
 
 mod acknowledgements;
 mod apply_lag;
@@ -22,14 +22,19 @@ mod catch_up;
 mod conf_history;
 mod event;
 mod forwarding;
+mod handover;
+mod health;
 mod invariants;
+mod lagging;
 mod leadership;
 mod log;
 mod proposals;
 mod reads;
 mod ready;
+mod reports;
 mod retention;
 mod sent;
+mod speed;
 mod start;
 mod suspicion;
 mod validate;
@@ -43,6 +48,7 @@ use raft::{RawNode, SnapshotStatus, StateRole};
 use support::SplitMix64;
 
 pub use event::{AppliedChange, Effects, Event, HardState, ProposalStats, SnapshotInstall, Write};
+pub(crate) use speed::Activity;
 pub use start::{CoreOptions, RecoveredState, bootstrap_entries};
 
 use crate::{
@@ -95,6 +101,7 @@ pub struct RaftCore {
     reads: ReadIndexQueue,
     suspicion: Option<suspicion::Suspicion>,
     apply_lag: apply_lag::ApplyLag,
+    health: health::HealthState,
     transfer: Option<leadership::Transfer>,
     disk_stalled: bool,
     /// Readies that were not reported to raft as durable, oldest first.
@@ -170,10 +177,7 @@ impl RaftCore {
                 self.catch_up.checkpoint_from = None;
                 self.snapshot_retry_tick = self.now + self.options.election_ticks as u64;
             }
-            Event::DiskStalled(stalled) => {
-                self.disk_stalled = stalled;
-                self.step_down_on_disk_stall();
-            }
+            Event::DiskStalled(stalled) => self.disk_stalled = stalled,
         }
         self.update_role();
         if cfg!(debug_assertions) {
@@ -199,6 +203,7 @@ impl RaftCore {
             );
             self.proposals.repeat(std::mem::take(&mut self.sent.lost));
         }
+        self.continue_handover();
         self.flush_proposals(is_abandoned);
         self.flush_reads();
         self.update_role();
@@ -243,6 +248,7 @@ impl RaftCore {
         self.reads.tick(self.now);
         self.update_role();
         self.tick_leadership();
+        self.tick_health();
         if !self.log().backlog().is_empty() {
             self.compact(self.raw.raft.raft_log.applied);
             self.probe_followers_in_backlog();
@@ -298,13 +304,15 @@ impl RaftCore {
             }
             (MessageType::MsgHeartbeat, None) => {
                 let (term, received) = (message.term, self.read_stamp(&message));
+                self.read_leader_report(&message);
                 self.step(message);
                 self.resend_after(term, received.unwrap_or(0));
             }
             (MessageType::MsgHeartbeatResponse, None) => {
                 self.apply_lag.read_report(&message, self.now);
-                self.step(message);
+                self.step_heartbeat_response(message);
             }
+            (MessageType::MsgTimeoutNow, None) => self.step_timeout_now(message),
             (_, None) if self.ignores_candidate(&message) => {}
             (_, files) => {
                 self.effects.rejected_snapshot_files.extend(files);

@@ -289,9 +289,9 @@ impl Proposals {
 impl RaftCore {
     /// Fails the requests that wait for a leader, so that their callers can use another member: all reads, and each own
     /// proposal for which `withdraw` returns true. Such a proposal will never be committed. Does
-    /// nothing if a leader is known.
+    /// nothing if a leader is known, unless this member lags behind it.
     pub fn withdraw_waiting(&mut self, withdraw: &dyn Fn(&Bytes) -> bool) {
-        if self.raw.raft.leader_id == 0 {
+        if self.raw.raft.leader_id == 0 || self.health.is_lagging() {
             self.proposals.withdraw(withdraw);
             self.reads.withdraw();
         }
@@ -435,12 +435,16 @@ impl RaftCore {
     fn room_for_proposals(&self) -> Option<usize> {
         let raft = &self.raw.raft;
         if !self.is_leader() {
-            return (raft.leader_id != 0 && self.may_forward()).then_some(usize::MAX);
+            let is_useless = self.cannot_answer()
+                && self.proposals.forwarded.proposals == 0
+                && !self.proposals.has_change();
+            return (raft.leader_id != 0 && self.may_forward() && !is_useless).then_some(usize::MAX);
         }
         let uncommitted = raft.uncommitted_size();
         let room = (UNCOMMITTED_BYTES_MAX as usize).saturating_sub(uncommitted);
         let fits = uncommitted == 0 || self.proposals.next_bytes() <= room;
-        let accepts = raft.lead_transferee.is_none() && fits && raft.promotable();
+        let accepts =
+            raft.lead_transferee.is_none() && !self.health.is_draining() && fits && raft.promotable();
         (accepts && !self.is_full() && !self.waits_for_own_disk() && !self.waits_for_appliers())
             .then_some(room)
     }

@@ -133,6 +133,7 @@ impl RaftCore {
         for mut message in messages {
             self.forwarding.stamp(&mut message);
             self.report_apply_lag(&mut message);
+            self.add_report(&mut message);
             let depends_on_log = match message.get_msg_type() {
                 MessageType::MsgHeartbeatResponse
                 | MessageType::MsgReadIndex

@@ -144,6 +144,7 @@ impl RaftCore {
             forwarding: Default::default(),
             suspicion: None,
             apply_lag: Default::default(),
+            health: Default::default(),
             transfer: None,
             disk_stalled: false,
             in_flight: VecDeque::new(),

@@ -26,6 +26,11 @@ impl Simulation {
                 machine.freeze = None;
                 machine.stalled_until = 0;
                 machine.disk_percent = 100;
+                (
+                    machine.sync_delay,
+                    machine.apply_delay,
+                    machine.store_stalled_until,
+                ) = (0, 0, 0);
                 machine.disk.set_faults(|faults| {
                     faults.full = false;
                     faults.fail_next = false;
@@ -51,7 +56,10 @@ impl Simulation {
     pub fn run(&mut self) -> Result<(), Violation> {
         let config = self.config.clone();
         self.record(&format!("{config:?}"));
-        self.run_until(config.faults_for)?;
+        match config.scenario {
+            Some(scenario) => self.play(scenario)?,
+            None => self.run_until(config.faults_for)?,
+        }
         self.heal();
         let mut liveness = match &self.clients {
             Some(clients) => clients.check_liveness(self.rng.fork(3)),

@@ -14,13 +14,16 @@ impl Simulation {
         let clock = Arc::new(SkewedClock::new(self.now, self.rng.fork(id)));
         let dir = self.dir.path().join(format!("m{id:x}"));
         let _ = std::fs::create_dir_all(&dir);
-        let machine = Machine {
+        let mut machine = Machine {
             id,
             bootstrap,
             dir,
             clock,
             ..Machine::blank()
         };
+        if self.config.priorities {
+            machine.set_priority([100, 200, 0][id as usize % 3]);
+        }
         if let Some(recorder) = &self.recorder {
             recorder.watch(&machine);
         }
@@ -84,6 +87,7 @@ impl Simulation {
         machine.paused_until = 0;
         machine.freeze = None;
         machine.stalled_until = 0;
+        machine.store_stalled_until = 0;
         machine.disk = match power {
             true => machine.disk.after_power_failure(&mut self.rng),
             false => machine.disk.after_kill(),
@@ -163,7 +167,8 @@ impl Simulation {
         let leads = process.node.is_leader();
         let (incarnation, term) = (machine.incarnation, process.node.term());
         let slow = machine.disk_percent;
-        let stalled = machine.stalled_until.saturating_sub(now);
+        let stalled = machine.stalled_until.saturating_sub(now) + machine.sync_delay;
+        let apply_delay = machine.apply_delay;
         if result.frozen {
             let time = machine.freeze.take().unwrap_or_default();
             machine.paused_until = now + time;
@@ -198,7 +203,7 @@ impl Simulation {
                 0 => self.rng.within(MILLI, 60 * MILLI),
                 _ => self.rng.within(10 * MICRO, 400 * MICRO),
             };
-            self.schedule(now + time, Event::Applied(id, incarnation));
+            self.schedule(now + time + apply_delay, Event::Applied(id, incarnation));
         }
         self.wake(id, now + TURN_INTERVAL);
     }
@@ -283,8 +288,8 @@ impl Simulation {
         else {
             return;
         };
-        if machine.paused_until > now {
-            let until = machine.paused_until;
+        let until = machine.paused_until.max(machine.store_stalled_until);
+        if until > now {
             self.schedule(until, Event::Applied(id, incarnation));
             return;
         }

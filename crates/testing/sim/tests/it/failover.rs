@@ -10,6 +10,7 @@ fn run(seeds: std::ops::Range<u64>, faults: FaultKinds) -> Totals {
             faults,
             fault_interval: SECOND / 2,
             faults_for: 20 * SECOND,
+            priorities: false,
             ..SimConfig::of(seed)
         };
         match run_seed(seed, Some(config.with_one_faulty_member()), false) {
@@ -32,6 +33,17 @@ fn healthy_members_serve_all_requests() {
     };
     let totals = run(0..10, faults);
     assert!(totals.kills > 10 && totals.leaders > 30, "{totals:?}");
+}
+
+#[test]
+fn healthy_members_serve_all_requests_beside_slow_and_stalled_disks() {
+    let faults = FaultKinds {
+        stall: true,
+        crawl: true,
+        ..FaultKinds::default()
+    };
+    let totals = run(0..8, faults);
+    assert!(totals.pauses > 30 && totals.leaders > 16, "{totals:?}");
 }
 
 #[test]

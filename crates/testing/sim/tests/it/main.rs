@@ -6,3 +6,4 @@ mod leases;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;
 mod seeds;
+mod slow_disks;

@@ -1,0 +1,97 @@
+//! Decides when a follower is so far behind that its clients are better served by another member. Has no clock.
+//!
+//! The limit is high, because a client with only one endpoint loses all service. For the same reason, a member does not
+//! count as lagging if the leader is as slow.
+
+use super::handover::Time;
+
+/// What a follower knows about the other members.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Others {
+    /// The leader commits and applies in time.
+    Serve,
+    /// The leader does not report how it does.
+    Unknown,
+    /// The leader is slow itself, or there is none.
+    DoNotServe,
+}
+
+#[derive(Default)]
+pub(super) struct LagDetector {
+    pub is_lagging: bool,
+    /// For how long the others have served, or may have.
+    others_serve_ms: u64,
+    /// For how long there has been no reason to send clients away.
+    recovered_ms: u64,
+}
+
+impl LagDetector {
+    /// Call once per tick, with the age of the oldest entry that waits for the log or the state machine.
+    pub fn tick(&mut self, time: Time, delay_ms: u64, others: Others) {
+        let count = |holds: bool, so_far: u64| if holds { so_far + time.tick_ms } else { 0 };
+        let timeout = time.election_ms;
+        self.others_serve_ms = count(others != Others::DoNotServe, self.others_serve_ms);
+        self.recovered_ms = count(
+            delay_ms < timeout / 2 || others == Others::DoNotServe,
+            self.recovered_ms,
+        );
+        let limit_ms = if others == Others::Serve {
+            2 * timeout
+        } else {
+            5 * timeout
+        };
+        if delay_ms >= limit_ms && self.others_serve_ms >= timeout {
+            self.is_lagging = true;
+        } else if self.recovered_ms >= timeout {
+            self.is_lagging = false;
+        }
+    }
+
+    /// Begins to lag at once: this member has handed over because of a stall.
+    pub fn stalled(&mut self) {
+        self.is_lagging = true;
+        self.recovered_ms = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lags_after(detector: &mut LagDetector, ticks: u64, delay_ms: u64, others: Others) -> bool {
+        let time = Time {
+            now_ms: 0,
+            tick_ms: 100,
+            election_ms: 1000,
+        };
+        (0..ticks).for_each(|_| detector.tick(time, delay_ms, others));
+        detector.is_lagging
+    }
+
+    #[test]
+    fn lag_begins_late_and_ends_after_a_steady_recovery() {
+        let detector = &mut LagDetector::default();
+        assert!(!lags_after(detector, 99, 1900, Others::Serve));
+        assert!(lags_after(detector, 1, 2000, Others::Serve));
+        assert!(lags_after(detector, 99, 600, Others::Serve));
+        assert!(lags_after(detector, 9, 0, Others::Serve));
+        assert!(!lags_after(detector, 1, 0, Others::Serve));
+    }
+
+    /// Catches: a large request that takes seconds on all members sends the clients of the last one away.
+    #[test]
+    fn member_that_is_as_slow_as_the_leader_does_not_lag() {
+        let detector = &mut LagDetector::default();
+        assert!(!lags_after(detector, 99, 9000, Others::DoNotServe));
+        assert!(!lags_after(detector, 9, 9000, Others::Serve));
+        assert!(lags_after(detector, 1, 9000, Others::Serve));
+        assert!(!lags_after(detector, 10, 9000, Others::DoNotServe));
+    }
+
+    #[test]
+    fn limit_is_higher_with_a_leader_that_reports_nothing() {
+        let detector = &mut LagDetector::default();
+        assert!(!lags_after(detector, 99, 4900, Others::Unknown));
+        assert!(lags_after(detector, 1, 5000, Others::Unknown));
+    }
+}

@@ -1,0 +1,199 @@
+//! Scenarios with slow disks and priorities, in which it is known who must lead.
+//!
+//! A scenario replaces the random faults of a run. Clients and all other checks stay, and no request may fail at a member
+//! whose disks have not stalled.
+
+use crate::config::{FaultKinds, SimConfig};
+use crate::machine::Machine;
+use crate::oracle::Violation;
+use crate::simulation::Simulation;
+use crate::time::{MILLI, Nanos, SECOND};
+
+/// Time within which a slow leader must have handed over.
+const HANDOVER_TIME: Nanos = 5 * SECOND;
+
+/// Time for which leadership must then stay where it is.
+const QUIET_TIME: Nanos = 8 * SECOND;
+
+/// Longer than any scenario.
+const FOR_EVER: Nanos = 3600 * SECOND;
+
+/// The part of a member that is slow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// The disk of the log.
+    Log,
+    /// The state machine with its store.
+    Store,
+}
+
+/// A sequence of faults with its expected outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scenario {
+    /// The leader becomes slow, and hands over once.
+    SlowLeader(Part),
+    /// The leader stalls, hands over once, and lags until it has recovered.
+    StalledLeader(Part),
+    /// A follower stalls, and lags until it has recovered.
+    StalledFollower(Part),
+    /// All members become equally slow, and nothing changes.
+    AllSlow(Part),
+    /// Leadership goes to the highest priority, except while that member is slow or an operator has chosen another one.
+    Priority,
+}
+
+impl Scenario {
+    /// Returns the configuration in which a seed plays this scenario.
+    pub fn config(self, seed: u64) -> SimConfig {
+        let config = SimConfig::of(seed).with_one_faulty_member();
+        SimConfig {
+            scenario: Some(self),
+            heartbeat: 100 * MILLI,
+            election: SECOND,
+            faults: FaultKinds::default(),
+            think_time: config.think_time.max(20 * MILLI),
+            // Refused writes would leave the disks idle.
+            users: false,
+            alarms: false,
+            priorities: false,
+            ..config
+        }
+    }
+}
+
+impl Machine {
+    fn slow_down(&mut self, part: Part, by: Nanos) {
+        match part {
+            Part::Log => self.sync_delay = by,
+            Part::Store => self.apply_delay = by,
+        }
+    }
+}
+
+impl Simulation {
+    pub(crate) fn play(&mut self, scenario: Scenario) -> Result<(), Violation> {
+        self.expect_failures_at(0);
+        self.run_until(3 * SECOND)?;
+        let (leader, term) = self.current_leader()?;
+        let follower = leader % self.config.members + 1;
+        let delay = self.rng.within(250 * MILLI, 600 * MILLI);
+        match scenario {
+            Scenario::SlowLeader(part) => {
+                self.change(leader, |machine| machine.slow_down(part, delay));
+                self.expect_handover(|next| next != leader)?;
+                self.expect_lagging(None)
+            }
+            Scenario::StalledLeader(part) => {
+                self.stall(leader, part);
+                self.expect_handover(|next| next != leader)?;
+                self.recover_from_lag(leader)
+            }
+            Scenario::StalledFollower(part) => {
+                self.stall(follower, part);
+                self.expect_leader(leader, term, QUIET_TIME)?;
+                self.recover_from_lag(follower)
+            }
+            Scenario::AllSlow(part) => {
+                for id in 1..=self.config.members {
+                    self.change(id, |machine| machine.slow_down(part, delay));
+                }
+                self.expect_leader(leader, term, 2 * QUIET_TIME)?;
+                self.expect_lagging(None)
+            }
+            Scenario::Priority => self.play_priority(leader, follower, delay),
+        }
+    }
+
+    fn play_priority(&mut self, first: u64, preferred: u64, delay: Nanos) -> Result<(), Violation> {
+        self.change(preferred, |machine| machine.set_priority(200));
+        self.expect_handover(|next| next == preferred)?;
+
+        self.record("an operator moves the leader");
+        self.node(preferred)?
+            .raft()
+            .transfer_leader(first, Box::new(drop));
+        self.expect_handover(|next| next == first)?;
+
+        self.expect_failures_at(preferred);
+        self.crash(preferred, false);
+        self.schedule(self.now, crate::simulation::Event::Start(preferred));
+        self.expect_handover(|next| next == preferred)?;
+
+        self.change(preferred, |machine| machine.slow_down(Part::Log, delay));
+        self.expect_handover(|next| next != preferred)
+    }
+
+    fn node(&self, id: u64) -> Result<node::Handle, Violation> {
+        let process = self
+            .machines
+            .get(&id)
+            .and_then(|machine| machine.process.as_ref());
+        process
+            .map(|process| process.node.clone())
+            .ok_or_else(|| format!("m{id:x} does not run"))
+    }
+
+    fn current_leader(&self) -> Result<(u64, u64), Violation> {
+        let leader = self.leader().map(|(id, node)| (id, node.term().0));
+        leader.ok_or_else(|| format!("no member leads\n{}", self.states()))
+    }
+
+    fn change(&mut self, id: u64, change: impl FnOnce(&mut Machine)) {
+        self.record(&format!("the scenario changes m{id:x}"));
+        self.machines.get_mut(&id).map(change);
+    }
+
+    /// Sets the only member at which requests may fail; 0 for none.
+    fn expect_failures_at(&mut self, id: u64) {
+        self.shared.lock().faulty_member = Some(id);
+    }
+
+    fn stall(&mut self, id: u64, part: Part) {
+        self.expect_failures_at(id);
+        let until = self.now + FOR_EVER;
+        self.change(id, |machine| match part {
+            Part::Log => machine.stalled_until = until,
+            Part::Store => machine.store_stalled_until = until,
+        });
+    }
+
+    /// Checks that one election brings an expected leader in time, and that it stays.
+    fn expect_handover(&mut self, is_expected: impl Fn(u64) -> bool) -> Result<(), Violation> {
+        let (before, term) = self.current_leader()?;
+        self.run_until(self.now + HANDOVER_TIME)?;
+        let (leader, _) = self.current_leader()?;
+        if !is_expected(leader) {
+            return Err(format!(
+                "m{leader:x} leads five seconds after a change under m{before:x}"
+            ));
+        }
+        self.expect_leader(leader, term + 1, QUIET_TIME)
+    }
+
+    fn expect_leader(&mut self, id: u64, term: u64, time: Nanos) -> Result<(), Violation> {
+        self.run_until(self.now + time)?;
+        match self.current_leader()? {
+            found if found == (id, term) => Ok(()),
+            (other, later) => Err(format!(
+                "m{other:x} leads in term {later}, expected m{id:x} in term {term}"
+            )),
+        }
+    }
+
+    fn expect_lagging(&self, lagging: Option<u64>) -> Result<(), Violation> {
+        for id in 1..=self.config.members {
+            let health = self.node(id)?.raft().health();
+            if health.is_lagging != (lagging == Some(id)) {
+                return Err(format!("m{id:x} has {health:?}, but {lagging:?} should lag"));
+            }
+        }
+        Ok(())
+    }
+
+    fn recover_from_lag(&mut self, id: u64) -> Result<(), Violation> {
+        self.expect_lagging(Some(id))?;
+        self.heal();
+        self.run_until(self.now + 3 * SECOND)?;
+        self.expect_lagging(None)
+    }
+}

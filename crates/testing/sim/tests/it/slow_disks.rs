@@ -1,0 +1,41 @@
+//! Slow and stalled disks, and priorities. `SCENARIO_SEEDS=N` plays each scenario with more seeds.
+
+use sim::{Part, Scenario, run_seed};
+
+fn play(scenario: Scenario) {
+    let seeds = std::env::var("SCENARIO_SEEDS").map_or(2, |seeds| seeds.parse().expect("a number"));
+    for seed in 0..seeds {
+        if let Err(failure) = run_seed(seed, Some(scenario.config(seed)), false) {
+            panic!("{failure}\n{scenario:?}");
+        }
+    }
+}
+
+#[test]
+fn slow_leader_hands_over_once_and_fails_no_request() {
+    play(Scenario::SlowLeader(Part::Log));
+    play(Scenario::SlowLeader(Part::Store));
+}
+
+#[test]
+fn stalled_leader_hands_over_once_and_lags_until_it_recovers() {
+    play(Scenario::StalledLeader(Part::Log));
+    play(Scenario::StalledLeader(Part::Store));
+}
+
+#[test]
+fn stalled_follower_lags_alone() {
+    play(Scenario::StalledFollower(Part::Log));
+    play(Scenario::StalledFollower(Part::Store));
+}
+
+#[test]
+fn equally_slow_members_keep_their_leader() {
+    play(Scenario::AllSlow(Part::Log));
+    play(Scenario::AllSlow(Part::Store));
+}
+
+#[test]
+fn priority_yields_to_slow_disks_and_to_the_operator() {
+    play(Scenario::Priority);
+}
