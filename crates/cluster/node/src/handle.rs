@@ -144,9 +144,9 @@ impl Handle {
         self.node.leader()
     }
 
-    /// Fails the requests of clients that wait for a leader, if there is none, with `no leader`. A write that fails in this
-    /// way has not been proposed. Requests from threads without a [completion queue](Self::run_completion_queue) keep
-    /// waiting.
+    /// Fails the requests of clients that wait for a leader, if there is none or this member lags, with `no leader`. A write
+    /// that fails in this way has not been proposed. Requests from threads without a
+    /// [completion queue](Self::run_completion_queue) keep waiting.
     pub fn withdraw_waiting(&self) {
         self.node.engine.withdraw_waiting();
     }
@@ -154,6 +154,11 @@ impl Handle {
     /// Subscribes to changes of the leader, for streams that must end when there is none.
     pub fn leader_watch(&self) -> watch::Receiver<Option<MemberId>> {
         self.node.leadership.watch()
+    }
+
+    /// Subscribes to whether this member is so far behind the leader that its clients should use another one.
+    pub fn lag_watch(&self) -> watch::Receiver<bool> {
+        self.node.leadership.lagging.subscribe()
     }
 
     /// Returns whether this member is leader.

@@ -1,6 +1,7 @@
 //! Metrics of the node, with etcd's names. Label values are resolved once, at registration.
 
 mod collector;
+mod health;
 mod registrar;
 mod unused;
 
@@ -53,6 +54,7 @@ pub(crate) struct Metrics {
     pub reads_failed: IntCounter,
     pub slow_reads: IntCounter,
     pub heartbeats_failed: IntCounter,
+    pub health: health::HealthMetrics,
     pub installing_snapshot: IntGauge,
     pub promoted: IntCounter,
     promotes_failed: IntCounterVec,
@@ -139,6 +141,7 @@ impl Metrics {
                 "etcd_server_slow_read_indexes_total",
                 "Linearizable reads that waited unusually long.",
             )?,
+            health: health::HealthMetrics::register(&registrar)?,
             heartbeats_failed: registrar.counter(
                 "etcd_server_heartbeat_send_failures_total",
                 "Heartbeats that could not be sent in time.",

@@ -124,8 +124,8 @@ impl NodeInner {
         self.finish(result);
     }
 
-    /// Transfers leadership to the voter that has been connected longest, so that the cluster need not wait for an
-    /// election timeout. Best effort: shutdown continues if it fails.
+    /// Transfers leadership to the fittest voter, or else the one connected longest, so that the cluster need not wait for
+    /// an election timeout. Best effort: shutdown continues if it fails.
     async fn transfer_leadership(&self) {
         if !self.leads() {
             return;
@@ -136,7 +136,9 @@ impl NodeInner {
             .filter(|voter| voter.id != self.member)
             .filter_map(|voter| Some((self.options.peers.connected_for(voter.id)?, voter.id)))
             .max();
-        let Some((_, transferee)) = transferee else {
+        let fittest = self.engine.health().successor.map(MemberId);
+        let fittest = fittest.filter(|id| self.options.peers.connected_for(*id).is_some());
+        let Some(transferee) = fittest.or(transferee.map(|(_, id)| id)) else {
             return;
         };
         let (sender, receiver) = oneshot::channel();
