@@ -29,6 +29,13 @@ impl RaftObserver {
     }
 }
 
+fn to_rejection(reason: UnknownOutcome) -> Rejection {
+    match reason {
+        UnknownOutcome::LeaderChange => Rejection::TimeoutLeaderFailure,
+        _ => Rejection::Timeout,
+    }
+}
+
 impl Observer for RaftObserver {
     fn leader_changed(&self, change: &LeaderChange) {
         self.with(|node| {
@@ -54,12 +61,17 @@ impl Observer for RaftObserver {
     }
 
     fn outcome_unknown(&self, proposal: &Bytes, reason: UnknownOutcome) {
-        let rejection = match reason {
-            UnknownOutcome::LeaderChange => Rejection::TimeoutLeaderFailure,
-            _ => Rejection::Timeout,
-        };
         self.with(|node| {
-            if node.requests.fail(proposal, rejection) {
+            if node.requests.fail(proposal, to_rejection(reason)) {
+                node.metrics.proposals_failed.inc();
+            }
+        });
+    }
+
+    fn change_outcome_unknown(&self, id: u64, reason: UnknownOutcome) {
+        self.with(|node| {
+            if let Some(request) = node.requests.take(id) {
+                request.waiter.send(Err(to_rejection(reason)));
                 node.metrics.proposals_failed.inc();
             }
         });

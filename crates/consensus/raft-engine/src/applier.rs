@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use seeded_bugs::SeededBug;
 use wal::Entry;
 
 use crate::consensus::{AppliedChange, Event, SnapshotInstall};
@@ -12,8 +13,8 @@ use crate::directory;
 use crate::shared::Shared;
 use crate::waiter::ReadWaiter;
 use crate::{
-    AppliedPosition, Checkpoint, CommittedEntry, ConfChange, ConfChangeResult, Configuration, Fault,
-    MachineError, StateMachine,
+    AppliedPosition, Checkpoint, CommittedEntry, ConfChange, ConfChangeResult, Configuration, EntryRange,
+    Fault, MachineError, StateMachine,
 };
 
 /// Limits of one group, which the state machine writes as one batch.
@@ -34,6 +35,8 @@ const REPLAY_BYTES_MAX: u64 = 256 << 20;
 pub(crate) enum Job {
     /// Committed entries, in log order.
     Entries(Vec<Entry>),
+    /// More of the log is durable, so held writes can be released.
+    LogDurable,
     /// A snapshot that replaces the state.
     Install(SnapshotInstall),
     /// Reads to complete once this index is applied.
@@ -64,6 +67,10 @@ pub(crate) struct Applier {
     /// Value of `applied_bytes` at about that index.
     reported_bytes: u64,
     read_waiters: BTreeMap<u64, Vec<ReadWaiter>>,
+    /// End of the last group whose writes the state machine holds.
+    held: Option<u64>,
+    /// A checkpoint is due as soon as no writes are held.
+    wants_checkpoint: bool,
     last_token: u64,
     group_entries_max: usize,
 }
@@ -89,6 +96,8 @@ impl Applier {
             reported_durable: durable,
             reported_bytes: 0,
             read_waiters: BTreeMap::new(),
+            held: None,
+            wants_checkpoint: false,
             last_token: 0,
             group_entries_max: GROUP_ENTRIES_MAX,
         }
@@ -104,6 +113,10 @@ impl Applier {
             self.shared.apply_time.start(self.shared.now());
             self.turn(jobs)?;
         }
+        // An orderly stop leaves everything that was applied in the store.
+        if self.held.is_some() && self.shared.log_closed.take().is_some() && !self.shared.has_failed() {
+            self.release_writes(self.applied)?;
+        }
         Ok(())
     }
 
@@ -114,6 +127,7 @@ impl Applier {
             match job {
                 Job::Entries(more) if entries.is_empty() => entries = more,
                 Job::Entries(more) => entries.extend(more),
+                Job::LogDurable => {}
                 job => {
                     self.apply(std::mem::take(&mut entries))?;
                     let is_long = !matches!(job, Job::Reads(..));
@@ -126,7 +140,26 @@ impl Applier {
             }
         }
         self.apply(entries)?;
+        self.release_writes(self.shared.log_durable.load(Ordering::Acquire))?;
+        self.checkpoint_if_due()?;
         self.shared.apply_time.stop();
+        Ok(())
+    }
+
+    fn release_writes(&mut self, durable: u64) -> Result<(), Fault> {
+        if self.held.is_some() {
+            self.machine.release_writes(durable).map_err(Fault::Machine)?;
+            self.held.take_if(|held| *held <= durable);
+        }
+        Ok(())
+    }
+
+    /// The core hands out no entry ahead of the log while it waits for a checkpoint, so this happens after the next syncs.
+    fn checkpoint_if_due(&mut self) -> Result<(), Fault> {
+        if self.wants_checkpoint && (self.held.is_none() || SeededBug::CheckpointWithoutHeldWrites.is_on()) {
+            self.wants_checkpoint = false;
+            self.checkpoint()?;
+        }
         Ok(())
     }
 
@@ -208,6 +241,15 @@ impl Applier {
         };
         let began = self.shared.now();
         failpoint::point!("applyBeforeGroup");
+        let durable = self.shared.log_durable.load(Ordering::Acquire);
+        self.release_writes(durable)?;
+        if index > durable {
+            self.held = Some(index);
+            self.machine.hold_writes(EntryRange {
+                first: self.applied + 1,
+                last: index,
+            });
+        }
         let result = self.machine.apply(group).map_err(Fault::Machine)?;
         if self.shared.has_failed() {
             return Ok(());
@@ -285,13 +327,16 @@ impl Applier {
 
     fn run_job(&mut self, job: Job) -> Result<(), Fault> {
         match job {
-            Job::Entries(_) => {}
+            Job::Entries(_) | Job::LogDurable => {}
             Job::Install(install) => self.install(install)?,
             Job::Reads(index, waiters) => {
                 self.read_waiters.entry(index).or_default().extend(waiters);
                 self.complete_reads();
             }
-            Job::Checkpoint => self.checkpoint()?,
+            Job::Checkpoint => {
+                self.wants_checkpoint = true;
+                self.checkpoint_if_due()?;
+            }
             Job::Discard(files) => directory::discard(&files),
             Job::DropCheckpoint(checkpoint) => drop(checkpoint),
         }
@@ -301,6 +346,7 @@ impl Applier {
     fn install(&mut self, SnapshotInstall { applied, .. }: SnapshotInstall) -> Result<(), Fault> {
         let AppliedPosition { index, term, .. } = applied;
         tracing::info!(index, term, "applying snapshot");
+        self.release_writes(index)?;
         self.shared.options.observer.installing_snapshot(true);
         let files = crate::log_writer::snapshot_install_dir(&self.shared.options.snapshot_dir, index, term);
         failpoint::point!("applyBeforeInstall");

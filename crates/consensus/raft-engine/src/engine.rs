@@ -58,6 +58,7 @@ impl Engine {
             shared.write_jobs.close_and_drain();
             shared.apply_jobs.close_and_drain();
             shared.read_jobs.close_and_drain();
+            shared.log_closed.close();
             handle.stop();
             return Err(Error::Thread(error));
         }
@@ -106,8 +107,11 @@ pub(crate) fn assemble(start: EngineParts) -> Result<Parts, Error> {
         log_retain_bytes: options.log_retain_bytes,
         seed: options.seed,
     };
-    let core = RaftCore::new(core_options, recovered_state)
+    let mut core = RaftCore::new(core_options, recovered_state)
         .map_err(|violation| Error::Contradiction(violation.0))?;
+    if machine.can_hold_writes() {
+        core.allow_applying_ahead();
+    }
 
     let shared = Arc::new(Shared::new(options, core.status()));
     let pending_checkpoint = Arc::new(PendingCheckpoint::default());

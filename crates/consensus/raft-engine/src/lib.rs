@@ -72,8 +72,10 @@
 //! # Order of durability
 //!
 //! - **An entry**: sent to followers and queued for the log at once. Acknowledged to the leader, or counted by the
-//!   leader, after the log's sync. Applied after that. A vote is sent after its sync.
-//! - **The state**: at any time after the entries in it. The log is released only up to [`StateMachine::durable`]; a
+//!   leader, after the log's sync. Applied once a quorum has it. A vote is sent after its sync.
+//! - **The state**: at any time after the entries in it are durable here. The state machine
+//!   [holds](StateMachine::hold_writes) the writes of entries that are applied earlier.
+//!   The log is released only up to [`StateMachine::durable`]; a
 //!   restart replays from there. If the state is beyond the end of the log, the log was lost, and the engine refuses to
 //!   start.
 //! - **A snapshot from the leader**: its files are synced in the directory that received them, then moved to

@@ -37,6 +37,7 @@ pub(crate) fn run(shared: &Arc<Shared>, mut wal: Wal) -> Result<(), Fault> {
         shared.log_time.start(shared.now());
         turn(shared, &mut wal, jobs)?;
     }
+    shared.log_closed.push(());
     Ok(())
 }
 

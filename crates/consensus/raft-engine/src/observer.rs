@@ -22,6 +22,8 @@ pub trait Observer: Send + Sync + 'static {
     }
     /// A proposal of this member may or may not be committed, and is not repeated. It may also have been applied already.
     fn outcome_unknown(&self, _proposal: &Bytes, _reason: UnknownOutcome) {}
+    /// The same for the configuration change with this ID. Those are never repeated.
+    fn change_outcome_unknown(&self, _id: u64, _reason: UnknownOutcome) {}
     /// Number of queued proposals.
     fn proposals_waiting(&self, _count: usize) {}
     /// The commit index increased.

@@ -35,6 +35,8 @@ pub(crate) struct RaftLoop {
     deferred_write: Option<Write>,
     /// Index up to which the log writer was told to release the log.
     released: u64,
+    /// Last entry passed to the applier.
+    handed_out: u64,
     disk_stalled: bool,
     store_stalled: bool,
     next_tick: Instant,
@@ -96,6 +98,7 @@ impl RaftLoop {
             transfer_waiters: HashMap::new(),
             last_id: 0,
             deferred_write: None,
+            handed_out: 0,
             disk_stalled: false,
             store_stalled: false,
         }
@@ -173,6 +176,9 @@ impl RaftLoop {
             .store(self.core.apply_delay(), Ordering::Relaxed);
         for (proposal, reason) in self.core.take_unknown_outcomes() {
             options.observer.outcome_unknown(&proposal, reason);
+        }
+        for (id, reason) in self.core.take_unknown_changes() {
+            options.observer.change_outcome_unknown(id, reason);
         }
         Ok(())
     }
@@ -328,10 +334,20 @@ impl RaftLoop {
             }
             self.execute(effects)?;
         }
+        self.publish_log_durable();
         if let Some(range) = self.core.next_backlog_read() {
             self.shared.read_jobs.push(range);
         }
         Ok(())
+    }
+
+    /// Tells the applier how far the state may become durable, and wakes it if it holds writes.
+    fn publish_log_durable(&self) {
+        let durable = self.core.log_durable();
+        let before = self.shared.log_durable.swap(durable, Ordering::AcqRel);
+        if before < durable.min(self.handed_out) {
+            self.shared.apply_jobs.push(applier::Job::LogDurable);
+        }
     }
 
     fn execute(&mut self, effects: Effects) -> Result<(), Fault> {
@@ -379,6 +395,7 @@ impl RaftLoop {
                 .and_then(|install| self.snapshot_dirs.remove(&install.files));
             shared.write_jobs.push(log_writer::Job::Write(write, files));
         }
+        self.publish_log_durable();
         if let Some(install) = effects.install {
             shared.apply_jobs.push(applier::Job::Install(install));
         }
@@ -387,7 +404,8 @@ impl RaftLoop {
             observer.committed(committed);
         }
         failpoint::point!("raftBeforeCommitted");
-        if !effects.committed.is_empty() {
+        if let Some(last) = effects.committed.last() {
+            self.handed_out = last.index;
             shared.apply_jobs.push(applier::Job::Entries(effects.committed));
         }
 

@@ -23,6 +23,10 @@ pub(crate) struct Shared {
     pub apply_jobs: Queue<applier::Job>,
     /// Entries to read from the log on disk.
     pub read_jobs: Queue<std::ops::Range<u64>>,
+    /// Gets an item when the log writer has finished all its jobs.
+    pub log_closed: Queue<()>,
+    /// Index up to which the state may become durable.
+    pub log_durable: AtomicU64,
     pub term: AtomicU64,
     pub leader: AtomicU64,
     pub committed: AtomicU64,
@@ -54,6 +58,8 @@ impl Shared {
             write_jobs: Queue::default(),
             apply_jobs: Queue::default(),
             read_jobs: Queue::default(),
+            log_closed: Queue::default(),
+            log_durable: AtomicU64::new(status.applied),
             term: AtomicU64::new(status.term),
             leader: AtomicU64::new(0),
             committed: AtomicU64::new(status.committed),
@@ -118,6 +124,7 @@ impl Shared {
         self.write_jobs.close_and_drain();
         self.apply_jobs.close_and_drain();
         self.read_jobs.close_and_drain();
+        self.log_closed.close_and_drain();
         (self.options.on_fault)(fault);
     }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use crate::{ConfChange, Configuration, MachineError};
+use crate::{ConfChange, Configuration, EntryRange, MachineError};
 
 /// The replicated state. The apply thread calls all methods, one at a time, in log order. Only
 /// [`Engine::start`](crate::Engine::start) calls some of them before that thread runs.
@@ -31,6 +31,21 @@ pub trait StateMachine: Send + 'static {
     /// Asks the machine to make the applied state durable soon, without waiting for it. Called when the log that must
     /// be kept for replay exceeds its limit.
     fn request_flush(&mut self) {}
+
+    /// Returns whether the machine implements [`hold_writes`](Self::hold_writes). It then gets committed entries without
+    /// waiting for this member's disk.
+    fn can_hold_writes(&self) -> bool {
+        false
+    }
+
+    /// Announces that the next group is not durable in this member's log. Readers must see it, but neither it nor a later
+    /// write may reach the disk before it is released: a state that is ahead of its log cannot restart.
+    fn hold_writes(&mut self, _group: EntryRange) {}
+
+    /// Releases the groups that end at index `durable` or before. All are released before a checkpoint or an installation.
+    fn release_writes(&mut self, _durable: u64) -> Result<(), MachineError> {
+        Ok(())
+    }
 
     /// Writes a copy of the state exactly as of [`applied`](Self::applied) into `dir`, which does not exist yet, though
     /// its parent does. Runs between two groups, so it must be cheap (hard links).

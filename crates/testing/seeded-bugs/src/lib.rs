@@ -86,6 +86,11 @@ bugs! {
     PriorityOfSlowMember "no flapping" "leadership returns to a slow member because of its priority";
     PriorityOverridesOperator "no flapping" "a leader that an operator has chosen hands over because of its priority";
     StalledFollowerServes "clients leave a stalled member" "a follower whose disk has stalled does not report that it lags";
+    LeaderWaitsForOwnDisk "a quorum is enough" "a leader answers only after its own sync";
+    AppliedBeforeCommit "Raft 5.3" "a leader applies entries that no quorum has";
+    StoreAheadOfLog "a member must restart" "the store gets the writes of entries that the own log does not have";
+    CheckpointWithoutHeldWrites "a snapshot is complete" "a checkpoint is created while writes wait for the log";
+    LostChangeWaits "no wait for a timeout" "a membership change that is lost with its leader is not reported";
 }
 
 #[cfg(feature = "on")]

@@ -286,6 +286,12 @@ impl Process {
         }
     }
 
+    /// Starts a task, and runs it until it waits.
+    pub fn run_now(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.runtime.spawn(task);
+        self.runtime.block_on(tokio::task::yield_now());
+    }
+
     /// Completes the log write in progress.
     pub fn finish_write(&mut self, now: Nanos, clock: &SkewedClock) {
         clock.set(now);

@@ -8,12 +8,13 @@ use crate::machine::Machine;
 use crate::oracle::Violation;
 use crate::simulation::Simulation;
 use crate::time::{MILLI, Nanos, SECOND};
+use model::{MemberId, Rejection};
 
 /// Time within which a slow leader must have handed over.
 const HANDOVER_TIME: Nanos = 5 * SECOND;
 
 /// Time for which leadership must then stay where it is.
-const QUIET_TIME: Nanos = 8 * SECOND;
+const QUIET_TIME: Nanos = 6 * SECOND;
 
 /// Longer than any scenario.
 const FOR_EVER: Nanos = 3600 * SECOND;
@@ -40,6 +41,12 @@ pub enum Scenario {
     AllSlow(Part),
     /// Leadership goes to the highest priority, except while that member is slow or an operator has chosen another one.
     Priority,
+    /// The leader's log stalls. It applies further writes at once, then loses power and restarts.
+    PowerFailureAheadOfLog,
+    /// The leader is slow, and the members with even IDs report nothing, like etcd. One of them takes over.
+    SlowLeaderAmongOlder,
+    /// The leader dies with a follower's membership change, which fails long before its timeout.
+    ChangeLostWithLeader,
 }
 
 impl Scenario {
@@ -51,7 +58,12 @@ impl Scenario {
             heartbeat: 100 * MILLI,
             election: SECOND,
             faults: FaultKinds::default(),
-            think_time: config.think_time.max(20 * MILLI),
+            clients: 4,
+            think_time: 100 * MILLI,
+            watchers: 1,
+            lease_clients: 1,
+            lock_clients: 0,
+            corruption_checks: false,
             // Refused writes would leave the disks idle.
             users: false,
             alarms: false,
@@ -101,6 +113,59 @@ impl Simulation {
                 self.expect_lagging(None)
             }
             Scenario::Priority => self.play_priority(leader, follower, delay),
+            Scenario::PowerFailureAheadOfLog => self.play_power_failure(leader),
+            Scenario::SlowLeaderAmongOlder => {
+                self.config.older_members = true;
+                self.expect_failures_at(1);
+                self.node(leader)?.raft().transfer_leader(1, Box::new(drop));
+                for id in (3..=self.config.members).step_by(2) {
+                    self.change(id, |machine| machine.set_priority(0));
+                }
+                self.run_until(self.now + SECOND)?;
+                self.change(1, |machine| machine.slow_down(Part::Log, delay));
+                self.expect_handover(|next| next % 2 == 0)
+            }
+            Scenario::ChangeLostWithLeader => self.play_lost_change(leader, follower),
+        }
+    }
+
+    fn play_power_failure(&mut self, leader: u64) -> Result<(), Violation> {
+        self.stall(leader, Part::Log);
+        self.run_until(self.now + 200 * MILLI)?;
+        let node = self.node(leader)?;
+        let appended = node.raft().status().last_index;
+        self.run_until(self.now + 500 * MILLI)?;
+        if node.applied().0 <= appended {
+            return Err(format!("m{leader:x} waits for its own disk\n{}", self.states()));
+        }
+        drop(node);
+        self.crash(leader, true);
+        self.restart(leader);
+        self.run_until(self.now + 2 * SECOND)
+    }
+
+    fn play_lost_change(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+        self.expect_failures_at(leader);
+        self.crash(leader, false);
+        let node = self.node(follower)?;
+        let (sender, mut result) = tokio::sync::oneshot::channel();
+        let change = async move {
+            let urls = vec![format!("http://m{follower}:2381")];
+            let _ = sender.send(node.member_update(MemberId(follower), urls, &node.root()).await);
+        };
+        if let Some(process) = self
+            .machines
+            .get(&follower)
+            .and_then(|machine| machine.process.as_ref())
+        {
+            process.run_now(change);
+        }
+        self.run_until(self.now + 3 * SECOND)?;
+        match result.try_recv() {
+            Ok(Err(node::Error::Rejected(Rejection::TimeoutLeaderFailure))) => Ok(()),
+            other => Err(format!(
+                "the change that was lost with m{leader:x} has the result {other:?}"
+            )),
         }
     }
 

@@ -231,6 +231,25 @@ fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
             Scenario::Priority.config(seed)
         }
         SeededBug::StalledFollowerServes => Scenario::StalledFollower(Part::Store).config(seed),
+        SeededBug::LeaderWaitsForOwnDisk | SeededBug::StoreAheadOfLog => {
+            Scenario::PowerFailureAheadOfLog.config(seed)
+        }
+        SeededBug::LostChangeWaits => Scenario::ChangeLostWithLeader.config(seed),
+        // The leader must be ahead of its disk when a follower needs a snapshot.
+        SeededBug::CheckpointWithoutHeldWrites => SimConfig {
+            members: 5,
+            clients: 6,
+            think_time: 5 * MILLI,
+            snapshot_count: 10,
+            catch_up_entries: 5,
+            fault_interval: 300 * MILLI,
+            faults: FaultKinds {
+                kill: true,
+                crawl: true,
+                ..FaultKinds::default()
+            },
+            ..config
+        },
         _ => config,
     }
 }

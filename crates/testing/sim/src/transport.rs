@@ -69,7 +69,7 @@ impl Message {
         }
     }
 
-    /// Removes the flag with which a leader offers bound proposals.
+    /// Removes the flag with which a leader offers bound proposals, and all reports.
     pub fn hide_bound_proposals(&mut self) {
         let messages = match self {
             Message::Raft(messages) => &mut messages[..],
@@ -77,8 +77,8 @@ impl Message {
             _ => return,
         };
         for message in messages {
-            // The flag is field 11 of appends, snapshots and heartbeats. The last value of a field counts.
-            if let [0x08, 3 | 7 | 8, ..] = message[..] {
+            // The flag is field 11 of appends, snapshots, heartbeats and their responses. The last value of a field counts.
+            if let [0x08, 3 | 7 | 8 | 9, ..] = message[..] {
                 *message = [&message[..], &[11 << 3, 0]].concat().into();
             }
         }

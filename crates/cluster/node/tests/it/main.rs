@@ -7,4 +7,5 @@ mod pending_calls;
 mod quotas;
 mod scenarios;
 mod single;
+mod slow_store;
 mod traces;

@@ -51,10 +51,9 @@ impl ApplyLag {
 
 impl RaftCore {
     pub(super) fn tick_apply_lag(&mut self) {
-        let (log, lag, now) = (&self.raw.raft.raft_log, &mut self.apply_lag, self.now);
-        let index = log.committed.min(log.persisted);
-        if index > lag.samples.back().map_or(log.applied, |(_, index)| *index)
-            && lag.samples.len() < SAMPLES_MAX
+        let (lag, now) = (&mut self.apply_lag, self.now);
+        let (index, applied) = (self.positions.handed_out, self.positions.applied);
+        if index > lag.samples.back().map_or(applied, |(_, index)| *index) && lag.samples.len() < SAMPLES_MAX
         {
             lag.samples.push_back((now, index));
         }

@@ -223,3 +223,85 @@ impl RaftCore {
         self.raw.mut_store().lend(None);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::{CoreOptions, Event, RecoveredState, bootstrap_entries};
+    use super::*;
+    use crate::{AppliedPosition, Configuration};
+    use bytes::Bytes;
+
+    /// Returns a single voter that is sending a snapshot of `bytes` to the learner 2.
+    fn leader(bytes: u64) -> RaftCore {
+        let options = CoreOptions {
+            id: 1,
+            election_ticks: 10,
+            pre_vote: true,
+            advance_initial_election: true,
+            read_retry_ticks: 5,
+            request_ticks: 70,
+            log_retain_entries: 0,
+            log_retain_bytes: 0,
+            seed: 1,
+        };
+        let (entries, hard_state) = bootstrap_entries(&[(1, Bytes::new())]);
+        let configuration = Configuration {
+            voters: vec![1],
+            learners: vec![2],
+            ..Configuration::default()
+        };
+        let applied = AppliedPosition {
+            index: 1,
+            term: 1,
+            configuration,
+        };
+        let recovered = RecoveredState {
+            entries,
+            hard_state,
+            applied,
+            ..RecoveredState::default()
+        };
+        let mut core = RaftCore::new(options, recovered).unwrap();
+        core.keep_backlog_on_disk();
+        core.set_checkpoint_bytes(bytes);
+        write(&mut core, &Bytes::from_static(b"a"));
+        let index = core.committed();
+        core.raw.raft.mut_prs().get_mut(2).unwrap().become_snapshot(index);
+        core
+    }
+
+    fn write(core: &mut RaftCore, data: &Bytes) {
+        core.handle(Event::Propose(vec![data.clone()])).unwrap();
+        while let Some(effects) = core.poll() {
+            if let Some(write) = effects.write {
+                core.handle(Event::Persisted(write.number)).unwrap();
+            }
+        }
+        let (index, changes) = (core.committed(), Vec::new());
+        core.handle(Event::Applied { index, changes }).unwrap();
+    }
+
+    #[test]
+    fn backlog_is_released_when_it_exceeds_the_snapshot_by_the_limit() {
+        const ENTRY_BYTES: u64 = 32 << 20;
+        let mut core = leader(10 * ENTRY_BYTES);
+        let (data, snapshot) = (Bytes::from(vec![0; ENTRY_BYTES as usize]), core.committed());
+        for _ in 0..10 + BACKLOG_EXTRA_BYTES / ENTRY_BYTES {
+            write(&mut core, &data);
+            assert_eq!(core.log().backlog().base(), snapshot);
+        }
+        write(&mut core, &data);
+        assert!(core.log().backlog().is_empty());
+    }
+
+    #[test]
+    fn backlog_is_released_when_the_follower_is_silent() {
+        let mut core = leader(0);
+        write(&mut core, &Bytes::from_static(b"b"));
+        for _ in 0..=SILENT_TIMEOUTS_MAX * 10 {
+            assert!(!core.log().backlog().is_empty());
+            core.handle(Event::Tick).unwrap();
+        }
+        assert!(core.log().backlog().is_empty());
+    }
+}

@@ -155,9 +155,11 @@ impl HandoverPolicy {
             store_limit_ms = (3 * time.election_ms) << (2 * self.for_disks.doublings);
         }
         let (sync_ms, apply_ms) = (leader.log.typical_ms(), leader.store.typical_ms());
-        if leader.is_log_stalled && leader.others_are_quorum {
+        if leader.is_log_stalled {
             let stalled_ms = leader.log.running_ms().max(time.election_ms);
-            Some((HandoverReason::StalledLog, stalled_ms))
+            leader
+                .others_are_quorum
+                .then_some((HandoverReason::StalledLog, stalled_ms))
         } else if leader.store.running_ms() >= store_limit_ms && !SeededBug::StalledStoreLeads.is_on() {
             Some((HandoverReason::StalledStore, leader.store.running_ms()))
         } else if sync_ms.max(apply_ms) < SLOW_MS || SeededBug::SlowLeaderStays.is_on() {

@@ -20,6 +20,9 @@ const REPORT_TICKS: u64 = 3;
 /// Ticks for which a handover waits for the commit of the last entry; the first may be a fraction of an interval.
 const DRAIN_TICKS: u64 = 2;
 
+/// Duration of a sync from which a follower applies entries without waiting for it.
+const SLOW_SYNC_MS: u64 = 10;
+
 pub(super) struct HealthState {
     tick_ms: u64,
     priority: u16,
@@ -141,6 +144,10 @@ impl RaftCore {
         }
     }
 
+    pub(super) fn has_slow_log(&self) -> bool {
+        self.health.log.worst_ms() >= SLOW_SYNC_MS
+    }
+
     pub(crate) fn is_store_stalled(&self) -> bool {
         self.health.store.running_ms() >= 2 * self.time().election_ms
     }
@@ -156,7 +163,15 @@ impl RaftCore {
     pub(super) fn add_report(&self, message: &mut Message) {
         match message.get_msg_type() {
             MessageType::MsgHeartbeat => message.reject_hint |= reports::encode_leader(self.health.serves),
-            MessageType::MsgHeartbeatResponse => message.reject_hint |= self.health.report.encode(),
+            MessageType::MsgHeartbeatResponse => {
+                let cannot_install = self.is_installing() && self.is_store_stalled();
+                let is_blocked = self.is_full() || self.disk_stalled || cannot_install;
+                message.reject_hint |= Report {
+                    is_blocked,
+                    ..self.health.report
+                }
+                .encode();
+            }
             _ => {}
         }
     }
@@ -201,8 +216,6 @@ impl RaftCore {
         let time = self.time();
         let apply_ms = self.apply_delay() * time.tick_ms;
         let write_ms = self.in_flight.front().map_or(0, |write| self.now - write.tick) * time.tick_ms;
-        let is_blocked =
-            self.is_full() || self.disk_stalled || (self.is_installing() && self.is_store_stalled());
         let stalled_ms = u64::from(self.disk_stalled) * time.election_ms;
         let (is_leader, has_leader) = (self.is_leader(), self.raw.raft.leader_id != 0);
         let health = &mut self.health;
@@ -220,8 +233,7 @@ impl RaftCore {
                 .unwrap_or(u32::MAX),
             priority: health.priority,
             rests: health.policy.rests(time.now_ms),
-            gave_way: health.report.gave_way,
-            is_blocked,
+            ..health.report
         };
         let (others, tick) = health.others;
         let is_known = !is_leader && self.now - tick <= REPORT_TICKS;

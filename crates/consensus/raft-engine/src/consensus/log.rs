@@ -165,8 +165,12 @@ impl InMemoryLog {
         if index == self.base.0 {
             return Some(self.base.1);
         }
+        self.get(index).map(|entry| entry.term)
+    }
+
+    pub fn get(&self, index: u64) -> Option<&Entry> {
         let at = index.checked_sub(self.first())?;
-        self.entries.get(at as usize).map(|slot| slot.entry.term)
+        self.entries.get(at as usize).map(|slot| &slot.entry)
     }
 
     pub fn set_snapshot(&mut self, checkpoint: CheckpointHandle) -> Option<CheckpointHandle> {

@@ -10,12 +10,15 @@
 //! - Proposals are lost with a connection or a leader, so they are sent again (`forwarding`) or repeated (`sent`).
 //! - Elections wait for a random timeout, so they are started here, in a fixed order (`suspicion`).
 //! - Commits do not wait for the state machines, so proposals do (`apply_lag`).
+//! - Committed entries wait for the own disk, so they are handed out here (`ahead`).
+//! - A late rejection sets a follower back, so it is ignored (`rejections`).
 //! - Some messages would make raft panic, so they are dropped (`validate`).
 //! - Several writes are in flight at once. Messages that do not depend on them are sent early (`ready`).
 //! - The log is kept as long as followers need it, and no longer (`retention`, `catch_up`).
 //! - A leader that removes itself transfers leadership (`leadership`), and so does a slow one (`health`).
 
 mod acknowledgements;
+mod ahead;
 mod apply_lag;
 mod backlog;
 mod catch_up;
@@ -31,16 +34,18 @@ mod log;
 mod proposals;
 mod reads;
 mod ready;
+mod rejections;
 mod reports;
 mod retention;
 mod sent;
+mod sent_changes;
 mod speed;
 mod start;
 mod suspicion;
 mod validate;
 
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
@@ -97,7 +102,11 @@ pub struct RaftCore {
     last_leader_change: LeaderChange,
     proposals: Proposals,
     sent: sent::SentProposals,
+    sent_changes: sent_changes::SentChanges,
     forwarding: forwarding::Forwarding,
+    positions: ahead::ApplyPositions,
+    /// For each follower, the term and its matched index when a rejection was last ignored.
+    ignored_rejections: BTreeMap<u64, (u64, u64)>,
     reads: ReadIndexQueue,
     suspicion: Option<suspicion::Suspicion>,
     apply_lag: apply_lag::ApplyLag,
@@ -194,6 +203,14 @@ impl RaftCore {
     /// Like [`poll`](Self::poll), but drops queued proposals for which `is_abandoned` returns true: their callers have
     /// given up. It is called only for proposals that have waited since an earlier tick.
     pub fn poll_without_abandoned(&mut self, is_abandoned: &dyn Fn(&Bytes) -> bool) -> Option<Effects> {
+        // A Ready has no effects if its entries were handed out before. It can still make room for more.
+        while self.advance(is_abandoned) && self.effects.is_empty() {}
+        debug_assert_eq!(self.check_positions().map_err(|violation| violation.0), Ok(()));
+        (!self.effects.is_empty()).then(|| std::mem::take(&mut self.effects))
+    }
+
+    /// Adds the next effects. Returns whether raft had a Ready.
+    fn advance(&mut self, is_abandoned: &dyn Fn(&Bytes) -> bool) -> bool {
         self.campaign_if_single_voter();
         self.campaign_on_suspicion();
         if !self.sent.lost.is_empty() {
@@ -207,21 +224,28 @@ impl RaftCore {
         self.flush_proposals(is_abandoned);
         self.flush_reads();
         self.update_role();
-        if self.raw.has_ready() {
+        let has_ready = self.raw.has_ready();
+        if has_ready {
             self.take_ready();
             self.update_role();
         }
+        self.advance_applied();
+        self.apply_ahead();
         self.request_checkpoint();
         self.effects.reads.append(&mut self.reads.take_completed());
         self.effects.proposed = std::mem::take(&mut self.proposals.accepted);
         self.effects.failed = std::mem::take(&mut self.proposals.failed);
-        debug_assert_eq!(self.check_positions().map_err(|violation| violation.0), Ok(()));
-        (!self.effects.is_empty()).then(|| std::mem::take(&mut self.effects))
+        has_ready
     }
 
     /// Returns the own proposals that may or may not be committed, and will not be repeated. Call after a poll.
     pub fn take_unknown_outcomes(&mut self) -> Vec<(Bytes, UnknownOutcome)> {
         std::mem::take(&mut self.sent.unknown)
+    }
+
+    /// Returns the IDs of the own configuration changes that the last tick has given up.
+    pub fn take_unknown_changes(&mut self) -> Vec<(u64, UnknownOutcome)> {
+        std::mem::take(&mut self.sent_changes.unknown)
     }
 
     fn log(&self) -> &InMemoryLog {
@@ -263,6 +287,8 @@ impl RaftCore {
         if let Some(term) = self.log().term_of(self.raw.raft.raft_log.applied) {
             let grace = self.options.election_ticks as u64 / 2;
             self.sent.give_up_unbound(term, self.now, grace);
+            self.sent_changes
+                .tick(term, self.now, grace, self.options.request_ticks);
         }
     }
 
@@ -288,6 +314,8 @@ impl RaftCore {
                 if accepted {
                     self.pending_snapshot = Some((index, files));
                     self.sent.hidden_by_snapshot((term, received.unwrap_or(u64::MAX)));
+                    self.sent_changes
+                        .hidden_by_snapshot(self.now + self.options.election_ticks as u64 / 2);
                 } else {
                     self.effects.rejected_snapshot_files.push(files);
                 }
@@ -312,6 +340,7 @@ impl RaftCore {
                 self.apply_lag.read_report(&message, self.now);
                 self.step_heartbeat_response(message);
             }
+            (MessageType::MsgAppendResponse, None) if self.is_late_rejection(&message) => {}
             (MessageType::MsgTimeoutNow, None) => self.step_timeout_now(message),
             (_, None) if self.ignores_candidate(&message) => {}
             (_, files) => {
@@ -383,10 +412,16 @@ impl RaftCore {
             }
             self.history.changed(index, configuration);
         }
-        self.raw.advance_apply_to(index);
+        invariants::ensure!(
+            (self.positions.applied..=self.positions.handed_out).contains(&index),
+            "entry {index} was applied after entry {}, and {} was handed out last",
+            self.positions.applied,
+            self.positions.handed_out
+        );
+        self.positions.applied = index;
+        self.advance_applied();
         self.apply_lag.applied(index, self.now);
         self.step_down_if_removed();
-        self.compact(index);
         self.drop_expired_snapshot();
         Ok(())
     }
@@ -417,7 +452,7 @@ impl RaftCore {
             leader: raft.leader_id,
             role: role_of(raft.state),
             committed: raft.raft_log.committed,
-            applied: raft.raft_log.applied,
+            applied: self.positions.applied,
             last_index: raft.raft_log.last_index(),
             first_index: self.log().first(),
             disk_stalled: self.disk_stalled,

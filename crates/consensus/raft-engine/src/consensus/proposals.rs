@@ -60,6 +60,8 @@ struct QueuedProposal {
 struct QueuedChange {
     entry: Entry,
     since: u64,
+    /// ID of the change, if its caller waits on this member.
+    own_id: Option<u64>,
     /// Leadership was transferred, or should have been, because this change removes the leader.
     leader_moved: bool,
     /// Tick from which it may be forwarded to another member.
@@ -172,11 +174,12 @@ impl Proposals {
         fits
     }
 
-    pub fn add_change(&mut self, entry: Entry, now: u64) {
+    pub fn add_change(&mut self, entry: Entry, own_id: Option<u64>, now: u64) {
         if self.conf_changes.len() < CHANGES_MAX {
             self.conf_changes.push_back(QueuedChange {
                 entry,
                 since: now,
+                own_id,
                 leader_moved: false,
                 forward_from: now,
             });
@@ -254,10 +257,6 @@ impl Proposals {
         self.queue.front().map_or(0, |next| next.data.len())
     }
 
-    pub fn next_change(&mut self) -> Option<Entry> {
-        self.conf_changes.pop_front().map(|change| change.entry)
-    }
-
     /// Returns whether the next configuration change removes member `id`. Returns true only once for each change, so
     /// that a failed transfer does not hold it up.
     fn removes_leader(&mut self, id: u64) -> bool {
@@ -307,7 +306,7 @@ impl RaftCore {
         for entry in message.take_entries() {
             match entry.get_entry_type() {
                 EntryType::EntryNormal => self.proposals.add_forwarded(entry.data, self.now),
-                _ => self.proposals.add_change(entry, self.now),
+                _ => self.proposals.add_change(entry, None, self.now),
             }
         }
     }
@@ -320,7 +319,8 @@ impl RaftCore {
             term: 0,
             data: data.into(),
         };
-        self.proposals.add_change(log::to_raft(&entry), self.now);
+        self.proposals
+            .add_change(log::to_raft(&entry), Some(change.id), self.now);
     }
 
     /// Passes queued proposals to raft, as long as raft would accept them.
@@ -335,8 +335,14 @@ impl RaftCore {
             && self.room_for_proposals().is_some()
             && !(self.is_leader() && self.raw.raft.has_pending_conf())
             && !self.transfer_before_removal()
-            && let Some(entry) = self.proposals.next_change()
+            && let Some(QueuedChange {
+                entry, own_id, since, ..
+            }) = self.proposals.conf_changes.pop_front()
         {
+            if let Some(id) = own_id {
+                self.sent_changes
+                    .add(id, entry.data.clone(), since, self.raw.raft.term);
+            }
             if self.is_leader() {
                 self.append_change(entry);
             } else {

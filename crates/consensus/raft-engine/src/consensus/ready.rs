@@ -83,11 +83,7 @@ impl RaftCore {
         });
 
         let committed = ready.take_committed_entries().into_iter().map(from_raft);
-        for entry in committed {
-            self.history.committed(entry.index, entry.term);
-            self.sent.committed(&entry);
-            self.effects.committed.push(entry);
-        }
+        committed.for_each(|entry| self.entry_returned(entry));
         let messages = match self.raw.raft.state {
             StateRole::Leader => ready.take_messages(),
             _ => ready.take_persisted_messages(),
@@ -185,6 +181,7 @@ impl RaftCore {
             if let Some(install) = front.install {
                 self.history = TermAndConfHistory::new(install.applied.clone());
                 self.snapshot_marker_index = install.applied.index;
+                self.positions.installing(install.applied.index);
                 self.effects.install = Some(install);
             }
         }

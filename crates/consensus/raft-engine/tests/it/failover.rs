@@ -250,3 +250,67 @@ fn proposals_wait_for_a_slow_leader_or_majority_but_not_for_one_follower() {
     assert!(proposals_held_back(&[2, 3]) > 0);
     assert!(proposals_held_back(&[1]) > 0);
 }
+
+#[test]
+fn late_rejection_causes_no_snapshot_unless_it_is_repeated() {
+    let log_retain_entries = 1;
+    let mut cluster = cluster(
+        3,
+        CoreOptions {
+            log_retain_entries,
+            ..options()
+        },
+    );
+    for data in ["x", "y", "z"] {
+        propose(&mut cluster, 1, data);
+        cluster.settle(|_| true);
+    }
+    let matched = core(&mut cluster, 1).status().last_index as u8;
+    // Type, receiver, sender, term, rejected index, and the flag of a rejection.
+    let rejection = Bytes::from(vec![8, 4, 16, 1, 24, 3, 32, 2, 48, matched, 80, 1]);
+    cluster.event(1, Event::Unreachable(3));
+    for is_repeated in [false, true] {
+        let rejection = PeerMessage::decode(rejection.clone()).unwrap();
+        cluster.event(1, Event::Message(rejection, None));
+        let has_snapshot = cluster.in_transit.iter().any(|envelope| envelope.files.is_some());
+        assert_eq!(has_snapshot, is_repeated);
+    }
+}
+
+/// Catches unbounded memory at a follower whose store has stalled, and a leader that keeps sending what it drops.
+#[test]
+fn stalled_follower_takes_a_limited_backlog_and_catches_up_later() {
+    const ENTRIES: u64 = 20;
+    let mut cluster = cluster(
+        3,
+        CoreOptions {
+            log_retain_bytes: u64::MAX,
+            ..options()
+        },
+    );
+    let before = core(&mut cluster, 3).status().last_index;
+    let data = Bytes::from(vec![1; 8 << 20]);
+    let mut sent_bytes = Vec::new();
+    for round in 0..ENTRIES + 5 {
+        if round < ENTRIES {
+            cluster.event(1, Event::Propose(vec![data.clone()]));
+        }
+        (1..=3).for_each(|id| cluster.event(id, Event::Tick));
+        let mut bytes = 0;
+        while (1..=3).any(|id| cluster.persist(id, true) || (id != 3 && cluster.apply(id)))
+            || !cluster.in_transit.is_empty()
+        {
+            for envelope in std::mem::take(&mut cluster.in_transit) {
+                bytes += envelope.bytes.len();
+                cluster.deliver(envelope);
+            }
+        }
+        sent_bytes.push(bytes);
+    }
+    assert_eq!(core(&mut cluster, 1).status().applied, before + ENTRIES);
+    // 128 MiB, reached with the sixteenth entry.
+    assert_eq!(core(&mut cluster, 3).status().last_index, before + 16);
+    assert!(sent_bytes.last() < Some(&1000), "{sent_bytes:?}");
+    tick(&mut cluster, 5, |_| true);
+    assert_eq!(core(&mut cluster, 3).status().applied, before + ENTRIES);
+}

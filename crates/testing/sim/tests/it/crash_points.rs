@@ -35,6 +35,7 @@ fn busy(seed: u64, members: u64) -> SimConfig {
         users: members == 1,
         alarms: false,
         corruption_checks: false,
+        priorities: false,
         faulty_member: None,
         ..SimConfig::of(seed)
     }

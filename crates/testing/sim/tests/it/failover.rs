@@ -1,6 +1,6 @@
 //! With one faulty member, no request at the others fails.
 
-use sim::{FaultKinds, SECOND, SimConfig, Totals, run_seed};
+use sim::{FaultKinds, SECOND, Scenario, SimConfig, Totals, run_seed};
 
 /// Runs seeds in which only one member has these faults. The simulator checks each response of the others.
 fn run(seeds: std::ops::Range<u64>, faults: FaultKinds) -> Totals {
@@ -44,6 +44,15 @@ fn healthy_members_serve_all_requests_beside_slow_and_stalled_disks() {
     };
     let totals = run(0..8, faults);
     assert!(totals.pauses > 30 && totals.leaders > 16, "{totals:?}");
+}
+
+#[test]
+fn membership_change_that_is_lost_with_the_leader_fails_before_its_timeout() {
+    for seed in 0..2 {
+        if let Err(failure) = run_seed(seed, Some(Scenario::ChangeLostWithLeader.config(seed)), false) {
+            panic!("{failure}");
+        }
+    }
 }
 
 #[test]

@@ -39,3 +39,13 @@ fn equally_slow_members_keep_their_leader() {
 fn priority_yields_to_slow_disks_and_to_the_operator() {
     play(Scenario::Priority);
 }
+
+#[test]
+fn slow_leader_hands_over_to_a_member_that_reports_nothing() {
+    play(Scenario::SlowLeaderAmongOlder);
+}
+
+#[test]
+fn leader_applies_without_its_disk_and_restarts_after_a_power_failure() {
+    play(Scenario::PowerFailureAheadOfLog);
+}
