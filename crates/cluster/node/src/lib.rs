@@ -77,6 +77,7 @@ mod error;
 mod force_new_cluster;
 mod growth;
 mod handle;
+mod held_writes;
 mod inner;
 mod jobs;
 mod leader_lease;

@@ -18,7 +18,6 @@ use model::{ClusterId, MemberId, Rejection};
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use storage::Backend;
 use tokio::sync::{Notify, watch};
 
 pub(crate) struct Shared {
@@ -70,7 +69,7 @@ impl Shared {
         options: Options,
         (member, cluster): (MemberId, ClusterId),
         state: Arc<AppliedState>,
-        backend: Arc<dyn Backend>,
+        store: ActiveStore,
     ) -> prometheus::Result<Shared> {
         let clock = Clock::start(options.environment.clone());
         let wakeups = Wakeups::default();
@@ -86,8 +85,8 @@ impl Shared {
                 .clone()
                 .map(|tracer| Arc::new(EntryTraces::new(tracer))),
             applied_index: AppliedIndexWaiters::default(),
-            key_bytes_max: backend.key_bytes_max(),
-            store: ActiveStore::new(backend),
+            key_bytes_max: store.backend().key_bytes_max(),
+            store,
             quota_usage: QuotaUsage::default(),
             compactor: Compactor::default(),
             seconds_until_full: AtomicI64::new(-1),

@@ -1,11 +1,13 @@
 //! Starting and stopping a node.
 
 use crate::data_dir::DataDir;
+use crate::held_writes::HeldWrites;
 use crate::inner::NodeInner;
 use crate::metrics::NodeCollector;
 use crate::observer::RaftObserver;
 use crate::shared::Shared;
 use crate::state_machine::NodeStateMachine;
+use crate::store::ActiveStore;
 use crate::{AppliedEntry, Bootstrap, Error, Options, Result, force_new_cluster, jobs, tasks};
 use apply::StateMachine;
 use membership::{Change, Member};
@@ -35,14 +37,16 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     let mut log = open_log(&options, &data_dir)?;
     let store = data_dir.store().map_err(fault("data directory"))?;
     let backend = (options.open_store)(&store).map_err(fault("store"))?;
-    let machine =
-        StateMachine::open(backend.clone(), machine_options(&options, log.cluster)).map_err(error_chain)?;
+    let held = Arc::new(HeldWrites::default());
+    let machine = StateMachine::open(held.wrap(backend.clone()), machine_options(&options, log.cluster))
+        .map_err(error_chain)?;
     if options.force_new_cluster {
         log = log.force_new_cluster(&options, &data_dir, &machine)?;
     }
     let state = machine.applied_state().clone();
     archive_recovered(&options, &log.recovered, &machine);
-    let node = Shared::new(options, (log.member, log.cluster), state, backend).map_err(fault("metrics"))?;
+    let store = ActiveStore::new(backend, held);
+    let node = Shared::new(options, (log.member, log.cluster), state, store).map_err(fault("metrics"))?;
     node.load_lease_times(machine.applied().index.0);
     let node = Arc::new(node);
     let state_machine = NodeStateMachine::new(node.clone(), machine, data_dir.clone());

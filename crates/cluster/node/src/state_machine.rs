@@ -10,7 +10,7 @@ use bytes::Bytes;
 use membership::{Change, ChangeKind};
 use model::{LogIndex, MemberId, Rejection, Response, Term};
 use raft_engine::{
-    AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, MachineError, StateMachine,
+    AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, EntryRange, MachineError, StateMachine,
 };
 use seeded_bugs::SeededBug;
 use std::path::Path;
@@ -227,6 +227,18 @@ impl StateMachine for NodeStateMachine {
         self.node.wakeups.flush.request();
     }
 
+    fn can_hold_writes(&self) -> bool {
+        true
+    }
+
+    fn hold_writes(&mut self, group: EntryRange) {
+        self.node.store.held.hold(group);
+    }
+
+    fn release_writes(&mut self, durable: u64) -> Result<(), MachineError> {
+        Ok(self.node.store.held.release(durable)?)
+    }
+
     fn checkpoint(&mut self, dir: &Path) -> Result<(), MachineError> {
         let _timer = self.node.metrics.backend_snapshot.start_timer();
         Ok(self.node.store.backend().checkpoint(dir)?)
@@ -249,7 +261,7 @@ impl StateMachine for NodeStateMachine {
         }
         let old = self.data_dir.activate(&staged)?;
         failpoint::point!("applyBeforeRestore");
-        self.machine.restore(backend.clone())?;
+        self.machine.restore(self.node.store.held.wrap(backend.clone()))?;
         failpoint::point!("applyAfterRestore");
         self.node.store.replace(backend, old);
         self.node.store.set_durable(snapshot.index);

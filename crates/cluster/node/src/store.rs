@@ -1,5 +1,6 @@
 //! The store in use, how much of it survives a crash, and the files of the stores that it replaced.
 
+use crate::held_writes::HeldWrites;
 use model::LogIndex;
 use parking_lot::Mutex;
 use std::path::PathBuf;
@@ -14,6 +15,8 @@ const REMOVAL_DELAY: Duration = Duration::from_secs(30);
 /// The store in use. An installed snapshot replaces it.
 pub(crate) struct ActiveStore {
     backend: Mutex<Arc<dyn Backend>>,
+    /// Applied writes that `backend` does not have yet.
+    pub held: Arc<HeldWrites>,
     /// Highest applied index that survives a crash.
     durable_index: AtomicU64,
     /// Bytes applied since the last flush.
@@ -29,9 +32,10 @@ struct ReplacedStore {
 }
 
 impl ActiveStore {
-    pub fn new(backend: Arc<dyn Backend>) -> ActiveStore {
+    pub fn new(backend: Arc<dyn Backend>, held: Arc<HeldWrites>) -> ActiveStore {
         ActiveStore {
             backend: Mutex::new(backend),
+            held,
             durable_index: AtomicU64::new(0),
             unflushed_bytes: AtomicU64::new(0),
             replaced: Mutex::default(),
@@ -82,10 +86,11 @@ impl ActiveStore {
         Ok(true)
     }
 
-    /// Makes all entries up to `applied` durable, which must be applied already.
+    /// Makes all entries up to `applied` durable, which must be applied already. Leaves out those whose writes are held.
     pub fn flush(&self, applied: LogIndex) -> storage::Result<()> {
         // Entries applied meanwhile may or may not be in the flush. The lock of the backend is not held, because an
         // installed snapshot may replace the store; its index is higher and stays.
+        let applied = LogIndex(self.held.written(applied.0));
         let backend = self.backend();
         self.unflushed_bytes.store(0, Ordering::Relaxed);
         failpoint::point!("flushBefore");

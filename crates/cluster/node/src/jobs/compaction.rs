@@ -30,6 +30,9 @@ impl Job for Compaction {
     /// Runs one step.
     fn turn(&mut self, now: Duration) -> Duration {
         let node = &self.node;
+        if node.store.held.is_full() {
+            return now + INTERVAL;
+        }
         // etcd always computes this hash, and returns it as HashKV of the compacted revision.
         let needs_hash = node.options.compaction_hash || node.options.peers.has_etcd_members();
         node.state.store.set_compaction_hash(needs_hash);
