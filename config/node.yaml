@@ -48,6 +48,8 @@ keep-cluster-version: false
 heartbeat-interval: 100
 # Milliseconds without a heartbeat after which members elect a new leader. Set it to about ten heartbeats.
 election-timeout: 1000
+# A leader hands over to a healthy member with a higher priority, from 0 to 65535. Lower it on a small or distant member.
+leader-priority: 100
 # Check that an election can be won before starting it. A member that was disconnected then does not disturb the leader.
 pre-vote: true
 # After a start, wait for a leader for one heartbeat instead of a whole election timeout.
@@ -156,7 +158,7 @@ max-txn-ops: 128
 # once, even if there are more.
 max-txn-keys: 1000000
 # Time without a leader after which the member rejects requests that need a quorum, so that clients use other members.
-# Empty means three times `election-timeout`, and 0 lets all requests wait for a leader, as in etcd.
+# Empty means three times `election-timeout`. With 0, all requests wait as in etcd, also at a member that lags.
 leader-loss-timeout: ""
 # Concurrent calls per connection. This default means 10000.
 max-concurrent-streams: 4294967295

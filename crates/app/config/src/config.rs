@@ -73,6 +73,8 @@ pub struct Config {
     pub request_bytes_max: usize,
     /// Time without a leader after which clients are sent to other members. `None`: never.
     pub leader_loss_timeout: Option<Duration>,
+    /// A leader hands over to a healthy member with a higher priority.
+    pub leader_priority: u16,
     /// Maximum streams of an HTTP/2 connection.
     pub concurrent_streams_max: u32,
     /// Idle time after which the server pings a client. Zero: never.
@@ -264,6 +266,7 @@ impl Config {
             txn_ops_max: values.max_txn_ops as usize,
             txn_keys_max: values.max_txn_keys,
             leader_loss_timeout: derived::leader_loss_timeout(&values.leader_loss_timeout, election_timeout)?,
+            leader_priority: derived::leader_priority(values.leader_priority)?,
             request_bytes_max: values.max_request_bytes as usize,
             concurrent_streams_max: match u32::try_from(values.max_concurrent_streams) {
                 Ok(0) | Err(_) => u32::MAX,

@@ -158,6 +158,7 @@ async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
     foundings::prepare(config, &bootstrapped.founding)?;
     let foundings = Foundings::attach(config, bootstrapped.founding.clone(), &peers);
     let node = node::Handle::start(options)?;
+    node.raft().set_leader_priority(config.leader_priority);
     if let Err(error) = directory.record_log() {
         node.halt().await;
         return Err(error.into());

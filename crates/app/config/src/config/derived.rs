@@ -97,6 +97,15 @@ pub fn leader_loss_timeout(
     }
 }
 
+pub fn leader_priority(priority: u64) -> Result<u16, SettingsError> {
+    let wrong = |_| {
+        SettingsError(format!(
+            "--leader-priority must be between 0 and 65535, not {priority}"
+        ))
+    };
+    priority.try_into().map_err(wrong)
+}
+
 pub fn auto_compaction(values: &Values, warnings: &mut Vec<String>) -> Result<AutoCompaction, SettingsError> {
     let retention = values.auto_compaction_retention.trim();
     let counts_revisions = values.auto_compaction_mode == "revision";

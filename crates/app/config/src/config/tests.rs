@@ -41,6 +41,22 @@ fn the_loss_of_the_leader_is_tolerated_for_some_elections() {
 }
 
 #[test]
+fn leader_priority_has_sixteen_bits() {
+    let priority = |line| {
+        config(line)
+            .map(|config| config.leader_priority)
+            .map_err(|error| error.0)
+    };
+    assert_eq!(priority(""), Ok(100));
+    assert_eq!(priority("--leader-priority 0"), Ok(0));
+    assert!(
+        priority("--leader-priority 65536")
+            .unwrap_err()
+            .contains("between 0 and 65535")
+    );
+}
+
+#[test]
 fn contradictions_are_rejected_with_etcds_messages() {
     let message = |line| config(line).unwrap_err().0;
     assert_eq!(

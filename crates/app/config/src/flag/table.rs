@@ -44,6 +44,8 @@ crate::flags! {
             "Milliseconds between the leader's heartbeats";
         "election-timeout" Unsigned, "MS", "1000" => Full,
             "Milliseconds without heartbeats before an election";
+        "leader-priority" Unsigned, "N", "100" => Full,
+            "Hand leadership to a member with a higher number";
         "pre-vote" Bool, "", "true" => Full,
             "Start an election only if it can be won";
         "initial-election-tick-advance" Bool, "", "true" => Full,

@@ -24,6 +24,7 @@ mod faults;
 mod growth;
 mod grpc_proxy;
 mod grpc_proxy_load;
+mod handover;
 mod hostile;
 mod hostile_peers;
 mod http;
