@@ -1,4 +1,4 @@
-//! Sends clients to other members while this one has no leader.
+//! Sends clients to other members while this one has no leader, or lags far behind it.
 //!
 //! A member that is cut off from the others still has connections to its clients. A request that needs a quorum would
 //! wait there for its timeout, although another member could serve it at once. After [`Options::leader_loss_timeout`],
@@ -10,6 +10,8 @@
 //! - **JSON:** status 503 with gRPC code 14 (`Unavailable`).
 //!
 //! Requests that already wait for a leader fail in the same way, unless they are in the log or on their way to a leader.
+//!
+//! A member that [lags](node::Handle::lag_watch) does the same, without a further delay.
 //!
 //! Only connections that send such requests are affected. Status, health, and serializable reads work as before.
 //!
@@ -35,7 +37,7 @@ use tonic::Status;
 /// Interval at which requests are withdrawn that wait for a leader.
 const WITHDRAWAL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Whether this member has lost the quorum for too long.
+/// Whether this member has lost the quorum for too long, or lags.
 pub(crate) struct QuorumLoss {
     /// The same as the last value of `changes`. Read by every request.
     is_lost: AtomicBool,
@@ -105,16 +107,27 @@ pub(crate) fn stream_status() -> Status {
     Status::unavailable("etcdserver: member has lost its leader")
 }
 
-/// Refuses requests as long as there is no leader, beginning after the timeout. Returns when the node is dropped.
+/// Refuses requests as long as there is no leader, beginning after the timeout, and while this member lags. Returns when
+/// the node is dropped.
 pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
     let started = Instant::now();
     let mut leader = shared.node.leader_watch();
+    let mut lag = shared.node.lag_watch();
     let mut detector = Detector::new(timeout);
     loop {
         let has_leader = leader.borrow_and_update().is_some();
-        let decision = detector.update(has_leader, started.elapsed());
+        let is_lagging = *lag.borrow_and_update();
+        let decision = match detector.update(has_leader, started.elapsed()) {
+            _ if is_lagging => Decision::Refuse,
+            decision => decision,
+        };
         if shared.quorum_loss.set(decision == Decision::Refuse) {
             match decision {
+                Decision::Refuse if is_lagging => {
+                    tracing::warn!(
+                        "member lags; refusing requests that need a quorum, so that clients use other members"
+                    );
+                }
                 Decision::Refuse => tracing::warn!(
                     timeout = ?timeout,
                     "no leader for too long; refusing requests that need a quorum, so that clients use other members"
@@ -131,7 +144,12 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
                 Some(Instant::now() + WITHDRAWAL_INTERVAL)
             }
         };
-        let changed = leader.changed();
+        let changed = async {
+            tokio::select! {
+                changed = leader.changed() => changed,
+                changed = lag.changed() => changed,
+            }
+        };
         let changed = match wake_at {
             None => changed.await,
             Some(at) => tokio::time::timeout_at(at, changed).await.unwrap_or(Ok(())),

@@ -177,7 +177,7 @@ impl PendingElection {
             .rev()
             .take_while(|event| event.time_ms >= earliest_ms);
         let has_handed_over =
-            recent.any(|event| event.member == previous.id && event.description == HANDOVER);
+            recent.any(|event| event.member == previous.id && event.description.starts_with(HANDOVER));
         let reason = match &previous.status {
             _ if has_handed_over => "handed over",
             None if previous.runs_etcd => "runs etcd, which does not tell why it stopped leading",

@@ -5,13 +5,19 @@ use crate::pb::ClusterEvent;
 use crate::pb::cluster_event::Kind::{self, Backup, Disk, Election, Membership, Repair, Snapshot};
 use std::collections::VecDeque;
 
-/// Description of a leader's transfer of its role.
-pub(crate) const HANDOVER: &str = "Hands over the leadership.";
+/// Beginning of the description of a leader's transfer of its role.
+pub(crate) const HANDOVER: &str = "Hands over the leadership";
 
 /// Log message, kind, whether it is a warning, and the description with fields of the message in braces.
 #[rustfmt::skip]
 const MESSAGES: &[(&str, Kind, bool, &str)] = &[
-    ("leadership transfer starting", Election, false, HANDOVER),
+    ("leadership transfer starting", Election, false, "Hands over the leadership."),
+    ("handing over leadership to a faster member", Election, true, "Hands over the leadership to member {to}, because {reason}: {own_ms} ms instead of {successor_ms} ms."),
+    ("handing over leadership to a member with a higher priority", Election, false, "Hands over the leadership to member {to}, which has a higher priority."),
+    ("store stalled: no entry applied within two election timeouts", Disk, true, "The store has not applied an entry for two election timeouts."),
+    ("store recovered", Disk, false, "The store applies entries again."),
+    ("member lags behind the others", Disk, true, "Lags so far behind the leader that clients should use other members."),
+    ("member has stopped lagging", Disk, false, "Has stopped lagging."),
     ("WAL disk stalled: no write completed within the election timeout", Disk, true, "The disk has not completed a write of the log for an election timeout."),
     ("WAL disk recovered", Disk, false, "The disk completes writes of the log again."),
     ("member replacement: removing member", Membership, true, "Removes member {member} to replace it: {reason}."),

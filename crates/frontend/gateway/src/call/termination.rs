@@ -25,8 +25,12 @@ pub(crate) fn stream_termination(
 ) -> Termination {
     let mut phase = shared.phase.clone();
     let mut leaderless = shared.leaderless.clone();
-    let is_moved = !needs_leader && method.kind().is_long_lived() && quorum_loss::needs_quorum(method);
-    let losses = is_moved.then(|| shared.quorum_loss.subscribe());
+    let is_moved = method.kind().is_long_lived() && quorum_loss::needs_quorum(method);
+    let losses = (is_moved && shared.options.leader_loss_timeout.is_some()).then(|| match needs_leader {
+        // Without a leader, these streams end with etcd's error.
+        true => shared.node.lag_watch(),
+        false => shared.quorum_loss.subscribe(),
+    });
     Box::pin(async move {
         let last_phase = if method.kind().is_long_lived() {
             Phase::Draining

@@ -53,6 +53,9 @@ async fn unhealthy_reason(shared: &Shared, uri: &Uri, serializable: bool) -> Opt
 }
 
 async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
+    if !serializable && *shared.node.lag_watch().borrow() {
+        return Err("member lags behind the others".into());
+    }
     let request = RangeRequest {
         key: Bytes::from_static(&[0]),
         limit: 1,
@@ -96,7 +99,7 @@ impl Check {
             Check::DataCorruption => Ok(()),
             Check::SerializableRead => read(shared, true).await,
             // A read would only wait for its timeout.
-            Check::LinearizableRead if shared.quorum_loss.is_lost() => {
+            Check::LinearizableRead if shared.quorum_loss.is_lost() && shared.node.leader().is_none() => {
                 Err(Rejection::NoLeader.message().into())
             }
             Check::LinearizableRead => read(shared, false).await,

@@ -13,6 +13,7 @@ mod http;
 mod http2;
 mod json;
 mod kv;
+mod lagging;
 mod lease;
 mod limits;
 mod maintenance;
