@@ -53,3 +53,32 @@ tests:
             exp_annotations:
               summary: prefix /a/ uses 95% of its quota
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#quotanearlimit
+  - interval: 1m
+    input_series:
+      - series: quorate_leader_handovers_total{instance="m1",reason="stalled_store"}
+        values: 0+0x4 1+0x30
+      - series: quorate_leader_handovers_total{instance="m2",reason="priority"}
+        values: 0+1x30
+      - series: quorate_member_lagging{instance="m1"}
+        values: 0+0x4 1+0x3 0+0x20
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: LeaderHandedOver
+      - eval_time: 6m
+        alertname: LeaderHandedOver
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m1, reason: stalled_store}
+            exp_annotations:
+              summary: "m1 has given up its leadership: stalled_store"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#leaderhandedover
+      - eval_time: 25m
+        alertname: LeaderHandedOver
+      - eval_time: 7m
+        alertname: MemberLags
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m1}
+            exp_annotations:
+              summary: m1 is far behind the leader, and sends its clients to other members
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberlags
+      - eval_time: 10m
+        alertname: MemberLags

@@ -134,6 +134,19 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} is too slow: the p99 of log syncs is {{ $value | humanizeDuration }}"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#slowlogsync
+      - alert: LeaderHandedOver
+        expr: increase(quorate_leader_handovers_total{reason!="priority"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has given up its leadership: {{ $labels.reason }}"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#leaderhandedover
+      - alert: MemberLags
+        expr: quorate_member_lagging == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is far behind the leader, and sends its clients to other members"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberlags
       - alert: StoreFillsUp
         expr: etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.8 or quorate_store_full_seconds < 86400
         for: 30m
