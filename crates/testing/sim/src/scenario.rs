@@ -146,7 +146,8 @@ impl Simulation {
 
     fn play_lost_change(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
         self.expect_failures_at(leader);
-        self.crash(leader, false);
+        // After a kill, the follower could notice in time, and keep the change for the next leader.
+        self.crash(leader, true);
         let node = self.node(follower)?;
         let (sender, mut result) = tokio::sync::oneshot::channel();
         let change = async move {

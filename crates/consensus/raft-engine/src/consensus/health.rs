@@ -40,7 +40,7 @@ pub(super) struct HealthState {
     draining: Option<(u64, u64)>,
     /// The handover that the caller has not been told.
     started: Option<HandoverReason>,
-    /// A handover for a stall has begun, and no other member is known to lead yet.
+    /// This member has handed over for a stall that still lasts.
     leaves_stalled: bool,
     /// The leader that has asked this member to take over, and the term that followed.
     predecessor: Option<(u64, u64)>,
@@ -152,11 +152,14 @@ impl RaftCore {
         self.health.store.running_ms() >= 2 * self.time().election_ms
     }
 
+    fn is_stalled(&self) -> bool {
+        self.disk_stalled || self.is_store_stalled()
+    }
+
     /// Returns whether the callers of this member's proposals would get no result. Proposals that stay in the queue can
     /// still be withdrawn.
     pub(super) fn cannot_answer(&self) -> bool {
-        (self.health.is_lagging() || self.health.leaves_stalled)
-            && (self.disk_stalled || self.is_store_stalled())
+        (self.health.is_lagging() || self.health.leaves_stalled) && self.is_stalled()
     }
 
     /// Adds this member's report to a heartbeat or its response.
@@ -217,7 +220,7 @@ impl RaftCore {
         let apply_ms = self.apply_delay() * time.tick_ms;
         let write_ms = self.in_flight.front().map_or(0, |write| self.now - write.tick) * time.tick_ms;
         let stalled_ms = u64::from(self.disk_stalled) * time.election_ms;
-        let (is_leader, has_leader) = (self.is_leader(), self.raw.raft.leader_id != 0);
+        let (is_leader, is_stalled) = (self.is_leader(), self.is_stalled());
         let health = &mut self.health;
         let delays = [
             health.log.worst_ms(),
@@ -238,13 +241,11 @@ impl RaftCore {
         let (others, tick) = health.others;
         let is_known = !is_leader && self.now - tick <= REPORT_TICKS;
         let others = if is_known { others } else { Others::DoNotServe };
-        let delay_ms = apply_ms.max(write_ms).max(health.store.running_ms());
+        // Counted in ticks, so that a pause of the process is not taken for a stall.
         if !SeededBug::StalledFollowerServes.is_on() {
-            health.detector.tick(time, delay_ms, others);
-            if !is_leader && has_leader && std::mem::take(&mut health.leaves_stalled) {
-                health.detector.stalled();
-            }
+            health.detector.tick(time, apply_ms.max(write_ms), others);
         }
+        health.leaves_stalled &= is_stalled;
         if is_leader {
             self.tick_leader(time, apply_ms);
         }
@@ -257,7 +258,7 @@ impl RaftCore {
         let (raft, health) = (&self.raw.raft, &mut self.health);
         let commit_ms = health.observations.age_after(raft.raft_log.committed, self.now) * time.tick_ms;
         health.serves = apply_ms.max(commit_ms) < time.election_ms / 2 && !self.disk_stalled;
-        health.detector = LagDetector::default();
+        health.detector.leads();
         health.successor = health.policy.best(candidates.iter()).map(|best| best.id);
         if raft.lead_transferee.is_some() || health.is_draining() {
             return;

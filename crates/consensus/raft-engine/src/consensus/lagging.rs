@@ -23,6 +23,8 @@ pub(super) struct LagDetector {
     others_serve_ms: u64,
     /// For how long there has been no reason to send clients away.
     recovered_ms: u64,
+    /// Whether it has kept up for a while since its start. Until then a lag ends at once, before the member gets ready.
+    has_kept_up: bool,
 }
 
 impl LagDetector {
@@ -40,17 +42,18 @@ impl LagDetector {
         } else {
             5 * timeout
         };
+        self.has_kept_up |= self.recovered_ms.min(self.others_serve_ms) >= timeout;
         if delay_ms >= limit_ms && self.others_serve_ms >= timeout {
             self.is_lagging = true;
-        } else if self.recovered_ms >= timeout {
+        } else if self.recovered_ms >= timeout || (self.recovered_ms > 0 && !self.has_kept_up) {
             self.is_lagging = false;
         }
     }
 
-    /// Begins to lag at once: this member has handed over because of a stall.
-    pub fn stalled(&mut self) {
-        self.is_lagging = true;
-        self.recovered_ms = 0;
+    /// Ends a lag, because this member leads.
+    pub fn leads(&mut self) {
+        self.is_lagging = false;
+        self.has_kept_up = true;
     }
 }
 
@@ -71,10 +74,18 @@ mod tests {
     #[test]
     fn lag_begins_late_and_ends_after_a_steady_recovery() {
         let detector = &mut LagDetector::default();
+        assert!(!lags_after(detector, 10, 0, Others::Serve));
         assert!(!lags_after(detector, 99, 1900, Others::Serve));
         assert!(lags_after(detector, 1, 2000, Others::Serve));
         assert!(lags_after(detector, 99, 600, Others::Serve));
         assert!(lags_after(detector, 9, 0, Others::Serve));
+        assert!(!lags_after(detector, 1, 0, Others::Serve));
+    }
+
+    #[test]
+    fn lag_of_a_starting_member_ends_at_once() {
+        let detector = &mut LagDetector::default();
+        assert!(lags_after(detector, 10, 2000, Others::Serve));
         assert!(!lags_after(detector, 1, 0, Others::Serve));
     }
 

@@ -292,6 +292,7 @@ impl RaftCore {
     pub fn withdraw_waiting(&mut self, withdraw: &dyn Fn(&Bytes) -> bool) {
         if self.raw.raft.leader_id == 0 || self.health.is_lagging() {
             self.proposals.withdraw(withdraw);
+            self.reads.leader_changed();
             self.reads.withdraw();
         }
     }
