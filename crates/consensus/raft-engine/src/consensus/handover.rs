@@ -15,7 +15,7 @@ use super::speed::Speed;
 use crate::HandoverReason;
 
 /// Typical duration of a sync or of an apply from which a leader is slow.
-const SLOW_MS: u64 = 100;
+pub(super) const SLOW_MS: u64 = 100;
 
 /// Factor by which a successor must be faster.
 const FASTER: u64 = 4;
@@ -80,10 +80,9 @@ impl Backoff {
             .is_some_and(|last| now_ms - last < (pauses * PAUSE_MS) << self.doublings)
     }
 
-    fn record(&mut self, now_ms: u64) {
+    fn record(&mut self, now_ms: u64, is_retry: bool) {
         self.doublings = match self.last_ms.replace(now_ms).map(|last| now_ms - last) {
-            // Another attempt for the same stall.
-            Some(..PAUSE_MS) => self.doublings,
+            _ if is_retry => self.doublings,
             Some(..FORGET_MS) => (self.doublings + 1).min(DOUBLINGS_MAX),
             _ => 0,
         };
@@ -139,8 +138,10 @@ impl HandoverPolicy {
             .for_disks(time, leader, candidates)
             .or_else(|| self.for_priority(time, leader, candidates))?;
         match handover.reason {
-            HandoverReason::Priority => self.for_priority.record(time.now_ms),
-            _ => self.for_disks.record(time.now_ms),
+            HandoverReason::Priority => self.for_priority.record(time.now_ms, false),
+            reason => self
+                .for_disks
+                .record(time.now_ms, reason.is_stall() && self.failed.is_some()),
         }
         self.reset();
         self.failed = Some(handover.to);
@@ -149,7 +150,8 @@ impl HandoverPolicy {
 
     /// Returns what is wrong with the leader, and the delay that it causes.
     fn trouble(&self, time: Time, leader: &Leader<'_>) -> Option<(HandoverReason, u64)> {
-        let mut store_limit_ms = 2 * time.election_ms;
+        // Includes the time for the confirmation, so that no duration is too short for a stall and too long for three samples.
+        let mut store_limit_ms = time.election_ms + time.election_ms.saturating_sub(STALL_CONFIRM_MS);
         if leader.makes_checkpoint {
             // Grows, so that some leader finishes a checkpoint however long it takes.
             store_limit_ms = (3 * time.election_ms) << (2 * self.for_disks.doublings);

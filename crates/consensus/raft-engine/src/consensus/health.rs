@@ -8,7 +8,7 @@ use raft::eraftpb::{Message, MessageType};
 use seeded_bugs::SeededBug;
 
 use super::RaftCore;
-use super::handover::{Candidate, Handover, HandoverPolicy, Leader, Time};
+use super::handover::{Candidate, Handover, HandoverPolicy, Leader, SLOW_MS, Time};
 use super::lagging::{LagDetector, Others};
 use super::reports::{self, Observations, Report};
 use super::speed::{Activity, Speed};
@@ -96,8 +96,14 @@ impl HealthState {
         self.detector.is_lagging
     }
 
-    pub fn successor(&self) -> Option<u64> {
-        self.successor
+    /// Returns whether a follower has reported that it is slow.
+    pub fn is_slow(&self, id: u64) -> bool {
+        let report = self
+            .observations
+            .followers
+            .get(&id)
+            .and_then(|follower| follower.report);
+        report.is_some_and(|report| u64::from(report.delay_ms) >= SLOW_MS)
     }
 }
 

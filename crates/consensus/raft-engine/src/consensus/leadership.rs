@@ -186,23 +186,20 @@ impl RaftCore {
         self.raw.raft.become_follower(term, raft::INVALID_ID);
     }
 
-    /// Returns the voter that is most fit to lead, or else the one with the longest matching log, preferring active ones.
-    /// Also returns whether it is active.
+    /// Returns the voter with the longest matching log, preferring active and fast ones, and whether it is active.
     pub(super) fn best_successor(&self) -> Option<(u64, bool)> {
         if !self.is_leader() {
             return None;
         }
         let voters = self.raw.raft.prs().conf().voters();
-        if let Some(fittest) = self.health.successor().filter(|id| voters.contains(*id)) {
-            return Some((fittest, true));
-        }
         let others = self
             .raw
             .raft
             .prs()
             .iter()
             .filter(|(id, _)| **id != self.id && voters.contains(**id));
-        let best = others.max_by_key(|(id, peer)| (peer.recent_active, peer.matched, **id))?;
+        let best = others
+            .max_by_key(|(id, peer)| (peer.recent_active, !self.health.is_slow(**id), peer.matched, **id))?;
         Some((*best.0, best.1.recent_active))
     }
 }

@@ -39,14 +39,10 @@ impl Speed {
         }
     }
 
-    /// Returns the median of the samples. Missing ones count as fast.
+    /// Returns the median of the samples. Missing ones count as fast. The running operation counts once it raises that.
     pub fn typical_ms(&self) -> u64 {
-        let mut durations = [0; SAMPLES];
-        for (duration, (_, took)) in durations.iter_mut().zip(&self.samples) {
-            *duration = *took;
-        }
-        durations.sort_unstable();
-        durations[SAMPLES / 2]
+        let finished = || self.samples.iter().rev().map(|(_, took)| *took);
+        median(finished()).max(median([self.last.running_ms].into_iter().chain(finished())))
     }
 
     pub fn running_ms(&self) -> u64 {
@@ -63,6 +59,15 @@ impl Speed {
         let newest = self.samples.back().map_or(0, |(_, took)| *took);
         self.typical_ms().max(newest).max(self.last.running_ms)
     }
+}
+
+fn median(newest_first: impl Iterator<Item = u64>) -> u64 {
+    let mut durations = [0; SAMPLES];
+    for (slot, duration) in durations.iter_mut().zip(newest_first) {
+        *slot = duration;
+    }
+    durations.sort_unstable();
+    durations[SAMPLES / 2]
 }
 
 #[cfg(test)]

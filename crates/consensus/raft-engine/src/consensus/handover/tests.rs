@@ -147,9 +147,12 @@ fn long_checkpoint_is_finished_after_some_handovers() {
         makes_checkpoint: true,
         ..Bench::default()
     };
-    let attempts = (0..5).map(|_| bench.run(40 * SECOND, &[member(2, 1, 100)], slow_store(u64::MAX)));
+    let attempts = (0..5).map(|_| {
+        bench.policy.reset();
+        bench.run(40 * SECOND, &[member(2, 1, 100)], slow_store(u64::MAX))
+    });
     let interrupted: Vec<bool> = attempts.map(|handovers| !handovers.is_empty()).collect();
-    assert!(interrupted[0] && !interrupted[4], "{interrupted:?}");
+    assert_eq!(interrupted, [true, true, true, false, false]);
 }
 
 #[test]
