@@ -47,6 +47,8 @@ pub enum Scenario {
     SlowLeaderAmongOlder,
     /// The leader dies with a follower's membership change, which fails long before its timeout.
     ChangeLostWithLeader,
+    /// The first leader is cut off until the others have gone on without it.
+    IsolatedLeader,
 }
 
 impl Scenario {
@@ -55,6 +57,8 @@ impl Scenario {
         let config = SimConfig::of(seed).with_one_faulty_member();
         SimConfig {
             scenario: Some(self),
+            // No request may fail until the scenario names a member.
+            faulty_member: Some(0),
             heartbeat: 100 * MILLI,
             election: SECOND,
             faults: FaultKinds::default(),
@@ -84,8 +88,13 @@ impl Machine {
 
 impl Simulation {
     pub(crate) fn play(&mut self, scenario: Scenario) -> Result<(), Violation> {
-        self.expect_failures_at(0);
-        self.run_until(3 * SECOND)?;
+        self.run_until(SECOND)?;
+        while self.leader().is_none() && self.now < 10 * SECOND {
+            self.run_until(self.now + 100 * MILLI)?;
+        }
+        if scenario != Scenario::IsolatedLeader {
+            self.run_until(self.now + 2 * SECOND)?;
+        }
         let (leader, term) = self.current_leader()?;
         let follower = leader % self.config.members + 1;
         let delay = self.rng.within(250 * MILLI, 600 * MILLI);
@@ -126,6 +135,13 @@ impl Simulation {
                 self.expect_handover(|next| next % 2 == 0)
             }
             Scenario::ChangeLostWithLeader => self.play_lost_change(leader, follower),
+            Scenario::IsolatedLeader => {
+                for other in (1..=self.config.members).filter(|other| *other != leader) {
+                    self.net.cut(leader, other);
+                    self.net.cut(other, leader);
+                }
+                self.run_until(self.now + 3 * SECOND)
+            }
         }
     }
 
@@ -186,7 +202,10 @@ impl Simulation {
         self.expect_handover(|next| next == preferred)?;
 
         self.change(preferred, |machine| machine.slow_down(Part::Log, delay));
-        self.expect_handover(|next| next != preferred)
+        self.expect_handover(|next| next != preferred)?;
+        // Longer than the pause between two handovers for a priority.
+        let (leader, term) = self.current_leader()?;
+        self.expect_leader(leader, term, 15 * SECOND)
     }
 
     fn node(&self, id: u64) -> Result<node::Handle, Violation> {
@@ -209,7 +228,7 @@ impl Simulation {
         self.machines.get_mut(&id).map(change);
     }
 
-    /// Sets the only member at which requests may fail; 0 for none.
+    /// Sets the only member at which requests may fail.
     fn expect_failures_at(&mut self, id: u64) {
         self.shared.lock().faulty_member = Some(id);
     }

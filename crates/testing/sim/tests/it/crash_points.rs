@@ -2,12 +2,12 @@
 
 #[cfg(feature = "bugs")]
 use seeded_bugs::SeededBug;
-use sim::{CrashReport, FaultKinds, SECOND, SimConfig, crash_points};
+use sim::{CrashReport, FaultKinds, SECOND, Scenario, SimConfig, crash_points};
 
 /// Returns a configuration that exercises everything stored on disk: puts, deletes, transactions, compactions, leases,
 /// locks, membership changes, small segments, flushes and snapshots.
 ///
-/// The only faults are partitions, in clusters of several members.
+/// The only fault is the isolation of the leader, in clusters of several members.
 fn busy(seed: u64, members: u64) -> SimConfig {
     SimConfig {
         members,
@@ -18,11 +18,10 @@ fn busy(seed: u64, members: u64) -> SimConfig {
         clients: 6,
         keys: 40,
         think_time: SECOND / 50,
-        faults_for: if members == 1 { 10 } else { 3 } * SECOND,
+        faults_for: 10 * SECOND,
         fault_interval: SECOND,
         faults: FaultKinds {
             members: members == 1,
-            partition: members > 1,
             ..FaultKinds::default()
         },
         loss_ppm: 0,
@@ -36,6 +35,7 @@ fn busy(seed: u64, members: u64) -> SimConfig {
         alarms: false,
         corruption_checks: false,
         priorities: false,
+        scenario: (members > 1).then_some(Scenario::IsolatedLeader),
         faulty_member: None,
         ..SimConfig::of(seed)
     }
