@@ -121,7 +121,7 @@ impl Simulation {
                 self.expect_leader(leader, term, 2 * QUIET_TIME)?;
                 self.expect_lagging(None)
             }
-            Scenario::Priority => self.play_priority(leader, follower, delay),
+            Scenario::Priority => self.play_priority(leader, follower),
             Scenario::PowerFailureAheadOfLog => self.play_power_failure(leader),
             Scenario::SlowLeaderAmongOlder => {
                 self.config.older_members = true;
@@ -186,7 +186,7 @@ impl Simulation {
         }
     }
 
-    fn play_priority(&mut self, first: u64, preferred: u64, delay: Nanos) -> Result<(), Violation> {
+    fn play_priority(&mut self, first: u64, preferred: u64) -> Result<(), Violation> {
         self.change(preferred, |machine| machine.set_priority(200));
         self.expect_handover(|next| next == preferred)?;
 
@@ -201,7 +201,8 @@ impl Simulation {
         self.schedule(self.now, crate::simulation::Event::Start(preferred));
         self.expect_handover(|next| next == preferred)?;
 
-        self.change(preferred, |machine| machine.slow_down(Part::Log, delay));
+        // Slow, but fast enough to stay caught up.
+        self.change(preferred, |machine| machine.slow_down(Part::Log, 130 * MILLI));
         self.expect_handover(|next| next != preferred)?;
         // Longer than the pause between two handovers for a priority.
         let (leader, term) = self.current_leader()?;
