@@ -75,6 +75,18 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "storage",
         ],
     ),
+    (
+        "repair",
+        &[
+            "apply",
+            "failpoint",
+            "raft-engine",
+            "seeded-bugs",
+            "storage",
+            "support",
+            "wal",
+        ],
+    ),
     ("restore-prefix", &["model", "mvcc", "seeded-bugs"]),
     (
         "restore-cluster",
@@ -96,6 +108,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "node",
         &[
+            "repair",
             "distributed-tracing",
             "failpoint",
             "model",
@@ -247,6 +260,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "otlp",
             "peer",
             "rafthttp",
+            "repair",
             "restore-cluster",
             "storage",
             "storage-fjall",
