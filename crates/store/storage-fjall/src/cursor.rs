@@ -4,12 +4,13 @@ use crate::error::runtime_error;
 use crate::key::{decode, encode_bounds};
 use fjall::{Iter, Keyspace, Readable, Snapshot, UserKey, UserValue};
 use std::ops::Bound;
-use storage::{Cursor, Result};
+use storage::{Cursor, DamageRecord, Result};
 
 /// A cursor over a range. fjall's iterator cannot seek, so a seek creates a new one.
 pub struct RangeCursor<'a> {
     snapshot: &'a Snapshot,
     keyspace: &'a Keyspace,
+    damage: &'a DamageRecord,
     low: Bound<Vec<u8>>,
     high: Bound<Vec<u8>>,
     /// `None` at the end of the range, or if the range is empty.
@@ -21,6 +22,7 @@ impl<'a> RangeCursor<'a> {
     pub fn new(
         snapshot: &'a Snapshot,
         keyspace: &'a Keyspace,
+        damage: &'a DamageRecord,
         (low, high): (Bound<&[u8]>, Bound<&[u8]>),
     ) -> RangeCursor<'a> {
         let iterator = iterate(snapshot, keyspace, (low, high));
@@ -28,6 +30,7 @@ impl<'a> RangeCursor<'a> {
         RangeCursor {
             snapshot,
             keyspace,
+            damage,
             low,
             high,
             iterator,
@@ -37,7 +40,7 @@ impl<'a> RangeCursor<'a> {
 
     fn set_row(&mut self, row: Option<fjall::Guard>) -> Result<Option<(&[u8], &[u8])>> {
         self.row = row
-            .map(|row| row.into_inner().map_err(runtime_error))
+            .map(|row| row.into_inner().map_err(|e| self.damage.note(runtime_error(e))))
             .transpose()?;
         if self.row.is_none() {
             self.iterator = None;

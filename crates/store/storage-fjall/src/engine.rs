@@ -13,13 +13,16 @@ use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use storage::{Backend, Batch, ColumnFamily, Cursor, Error, FailStop, Op, Result, Sizes, Snapshot};
+use storage::{
+    Backend, Batch, ColumnFamily, Cursor, DamageRecord, Error, FailStop, Op, Result, Sizes, Snapshot,
+};
 use support::fs::sync_parent;
 
 /// An open database and the keyspace of each column family, in the order of `ColumnFamily::ALL`.
 struct Db {
     keyspaces: [Keyspace; ColumnFamily::ALL.len()],
     database: Database,
+    damage: DamageRecord,
 }
 
 struct Engine {
@@ -66,7 +69,34 @@ impl Db {
             keyspaces.push(keyspace.map_err(|e| classify_open_error(path, e))?);
         }
         let keyspaces = keyspaces.try_into().map_err(|_| open_error(path, "keyspaces"))?;
-        Ok(Db { keyspaces, database })
+        Ok(Db {
+            keyspaces,
+            database,
+            damage: DamageRecord::default(),
+        })
+    }
+
+    /// Converts an error, and records it if it is damage.
+    fn error(&self, error: fjall::Error) -> Error {
+        self.damage.note(runtime_error(error))
+    }
+
+    /// Fails if a flush or a compaction has failed. fjall then rejects writes, and its workers have ended.
+    fn check_background(&self) -> Result<()> {
+        self.database.persist(PersistMode::Buffer).map_err(runtime_error)
+    }
+
+    /// Writes the memtable to a table. fjall's own method would wait for ever after a failure of its workers.
+    fn flush_memtable(&self, keyspace: &Keyspace) -> Result<()> {
+        keyspace.rotate_memtable().map_err(runtime_error)?;
+        loop {
+            self.check_background()?;
+            if keyspace.sealed_memtable_count() == 0 {
+                return Ok(());
+            }
+            #[expect(clippy::disallowed_methods, reason = "fjall has no notification")]
+            std::thread::sleep(std::time::Duration::from_millis(10));
+        }
     }
 
     fn keyspace(&self, family: ColumnFamily) -> &Keyspace {
@@ -99,7 +129,7 @@ impl Db {
                     }
                     let rows = self.keyspace(family).range(encode(&start)..encode(&end));
                     for row in rows {
-                        let key = row.key().map_err(runtime_error)?;
+                        let key = row.key().map_err(|e| self.error(e))?;
                         net.insert((family, Bytes::copy_from_slice(decode(&key))), None);
                     }
                 }
@@ -119,7 +149,7 @@ impl Db {
             }
             let mut tables = copy.keyspace(family).start_ingestion().map_err(runtime_error)?;
             for row in rows {
-                let (key, value) = row.into_inner().map_err(runtime_error)?;
+                let (key, value) = row.into_inner().map_err(|e| self.error(e))?;
                 tables.write(key, value).map_err(runtime_error)?;
             }
             tables.finish().map_err(runtime_error)?;
@@ -130,7 +160,11 @@ impl Db {
 
 impl Backend for Engine {
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
-        let value = self.db.keyspace(family).get(encode(key)).map_err(runtime_error)?;
+        let value = self
+            .db
+            .keyspace(family)
+            .get(encode(key))
+            .map_err(|e| self.db.error(e))?;
         // Copy the value: fjall's would keep its whole block in memory.
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
@@ -198,10 +232,14 @@ impl Backend for Engine {
 
     fn defragment(&self) -> Result<()> {
         for keyspace in &self.db.keyspaces {
-            keyspace.rotate_memtable_and_wait().map_err(runtime_error)?;
-            keyspace.major_compact().map_err(runtime_error)?;
+            self.db.flush_memtable(keyspace)?;
+            keyspace.major_compact().map_err(|e| self.db.error(e))?;
         }
-        Ok(())
+        self.db.check_background()
+    }
+
+    fn damage(&self) -> Option<String> {
+        self.db.damage.get()
     }
 
     fn sizes(&self) -> Result<Sizes> {
@@ -232,7 +270,7 @@ impl Snapshot for OwnedSnapshot {
         let value = self
             .snapshot
             .get(self.db.keyspace(family), encode(key))
-            .map_err(runtime_error)?;
+            .map_err(|e| self.db.error(e))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
@@ -244,6 +282,7 @@ impl Snapshot for OwnedSnapshot {
         Ok(Box::new(RangeCursor::new(
             &self.snapshot,
             self.db.keyspace(family),
+            &self.db.damage,
             bounds,
         )))
     }

@@ -33,7 +33,9 @@ pub fn open_error(path: &Path, reason: impl ToString) -> Error {
 
 fn is_corruption(error: &Fjall) -> bool {
     match error {
-        Fjall::Storage(error) => !matches!(error, LsmError::Io(_) | LsmError::InvalidVersion(_)),
+        // A table is shorter than its index says.
+        Fjall::Storage(LsmError::Io(error)) => error.kind() == std::io::ErrorKind::UnexpectedEof,
+        Fjall::Storage(error) => !matches!(error, LsmError::InvalidVersion(_)),
         Fjall::JournalRecovery(_) | Fjall::Decompress(_) | Fjall::InvalidTrailer => true,
         Fjall::InvalidTag(_) | Fjall::Unrecoverable => true,
         _ => false,

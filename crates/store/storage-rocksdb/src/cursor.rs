@@ -1,7 +1,6 @@
 //! A cursor over a range, based on RocksDB's iterator.
 
-use crate::db::OwnedSnapshot;
-use crate::error::runtime_error;
+use crate::db::{Db, OwnedSnapshot};
 use rocksdb::{DB, DBRawIteratorWithThreadMode};
 use std::ops::Bound;
 use storage::{ColumnFamily, Cursor, Result};
@@ -10,6 +9,7 @@ use storage::{ColumnFamily, Cursor, Result};
 pub struct RangeCursor<'a> {
     iterator: DBRawIteratorWithThreadMode<'a, DB>,
     position: CursorPosition,
+    db: &'a Db,
 }
 
 enum CursorPosition {
@@ -44,6 +44,7 @@ impl<'a> RangeCursor<'a> {
         RangeCursor {
             iterator,
             position: CursorPosition::Unset,
+            db,
         }
     }
 
@@ -51,7 +52,7 @@ impl<'a> RangeCursor<'a> {
         self.position = CursorPosition::OnRow;
         let row = self.iterator.item();
         if row.is_none() {
-            self.iterator.status().map_err(runtime_error)?;
+            self.iterator.status().map_err(|e| self.db.error(e))?;
         }
         Ok(row)
     }

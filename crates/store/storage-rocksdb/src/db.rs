@@ -1,6 +1,7 @@
 //! Wrappers of RocksDB's handles. They contain all lifetime extensions of this crate.
 
 use crate::error::runtime_error;
+use crate::info_log::InfoLog;
 use bytes::Bytes;
 use rocksdb::{DB, ReadOptions, SnapshotWithThreadMode};
 use std::mem::transmute;
@@ -14,11 +15,12 @@ pub struct Db {
     /// lifetime.
     families: [&'static rocksdb::ColumnFamily; ColumnFamily::ALL.len()],
     rocks: Box<DB>,
+    pub log: Arc<InfoLog>,
 }
 
 impl Db {
     /// Wraps an open database. Fails if a column family is missing.
-    pub fn new(rocks: DB) -> Result<Db> {
+    pub fn new(rocks: DB, log: Arc<InfoLog>) -> Result<Db> {
         let rocks = Box::new(rocks);
         let mut families = Vec::with_capacity(ColumnFamily::ALL.len());
         for family in ColumnFamily::ALL {
@@ -34,7 +36,12 @@ impl Db {
         let families = families
             .try_into()
             .map_err(|_| Error::Engine("families".to_owned()))?;
-        Ok(Db { families, rocks })
+        Ok(Db { families, rocks, log })
+    }
+
+    /// Converts an error, and records it if it is damage.
+    pub fn error(&self, error: rocksdb::Error) -> Error {
+        self.log.damage.note(runtime_error(error))
     }
 
     pub fn rocks(&self) -> &DB {
@@ -55,7 +62,7 @@ impl Db {
         let value = self
             .rocks
             .get_pinned_cf_opt(self.family(family), key, read)
-            .map_err(runtime_error)?;
+            .map_err(|e| self.error(e))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 }

@@ -3,11 +3,16 @@
 use crate::cursor::RangeCursor;
 use crate::db::{Db, OwnedSnapshot};
 use crate::error::{classify_open_error, open_error, runtime_error};
+use crate::info_log::InfoLog;
 use crate::manifest;
 use crate::options::{Options, Settings};
+use crate::verify::{self, Source};
 use bytes::Bytes;
 use rocksdb::checkpoint::Checkpoint;
-use rocksdb::properties::{ESTIMATE_LIVE_DATA_SIZE, ESTIMATE_TABLE_READERS_MEM, TOTAL_SST_FILES_SIZE};
+use rocksdb::properties::{
+    ACTUAL_DELAYED_WRITE_RATE, BACKGROUND_ERRORS, ESTIMATE_LIVE_DATA_SIZE, ESTIMATE_TABLE_READERS_MEM,
+    IS_WRITE_STOPPED, TOTAL_SST_FILES_SIZE,
+};
 use rocksdb::{
     BottommostLevelCompaction, Cache, CompactOptions, DB, FlushOptions, ReadOptions, ReadTier, WriteBatch,
     WriteOptions,
@@ -19,7 +24,8 @@ use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 use storage::{
-    Backend, Batch, ColumnFamily, Cursor, Error, FailStop, Op, Result, Sizes, Snapshot, ValueVisitor,
+    Backend, Batch, CheckpointVerifier, ColumnFamily, Cursor, Error, FailStop, Op, Pace, Result, Sizes,
+    Snapshot, Trouble, ValueVisitor, Verified,
 };
 use support::fs::sync_parent;
 
@@ -49,18 +55,21 @@ pub fn open(path: &Path, options: Options) -> Result<Arc<dyn Backend>> {
 
 fn open_with(path: &Path, settings: Settings) -> Result<Arc<dyn Backend>> {
     let is_new = !path.exists();
-    let store = settings.store();
+    let log = InfoLog::new(path);
+    let mut store = settings.store();
+    store.set_info_logger(log.logger());
     let families = settings.families().map_err(|e| classify_open_error(path, e))?;
     let rocks = DB::open_cf_descriptors(&store, path, families).map_err(|e| classify_open_error(path, e))?;
     if is_new {
         sync_parent(path).map_err(|e| open_error(path, e))?;
     }
+    log.append("").map_err(|e| open_error(path, e))?;
     let mut read_durable = ReadOptions::default();
     read_durable.set_read_tier(ReadTier::Persisted);
     let mut write = WriteOptions::default();
     write.disable_wal(true);
     Ok(Arc::new(Engine {
-        db: Arc::new(Db::new(rocks)?),
+        db: Arc::new(Db::new(rocks, log)?),
         cache: settings.cache,
         cache_bytes: settings.cache_bytes,
         read: ReadOptions::default(),
@@ -140,6 +149,28 @@ impl Engine {
         });
         values.sum()
     }
+
+    /// Returns a property of the whole database.
+    fn property(&self, property: &CStr) -> Result<u64> {
+        let value = self.db.rocks().property_int_value(property);
+        Ok(value.map_err(runtime_error)?.unwrap_or(0))
+    }
+
+    /// Fails if a flush or a compaction has failed since their number was `before`, or if one has stopped the database.
+    fn check_background(&self, before: u64) -> Result<()> {
+        if let Some(damage) = self.db.log.damage.get() {
+            return Err(Error::Corrupt(damage));
+        }
+        if self.property(BACKGROUND_ERRORS.as_c_str())? > before {
+            let error = self.db.log.last_error();
+            return Err(Error::Engine(
+                error.unwrap_or_else(|| "a compaction failed".to_owned()),
+            ));
+        }
+        // A stopped database compacts nothing, and only a write returns the reason.
+        let written = self.db.rocks().write_opt(WriteBatch::default(), &self.write);
+        written.map_err(|e| self.db.error(e))
+    }
 }
 
 impl Backend for Engine {
@@ -169,8 +200,12 @@ impl Backend for Engine {
                 Op::DeleteRange(..) => {}
             }
         }
-        self.fail_stop
-            .guard(|| self.db.rocks().write_opt(out, &self.write).map_err(runtime_error))
+        self.fail_stop.guard(|| {
+            self.db
+                .rocks()
+                .write_opt(out, &self.write)
+                .map_err(|e| self.db.error(e))
+        })
     }
 
     fn flush(&self) -> Result<()> {
@@ -181,7 +216,7 @@ impl Backend for Engine {
             self.db
                 .rocks()
                 .flush_cfs_opt(&families, &options)
-                .map_err(runtime_error)
+                .map_err(|e| self.db.error(e))
         })
     }
 
@@ -189,7 +224,14 @@ impl Backend for Engine {
         // There is no RocksDB WAL, so the links would not contain the memtables.
         self.flush()?;
         let checkpoint = Checkpoint::new(self.db.rocks()).map_err(runtime_error)?;
-        checkpoint.create_checkpoint(dir).map_err(runtime_error)?;
+        checkpoint.create_checkpoint(dir).map_err(|error| {
+            let text: &str = error.as_ref();
+            let has_target = dir.parent().is_some_and(Path::is_dir);
+            match has_target && text.contains(".sst: No such file or directory") {
+                true => self.db.log.damage.note(Error::Corrupt(text.to_owned())),
+                false => self.db.error(error),
+            }
+        })?;
         sync_parent(dir).map_err(|e| Error::Engine(format!("{}: {e}", dir.display())))
     }
 
@@ -198,12 +240,49 @@ impl Backend for Engine {
         options.set_exclusive_manual_compaction(false);
         // Also compact the last level, where most deleted rows are, but not the files that this call has written.
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        let errors = self.property(BACKGROUND_ERRORS.as_c_str())?;
         for family in self.db.families() {
+            // The C interface discards the status.
             self.db
                 .rocks()
                 .compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
+            self.check_background(errors)?;
         }
         Ok(())
+    }
+
+    fn verify(&self, scratch: &Path, pace: Pace<'_>) -> Result<Verified> {
+        // A checkpoint has a copy of the manifest, which the open database never reads again.
+        self.checkpoint(scratch)?;
+        let verified = verify::checkpoint(scratch, Source::Disk, pace);
+        let removed = fs::remove_dir_all(scratch);
+        let verified = verified.map_err(|error| match error {
+            Error::Corrupt(reason) => {
+                // Names the file that stays, instead of its link.
+                let store = self.db.rocks().path().to_string_lossy();
+                let reason = reason.replace(&*scratch.to_string_lossy(), &store);
+                self.db.log.damage.note(Error::Corrupt(reason))
+            }
+            error => error,
+        })?;
+        removed.map_err(|e| Error::Engine(format!("{}: {e}", scratch.display())))?;
+        Ok(verified)
+    }
+
+    fn checkpoint_verifier(&self) -> Option<CheckpointVerifier> {
+        Some(|dir, pace| verify::checkpoint(dir, Source::Cache, pace))
+    }
+
+    fn damage(&self) -> Option<String> {
+        self.db.log.damage.get()
+    }
+
+    fn trouble(&self) -> Trouble {
+        let is_set = |property: &CStr| self.property(property).is_ok_and(|value| value > 0);
+        let mut trouble = self.db.log.trouble();
+        trouble.is_stalled =
+            is_set(IS_WRITE_STOPPED.as_c_str()) || is_set(ACTUAL_DELAYED_WRITE_RATE.as_c_str());
+        trouble
     }
 
     fn reserve_memory(&self, bytes: usize) {
@@ -238,7 +317,7 @@ impl Snapshot for OwnedSnapshot {
         for (position, value) in values.into_iter().enumerate() {
             match value {
                 Ok(value) => visit(position, Ok(value.as_deref())),
-                Err(error) => visit(position, Err(runtime_error(error))),
+                Err(error) => visit(position, Err(db.error(error))),
             }
         }
     }

@@ -7,10 +7,27 @@ use storage::Error;
 
 /// Converts an error of a running store.
 pub fn runtime_error(error: rocksdb::Error) -> Error {
-    match error.kind() {
-        ErrorKind::Corruption => Error::Corrupt(error.into_string()),
-        _ => Error::Engine(error.into_string()),
+    error_of_text(error.into_string())
+}
+
+/// Converts the text of a status.
+pub fn error_of_text(text: String) -> Error {
+    match is_damage(&text) {
+        true => Error::Corrupt(text),
+        false => Error::Engine(text),
     }
+}
+
+/// Returns whether a text has a status that means lost data: a wrong checksum, an unreadable sector, or a missing table
+/// or manifest. A failed write or sync does not.
+pub fn is_damage(text: &str) -> bool {
+    let is_read = text.contains("While pread") || text.contains("While reading file sequentially");
+    let is_opened =
+        text.contains("While open a file for random read") || text.contains("for sequentially reading");
+    let is_data = text.contains(".sst") || text.contains("MANIFEST-");
+    text.contains("Corruption: ")
+        || (is_read && text.contains("Input/output error"))
+        || (is_opened && is_data && text.contains("No such file or directory"))
 }
 
 /// Converts an error that occurred while opening a store.
@@ -22,9 +39,9 @@ pub fn classify_open_error(path: &Path, error: rocksdb::Error) -> Error {
             path: path.display().to_string(),
         };
     }
-    match error.kind() {
-        ErrorKind::Corruption => Error::Corrupt(format!("{}: {text}", path.display())),
-        _ => open_error(path, text),
+    match is_damage(text) {
+        true => Error::Corrupt(format!("{}: {text}", path.display())),
+        false => open_error(path, text),
     }
 }
 

@@ -8,8 +8,10 @@ mod cursor;
 mod db;
 mod engine;
 mod error;
+mod info_log;
 mod manifest;
 mod options;
+mod verify;
 
 pub use engine::open;
 pub use options::Options;

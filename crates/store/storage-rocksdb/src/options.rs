@@ -125,8 +125,6 @@ impl Settings {
         o.set_max_manifest_file_size(16 * MIB);
         o.set_manifest_preallocation_size(256 * KIB);
         o.set_log_level(LogLevel::Warn);
-        o.set_max_log_file_size(4 * MIB);
-        o.set_keep_log_file_num(4);
         o.set_stats_dump_period_sec(0);
         o.set_stats_persist_period_sec(0);
         o

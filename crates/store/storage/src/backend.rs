@@ -1,6 +1,6 @@
 //! The interface of storage engines.
 
-use crate::{Batch, ColumnFamily};
+use crate::{Batch, CheckpointVerifier, ColumnFamily, Pace, Trouble, Verified, verify_rows};
 use bytes::Bytes;
 use std::ops::Bound;
 use std::path::Path;
@@ -51,6 +51,28 @@ pub trait Backend: Send + Sync + 'static {
     /// callers must reject it before.
     fn key_bytes_max(&self) -> usize {
         u32::MAX as usize
+    }
+
+    /// Reads the whole store and compares its checksums. Damage is [`Error::Corrupt`]. The engine may create and remove
+    /// the directory `scratch`, which is on the same file system. Readers and writers can continue meanwhile.
+    fn verify(&self, _scratch: &Path, pace: Pace<'_>) -> Result<Verified> {
+        verify_rows(&*self.snapshot()?, pace)
+    }
+
+    /// Returns the function that verifies this engine's checkpoints. Engines whose checkpoints link or copy files need
+    /// one. Engines that write them row by row have compared the checksums already.
+    fn checkpoint_verifier(&self) -> Option<CheckpointVerifier> {
+        None
+    }
+
+    /// Returns the first damage that a read, a write or the engine's own work has met. Must be cheap.
+    fn damage(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns the engine's warnings, errors and write stalls.
+    fn trouble(&self) -> Trouble {
+        Trouble::default()
     }
 }
 
@@ -125,8 +147,8 @@ pub enum Error {
     },
     /// A checksum or the structure of the files is wrong, so their contents are lost.
     #[error(
-        "the store is corrupt: {0}. Remove this member from the cluster, add it as a new one with an empty data \
-         directory, and check the disk; if there is no other member, restore it from a backup"
+        "the store is corrupt: {0}. Check the disk. A member gets its data again from the others; if none of them has \
+         it, restore the cluster from a backup"
     )]
     Corrupt(String),
     /// Reading or writing failed, for example because the disk is full.

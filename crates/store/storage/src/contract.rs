@@ -2,10 +2,12 @@
 
 mod cases;
 mod corruption;
+mod damage;
 mod killed;
 mod model;
 
 pub use corruption::corrupted_files;
+pub use damage::damage_is_reported;
 pub use killed::killed_while_writing;
 
 use crate::backend::{Backend, Result};

@@ -1,7 +1,7 @@
 //! A wrapper that makes chosen operations of an engine fail.
 
 use crate::backend::{Backend, Cursor, Error, Result, Sizes, Snapshot};
-use crate::{Batch, ColumnFamily, FailStop};
+use crate::{Batch, CheckpointVerifier, ColumnFamily, FailStop, Pace, Trouble, Verified};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::ops::{Bound, RangeInclusive};
@@ -141,6 +141,22 @@ impl Backend for FaultyBackend {
 
     fn key_bytes_max(&self) -> usize {
         self.inner.key_bytes_max()
+    }
+
+    fn verify(&self, scratch: &Path, pace: Pace<'_>) -> Result<Verified> {
+        self.inner.verify(scratch, pace)
+    }
+
+    fn checkpoint_verifier(&self) -> Option<CheckpointVerifier> {
+        self.inner.checkpoint_verifier()
+    }
+
+    fn damage(&self) -> Option<String> {
+        self.inner.damage()
+    }
+
+    fn trouble(&self) -> Trouble {
+        self.inner.trouble()
     }
 }
 

@@ -9,6 +9,7 @@ mod backend;
 mod batch;
 mod failstop;
 mod family;
+mod integrity;
 
 pub mod contract;
 pub mod faulty;
@@ -18,3 +19,4 @@ pub use backend::{Backend, Cursor, Error, Result, Sizes, Snapshot, ValueVisitor}
 pub use batch::{Batch, Op};
 pub use failstop::FailStop;
 pub use family::ColumnFamily;
+pub use integrity::{CheckpointVerifier, DamageRecord, Pace, Trouble, Verified, verify_rows};

@@ -69,3 +69,10 @@ fn too_long_key_is_rejected_before_any_write() {
     store.write(batch).expect_err("one byte more");
     assert!(store.get(ColumnFamily::Current, b"short").unwrap().is_none());
 }
+
+#[test]
+fn damage_is_reported() {
+    let scratch = tempfile::tempdir().unwrap();
+    let is_table = |file: &Path| file.parent().is_some_and(|dir| dir.ends_with("tables"));
+    storage::contract::damage_is_reported(&Fjall, scratch.path(), is_table);
+}

@@ -128,7 +128,7 @@ fn content(store: &dyn Backend) -> Result<Content> {
 }
 
 /// Returns the relative paths of all files below a directory.
-fn files(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn files(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut dirs = vec![dir.to_owned()];
     while let Some(next) = dirs.pop() {
