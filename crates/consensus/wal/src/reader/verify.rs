@@ -1,0 +1,96 @@
+//! Compares the checksums of a log while it is being written.
+
+use super::{Reader, Window};
+use crate::frame::ALIGN;
+use crate::segment::Segment;
+use crate::{Error, Result};
+
+/// Bytes between two calls of the caller's function.
+const STEP_BYTES: u64 = 1 << 20;
+
+impl Reader {
+    /// Reads all segments up to the newest entry from the disk, as the next start would. Returns their size, or
+    /// [`Error::Corrupt`].
+    ///
+    /// `proceed` gets the bytes that were read since its last call, and may block. If it returns false, the result is
+    /// `None`.
+    pub fn verify(&self, proceed: &dyn Fn(u64) -> bool) -> Result<Option<u64>> {
+        let (segments, newest) = {
+            let index = self.index.read();
+            let newest = index.end().checked_sub(1).and_then(|entry| index.find(entry));
+            (index.all_segments(), newest)
+        };
+        let (mut bytes, mut running_crc) = (0, None);
+        for (position, segment) in segments.iter().enumerate() {
+            // Records after the newest entry of the tail may be incomplete.
+            let last_offset = (position + 1 == segments.len()).then(|| match &newest {
+                Some((holder, offset)) if holder.sequence == segment.sequence => *offset,
+                _ => 0,
+            });
+            segment.file.drop_cache();
+            let verified = verify_segment(segment, last_offset, &mut running_crc, proceed);
+            segment.file.drop_cache();
+            match verified {
+                // The file of a released segment is overwritten.
+                _ if self.is_released(segment) => running_crc = None,
+                Ok(Some(end)) => bytes += end,
+                Ok(None) => return Ok(None),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Some(bytes))
+    }
+
+    fn is_released(&self, segment: &Segment) -> bool {
+        let kept = self.index.read().all_segments();
+        !kept.iter().any(|kept| kept.sequence == segment.sequence)
+    }
+}
+
+/// Verifies the frames up to the one at `last_offset`, or else up to the end marker. Returns where they end.
+fn verify_segment(
+    segment: &Segment,
+    last_offset: Option<u64>,
+    running_crc: &mut Option<u32>,
+    proceed: &dyn Fn(u64) -> bool,
+) -> Result<Option<u64>> {
+    let file_bytes = segment.file.size();
+    let mut window = Window {
+        segment,
+        file_bytes: file_bytes.map_err(|source| Error::io("measure", &segment.name, source))?,
+        start: 0,
+        bytes: Vec::new(),
+    };
+    let (mut at, mut reported) = (0, 0);
+    loop {
+        let is_end = match last_offset {
+            Some(last) => at > last,
+            // If zeros have replaced records, the next segment does not continue the checksum.
+            None => at > 0 && window.slice(at, ALIGN)?.iter().all(|byte| *byte == 0),
+        };
+        if is_end {
+            return Ok(Some(at));
+        }
+        let frame = window.frame(at)?;
+        let is_sealed = match (frame.checksum, segment.seed_at(at)) {
+            (Some(checksum), Some(seed)) => checksum.verify(seed, at),
+            (None, None) => true,
+            _ => false,
+        };
+        if !is_sealed || running_crc.is_some_and(|crc| crc32c::crc32c_append(crc, frame.data) != frame.crc) {
+            return Err(Error::corrupt(
+                &segment.name,
+                at,
+                "a record does not match its checksum",
+            ));
+        }
+        *running_crc = Some(frame.crc);
+        at += frame.bytes as u64;
+        if at - reported >= STEP_BYTES {
+            if !proceed(at - reported) {
+                return Ok(None);
+            }
+            reported = at;
+        }
+    }
+}
