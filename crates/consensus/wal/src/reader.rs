@@ -1,5 +1,7 @@
 //! Reads entries while the log is being written.
 
+mod verify;
+
 use crate::frame::{ALIGN, Frame, RecordType};
 use crate::record::EntryView;
 use crate::segment::{Index, Segment};

@@ -93,6 +93,14 @@ impl Index {
         self.segments.len()
     }
 
+    /// Returns the segments, oldest first.
+    pub(crate) fn all_segments(&self) -> Vec<Arc<Segment>> {
+        self.segments
+            .iter()
+            .map(|indexed| indexed.segment.clone())
+            .collect()
+    }
+
     /// Returns the segment that is being written.
     pub(crate) fn tail(&self) -> Option<&Arc<Segment>> {
         self.segments.back().map(|indexed| &indexed.segment)

@@ -12,3 +12,4 @@ mod reader;
 mod tail;
 mod trace;
 mod util;
+mod verify;
