@@ -1,0 +1,4 @@
+//! Model of a repair, with a crash after each disk operation.
+
+mod crashes;
+mod world;
