@@ -27,7 +27,7 @@ pub(crate) struct NodeInner {
     /// Threads of the background jobs, joined at shutdown.
     pub threads: Mutex<Vec<std::thread::JoinHandle<()>>>,
     /// Set if the node has no threads of its own: blocking work then runs inline.
-    single_threaded: bool,
+    pub single_threaded: bool,
 }
 
 impl Deref for NodeInner {

@@ -3,6 +3,7 @@
 
 use crate::clock::Clock;
 use crate::entry_traces::EntryTraces;
+use crate::integrity::Integrity;
 use crate::jobs::Wakeups;
 use crate::leadership::LeadershipState;
 use crate::metrics::Metrics;
@@ -38,6 +39,7 @@ pub(crate) struct Shared {
     pub applied_index: AppliedIndexWaiters,
     pub leadership: LeadershipState,
     pub metrics: Metrics,
+    pub integrity: Integrity,
     pub quota_usage: QuotaUsage,
     pub compactor: Compactor,
     /// Estimated seconds until the store reaches its quota; negative if unknown.
@@ -77,6 +79,7 @@ impl Shared {
         hub.set_waker(wakeups.watch.clone().into());
         Ok(Shared {
             metrics: Metrics::register(&options.registry, &options, member)?,
+            integrity: Integrity::new(&options.registry)?,
             leadership: LeadershipState::new(clock.clone()),
             requests: PendingRequests::new(member, clock.time_of_day()),
             apply_times: ApplyTimes::new(),
