@@ -198,7 +198,7 @@ fn make_private(path: &Path) {
 }
 
 /// Creates hard links to all files below `from`, which must be on the same file system.
-fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     create_private(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;

@@ -10,6 +10,9 @@ mod space_warning;
 mod watch;
 
 use crate::inner::NodeInner;
+use crate::integrity::monitor::Monitor;
+use crate::integrity::snapshots::SnapshotSender;
+use crate::integrity::verification::Verification;
 use crate::shared::Shared;
 use parking_lot::{Condvar, Mutex};
 use std::sync::Arc;
@@ -18,7 +21,7 @@ use std::task::Wake;
 use std::time::Duration;
 
 /// A time that is never reached: the job waits for a wake-up.
-const NEVER: Duration = Duration::MAX;
+pub(crate) const NEVER: Duration = Duration::MAX;
 
 /// A background job.
 pub(crate) trait Job: Send {
@@ -59,7 +62,7 @@ impl Wakeup {
     }
 
     /// Blocks until the job is woken, at most for `timeout`.
-    fn wait(&self, timeout: Duration) {
+    pub fn wait(&self, timeout: Duration) {
         let mut woken = self.woken.lock();
         if *woken || timeout.is_zero() {
             return;
@@ -95,6 +98,12 @@ pub(crate) struct Wakeups {
     pub flush: Arc<Wakeup>,
     /// A write exceeded the quota.
     pub no_space: Arc<Wakeup>,
+    /// Damage was found.
+    pub integrity: Arc<Wakeup>,
+    /// The regular verification was switched on.
+    pub verification: Arc<Wakeup>,
+    /// A snapshot waits for its verification.
+    pub snapshots: Arc<Wakeup>,
     space_warning: Arc<Wakeup>,
     quota_usage: Arc<Wakeup>,
     defragment: Arc<Wakeup>,
@@ -108,6 +117,9 @@ impl Wakeups {
             compaction,
             flush,
             no_space,
+            integrity,
+            verification,
+            snapshots,
             space_warning,
             quota_usage,
             defragment,
@@ -118,6 +130,9 @@ impl Wakeups {
             compaction,
             flush,
             no_space,
+            integrity,
+            verification,
+            snapshots,
             space_warning,
             quota_usage,
             defragment,
@@ -184,6 +199,13 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
             compaction::Compaction::new(shared.clone()),
         ),
         ScheduledJob::new("flush", &wakeups.flush, flush::Flush::new(shared.clone())),
+        ScheduledJob::new("integrity", &wakeups.integrity, Monitor::new(shared.clone())),
+        ScheduledJob::new(
+            "verification",
+            &wakeups.verification,
+            Verification::new(shared.clone(), !node.single_threaded),
+        ),
+        ScheduledJob::new("snapshots", &wakeups.snapshots, SnapshotSender(shared.clone())),
     ];
     if node.options.quota_bytes.is_some() || node.options.space.alarm_clear_delay.is_some() {
         let job = no_space_alarm::NoSpaceAlarm::new(node.clone());

@@ -3,6 +3,7 @@
 use crate::data_dir::DataDir;
 use crate::held_writes::HeldWrites;
 use crate::inner::NodeInner;
+use crate::integrity::snapshots::VerifyingTransport;
 use crate::metrics::NodeCollector;
 use crate::observer::RaftObserver;
 use crate::shared::Shared;
@@ -49,6 +50,7 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     let node = Shared::new(options, (log.member, log.cluster), state, store).map_err(fault("metrics"))?;
     node.load_lease_times(machine.applied().index.0);
     let node = Arc::new(node);
+    node.integrity.log_reader.get_or_init(|| log.wal.reader());
     let state_machine = NodeStateMachine::new(node.clone(), machine, data_dir.clone());
     let engine = raft_engine::EngineParts {
         options: engine_options(&node, &data_dir),
@@ -56,7 +58,10 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
         wal: log.wal,
         recovered: Some(log.recovered),
         machine: Box::new(state_machine),
-        transport: node.options.transport.clone(),
+        transport: Arc::new(VerifyingTransport {
+            inner: node.options.transport.clone(),
+            node: Arc::downgrade(&node),
+        }),
     };
     Ok((node, engine))
 }

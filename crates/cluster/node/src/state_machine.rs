@@ -241,7 +241,7 @@ impl StateMachine for NodeStateMachine {
 
     fn checkpoint(&mut self, dir: &Path) -> Result<(), MachineError> {
         let _timer = self.node.metrics.backend_snapshot.start_timer();
-        Ok(self.node.store.backend().checkpoint(dir)?)
+        Ok(self.node.checkpoint(&self.node.store.backend(), dir)?)
     }
 
     fn install(&mut self, dir: &Path, snapshot: &AppliedPosition) -> Result<(), MachineError> {

@@ -64,6 +64,13 @@ impl Handle {
         if let Some(archive) = &self.node.options.archive {
             errors.extend(archive.problem(self.node.clock.time_of_day()));
         }
+        if let Some(damage) = self.damage() {
+            errors.push(format!(
+                "the {} is corrupt: {}",
+                damage.part.name(),
+                damage.reason
+            ));
+        }
         let downgrade = match self.cluster().downgrade() {
             Downgrade::Off => pb::DowngradeInfo::default(),
             Downgrade::To(version) => pb::DowngradeInfo {

@@ -1,0 +1,193 @@
+//! Verifies the snapshots that this member sends and receives. Both sides do, because the other may be an older version.
+
+use super::IntegrityBug;
+use crate::data_dir::link_tree;
+use crate::jobs::{Job, NEVER};
+use crate::shared::Shared;
+use crate::{Error, Handle, Result};
+use bytes::Bytes;
+use model::pb::etcdserverpb::AlarmRequest;
+use model::{MemberId, Request};
+use raft_engine::{Checkpoint, Transport};
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use storage::{Backend, Pace, Verified};
+
+/// A snapshot that waits for its verification.
+pub(super) struct Outgoing {
+    to: u64,
+    message: Bytes,
+    checkpoint: Checkpoint,
+    store: Arc<dyn Backend>,
+}
+
+/// The engine's transport. Holds snapshots back until [`SnapshotSender`] has verified them.
+pub(crate) struct VerifyingTransport {
+    pub inner: Arc<dyn Transport>,
+    pub node: Weak<Shared>,
+}
+
+impl Transport for VerifyingTransport {
+    fn send(&self, to: u64, messages: Vec<Bytes>) {
+        self.inner.send(to, messages);
+    }
+
+    fn send_snapshot(&self, to: u64, message: Bytes, checkpoint: Checkpoint) {
+        let Some(node) = self.node.upgrade() else { return };
+        let store = node.store.backend();
+        if store.checkpoint_verifier().is_none() || IntegrityBug::DamageSent.is_on() {
+            return self.inner.send_snapshot(to, message, checkpoint);
+        }
+        let outgoing = Outgoing {
+            to,
+            message,
+            checkpoint,
+            store,
+        };
+        node.integrity.outgoing.lock().push(outgoing);
+        node.wakeups.snapshots.wake();
+    }
+}
+
+/// Verifies snapshots and passes them to the transport.
+pub(crate) struct SnapshotSender(pub Arc<Shared>);
+
+impl Job for SnapshotSender {
+    fn turn(&mut self, _now: Duration) -> Duration {
+        let node = &self.0;
+        let waiting = std::mem::take(&mut *node.integrity.outgoing.lock());
+        for (position, snapshot) in waiting.iter().enumerate() {
+            // Raft has given up on an earlier snapshot for the same member.
+            if waiting[position + 1..]
+                .iter()
+                .any(|later| later.to == snapshot.to)
+            {
+                continue;
+            }
+            let Outgoing {
+                to,
+                message,
+                checkpoint,
+                store,
+            } = snapshot;
+            match node.verify_own(store, checkpoint.path()) {
+                Ok(()) => node
+                    .options
+                    .transport
+                    .send_snapshot(*to, message.clone(), checkpoint.clone()),
+                // The engine counts a dropped checkpoint as a failed transfer.
+                Err(error) => {
+                    tracing::warn!(peer = %MemberId(*to), %error, "not sending a snapshot that is not verified")
+                }
+            }
+        }
+        NEVER
+    }
+}
+
+impl Shared {
+    /// Writes a checkpoint of `store`, unless it is known to be damaged.
+    pub fn checkpoint(&self, store: &Arc<dyn Backend>, dir: &Path) -> storage::Result<()> {
+        self.check_undamaged()?;
+        store
+            .checkpoint(dir)
+            .map_err(|error| self.note_store_error(store, error))
+    }
+
+    fn check_undamaged(&self) -> storage::Result<()> {
+        self.store_damage()
+            .map_or(Ok(()), |reason| Err(storage::Error::Corrupt(reason)))
+    }
+
+    /// Verifies a checkpoint of `store`.
+    fn verify_own(&self, store: &Arc<dyn Backend>, dir: &Path) -> storage::Result<()> {
+        self.check_undamaged()?;
+        let Some(verify) = store.checkpoint_verifier() else {
+            return Ok(());
+        };
+        self.at_full_speed(|pace| verify(dir, pace))
+            .map_err(|error| self.note_store_error(store, error))
+    }
+
+    fn verify_received(&self, dir: &Path) -> storage::Result<()> {
+        if let Some(verify) = self.store.backend().checkpoint_verifier() {
+            return self.at_full_speed(|pace| verify(dir, pace));
+        }
+        // Opening a store adds files to its directory.
+        let links = Checkpoint::new(self.scratch("received"), 0, 0);
+        link_tree(dir, links.path()).map_err(|error| storage::Error::Engine(error.to_string()))?;
+        let store = (self.options.open_store)(links.path())?;
+        self.at_full_speed(|pace| store.verify(&self.scratch("verify"), pace))
+    }
+
+    fn at_full_speed(
+        &self,
+        verify: impl FnOnce(Pace<'_>) -> storage::Result<Verified>,
+    ) -> storage::Result<()> {
+        let pace = Pace {
+            bytes_per_second: None,
+            pause: &|_| !self.is_stopping(),
+        };
+        match verify(pace)? {
+            Verified::Intact { .. } => Ok(()),
+            Verified::Interrupted => Err(storage::Error::Engine("the member is stopping".to_owned())),
+        }
+    }
+}
+
+impl Handle {
+    /// Compares all checksums of a received snapshot. Blocks. Call it before the engine gets the snapshot, because the
+    /// engine gives up the log for it.
+    pub fn verify_received_snapshot(&self, dir: &Path) -> Result<()> {
+        if IntegrityBug::DamageInstalled.is_on() {
+            return Ok(());
+        }
+        self.node.verify_received(dir).map_err(|error| {
+            self.node.integrity.metrics.rejected_snapshots.inc();
+            Error::Fault(match error {
+                storage::Error::Corrupt(reason) => format!("the snapshot is corrupt: {reason}"),
+                error => format!("the snapshot cannot be verified: {error}"),
+            })
+        })
+    }
+
+    /// Returns a verified copy of the store for the repair of `member`, with at least the entry `index_min`. With
+    /// `needs_new_entry`, the copy contains an entry that this call commits, which needs a quorum.
+    pub async fn store_for_repair(
+        &self,
+        member: MemberId,
+        index_min: u64,
+        needs_new_entry: bool,
+    ) -> Result<Checkpoint> {
+        let refuse = |reason: String| Err(Error::Fault(reason));
+        if let Err(error) = self.node.check_undamaged() {
+            return refuse(error.to_string());
+        }
+        if needs_new_entry && !IntegrityBug::NoNewEntry.is_on() {
+            // Lists the alarms. It changes nothing, and every version can apply it.
+            self.node
+                .propose_internal(Request::Alarm(AlarmRequest::default()))
+                .await?;
+        }
+        if member == self.member_id() || self.cluster().member(member).is_none() {
+            return refuse(format!("{member} is not another member of this cluster"));
+        }
+        let applied = self.applied().0;
+        if applied < index_min {
+            return refuse(format!(
+                "its store is at index {applied}, but {index_min} is needed"
+            ));
+        }
+        let node = self.node.shared.clone();
+        let copy = self.node.blocking(move || {
+            let (store, copy) = (
+                node.store.backend(),
+                Checkpoint::new(node.scratch("repair"), applied, 0),
+            );
+            node.checkpoint(&store, copy.path())?;
+            node.verify_own(&store, copy.path()).map(|()| copy)
+        });
+        copy.await?.map_err(|error| Error::Fault(error.to_string()))
+    }
+}
