@@ -8,6 +8,7 @@
 //!
 //! The same seed gives the same run, event for event. A violation is reported with the events that led to it.
 
+mod bit_rot;
 mod call;
 mod clients;
 mod config;
@@ -38,5 +39,6 @@ pub use run::{Failure, Report, run_seed};
 pub use scenario::{Part, Scenario};
 #[cfg(feature = "bugs")]
 pub use seeded_bugs::{BugHuntResult, find_seeded_bug};
+pub use simulation::repairs::{RepairReport, run_with_damage};
 pub use time::{Nanos, SECOND};
 pub use totals::Totals;

@@ -185,7 +185,7 @@ impl Machine {
                 background: false,
                 fsync: true,
             },
-            open_store: Arc::new(move |dir: &Path| stores.open(dir)),
+            open_store: Arc::new(move |dir: &Path| crate::bit_rot::open(&stores, dir)),
             peers: transport.clone(),
             transport: transport.clone(),
             environment: self.clock.clone(),
@@ -416,10 +416,15 @@ impl Process {
         let target = dir
             .join("member/snapshots")
             .join(format!("received-{}", self.received));
-        if copy(checkpoint.path(), &target).is_err() {
+        if copy(checkpoint.path(), &target).is_err() || !crate::bit_rot::accepts(&self.node, dir, &target) {
             return false;
         }
         self.node.raft().install_snapshot(message, target).is_ok()
+    }
+
+    /// Runs a task within the process.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.runtime.spawn(task);
     }
 
     /// Returns the numbers of the watches that it serves.
@@ -438,7 +443,7 @@ fn clock_now(local: Nanos) -> std::time::Instant {
 }
 
 /// Copies the files of a checkpoint. Subdirectories are not copied.
-fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
+pub fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     let _ = std::fs::remove_dir_all(to);
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from)? {

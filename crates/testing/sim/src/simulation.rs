@@ -4,6 +4,7 @@ mod finish;
 mod network;
 mod processes;
 mod queue;
+pub(crate) mod repairs;
 
 use crate::clients::{Clients, SharedState};
 use crate::config::SimConfig;
