@@ -2,9 +2,10 @@
 //!
 //! The sender lists the files, the receiver reports how much of them it already has, and the sender continues from
 //! there in parts with a checksum each. A lost connection therefore costs only the data in flight: the receiver keeps
-//! the rest for a while. Once all files are durable, the receiver passes the directory to raft and reports `done`.
-//! Snapshots use separate connections, so that raft messages do not queue behind them.
+//! the rest for a while. Once all files are durable and verified, the receiver passes the directory to raft and
+//! reports `done`. Snapshots use separate connections, so that raft messages do not queue behind them.
 
+pub(crate) mod fetch;
 mod receive;
 mod send;
 

@@ -1,9 +1,9 @@
 //! Receiving a snapshot.
 
 use super::{check_files, file_path};
-use crate::checksum;
 use crate::identity::Sender;
 use crate::peers::Shared;
+use crate::{Requests, checksum};
 use api::quorate::peer::snapshot_chunk::Part;
 use api::quorate::peer::{SnapshotBegin, SnapshotChunk, SnapshotData, SnapshotProgress};
 use bytes::Bytes;
@@ -90,14 +90,7 @@ impl Receiver {
                 drop(before);
                 let number = self.next_dir.fetch_add(1, Ordering::Relaxed);
                 let dir = self.dir.join(format!("{sender}-{number}"));
-                Ok(Partial {
-                    begin,
-                    dir: TempDirGuard(Some(dir)),
-                    file: 0,
-                    offset: 0,
-                    crc: 0,
-                    handle: None,
-                })
+                Ok(Partial::new(begin, dir))
             }
         }
     }
@@ -125,6 +118,7 @@ impl Receiver {
 /// Receives a snapshot, or the rest of an interrupted one.
 pub(crate) fn receive(
     shared: Arc<Shared>,
+    requests: Arc<dyn Requests>,
     sender: Sender,
     chunks: Streaming<SnapshotChunk>,
 ) -> BoxStream<'static, Result<SnapshotProgress, Status>> {
@@ -132,7 +126,7 @@ pub(crate) fn receive(
     tokio::spawn(async move {
         let member = sender.member;
         let metrics = shared.metrics.receiving(member);
-        let result = run(&shared, &sender, chunks, &progress).await;
+        let result = run(&shared, requests, &sender, chunks, &progress).await;
         let outcome = match result {
             Ok(()) => {
                 metrics.done();
@@ -157,6 +151,7 @@ type ProgressSender = mpsc::Sender<Result<SnapshotProgress, Status>>;
 
 async fn run(
     shared: &Arc<Shared>,
+    requests: Arc<dyn Requests>,
     sender: &Sender,
     mut chunks: Streaming<SnapshotChunk>,
     progress: &ProgressSender,
@@ -227,9 +222,28 @@ async fn run(
     let finished = finished.map_err(io::Error::other).flatten();
     let (message, dir) = finished.map_err(|error| PartError::Io(error).into_status())?;
     failpoint::point!("snapshotAfterReceive");
+    let dir = verify(requests, sender.member, dir).await?;
     inbox
         .install_snapshot(message, dir)
         .map_err(|error| Status::unavailable(error.to_string()))
+}
+
+/// Compares the checksums within the files. Those of the transfer only show that the sender has the same bytes.
+async fn verify(requests: Arc<dyn Requests>, sender: MemberId, dir: PathBuf) -> Result<PathBuf, Status> {
+    let verified = tokio::task::spawn_blocking(move || {
+        let mut guard = TempDirGuard(Some(dir.clone()));
+        requests.verify_snapshot(&dir)?;
+        guard.0 = None;
+        Ok(dir)
+    });
+    let verified = verified.await.unwrap_or_else(|error| Err(error.to_string()));
+    verified.map_err(|reason: String| {
+        tracing::error!(
+            peer = %sender, reason,
+            "rejected a snapshot that failed its verification; if this repeats, move the leadership and check the sender's disk"
+        );
+        Status::data_loss(reason)
+    })
 }
 
 async fn next(chunks: &mut Streaming<SnapshotChunk>) -> Result<Option<SnapshotChunk>, Status> {
@@ -263,7 +277,7 @@ impl Drop for SlotGuard {
 
 /// Error while storing a part.
 #[derive(Debug)]
-enum PartError {
+pub(super) enum PartError {
     /// The part is invalid; nothing was written.
     Part(String),
     /// The completed file is corrupt, which invalidates the whole snapshot.
@@ -272,7 +286,7 @@ enum PartError {
 }
 
 impl PartError {
-    fn into_status(self) -> Status {
+    pub(super) fn into_status(self) -> Status {
         match self {
             Self::Part(what) | Self::File(what) => Status::data_loss(what),
             Self::Io(error) => Status::resource_exhausted(format!("cannot save the snapshot: {error}")),
@@ -281,7 +295,7 @@ impl PartError {
 }
 
 /// A partially received snapshot.
-struct Partial {
+pub(super) struct Partial {
     begin: SnapshotBegin,
     dir: TempDirGuard,
     /// Index of the file being written, and the number of bytes written to it.
@@ -292,7 +306,22 @@ struct Partial {
 }
 
 impl Partial {
-    fn write(mut self, data: &SnapshotData) -> (Self, Result<(), PartError>) {
+    pub(super) fn new(begin: SnapshotBegin, dir: PathBuf) -> Partial {
+        Partial {
+            begin,
+            dir: TempDirGuard(Some(dir)),
+            file: 0,
+            offset: 0,
+            crc: 0,
+            handle: None,
+        }
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.file == self.begin.files.len()
+    }
+
+    pub(super) fn write(mut self, data: &SnapshotData) -> (Self, Result<(), PartError>) {
         let result = self.try_write(data);
         (self, result)
     }
@@ -342,7 +371,7 @@ impl Partial {
     }
 
     /// Syncs the directories (the files are durable already) and returns the snapshot's message and directory.
-    fn finish(mut self) -> io::Result<(Bytes, PathBuf)> {
+    pub(super) fn finish(mut self) -> io::Result<(Bytes, PathBuf)> {
         let Some(dir) = self.dir.0.clone() else {
             return Err(io::ErrorKind::NotFound.into());
         };

@@ -218,14 +218,16 @@ async fn next(progress: &mut Streaming<SnapshotProgress>) -> Result<SnapshotProg
 }
 
 /// Runs file operations on a blocking thread.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
     tokio::task::spawn_blocking(work)
         .await
         .map_err(io::Error::other)?
 }
 
 /// Lists all files below a directory, sorted by name.
-fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
+pub(super) fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
     let mut files = Vec::new();
     let mut dirs = vec![PathBuf::new()];
     while let Some(below) = dirs.pop() {
@@ -252,7 +254,7 @@ fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
 }
 
 /// Reads files in parts.
-struct PartReader {
+pub(super) struct PartReader {
     dir: PathBuf,
     files: Vec<SnapshotFile>,
     file: usize,
@@ -263,7 +265,7 @@ struct PartReader {
 }
 
 impl PartReader {
-    fn new(dir: &Path, files: &[SnapshotFile], file: usize) -> Self {
+    pub(super) fn new(dir: &Path, files: &[SnapshotFile], file: usize) -> Self {
         Self {
             dir: dir.to_owned(),
             files: files.to_vec(),
@@ -288,7 +290,7 @@ impl PartReader {
         Ok(self)
     }
 
-    fn next(mut self) -> io::Result<(Self, Option<SnapshotData>)> {
+    pub(super) fn next(mut self) -> io::Result<(Self, Option<SnapshotData>)> {
         let Some(bytes) = self.files.get(self.file).map(|file| file.bytes) else {
             return Ok((self, None));
         };

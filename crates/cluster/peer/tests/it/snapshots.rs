@@ -361,3 +361,58 @@ async fn a_file_in_place_of_a_directory_fails_the_snapshot() {
         Code::ResourceExhausted
     );
 }
+
+#[tokio::test]
+async fn a_snapshot_that_fails_its_verification_does_not_reach_raft() {
+    let (a, b) = (Node::start(1).await, Node::start(2).await);
+    a.add_peer(&b);
+    let sent = checkpoint(
+        &a.dir.path().join("checkpoint"),
+        &Files::from([("rotten".to_owned(), vec![1])]),
+    );
+    a.peers.send_snapshot(b.id.0, message(a.id, "snapshot"), sent);
+    let received = a
+        .raft
+        .until("the report", |received| !received.reports.is_empty())
+        .await;
+    assert_eq!(received.reports, [(b.id, false)]);
+    assert_eq!(b.raft.now().snapshots, []);
+    assert_eq!(read(&b.dir.path().join("incoming")), Files::new());
+}
+
+#[tokio::test]
+async fn a_store_for_a_repair_is_fetched_or_refused_with_a_reason() {
+    use crate::util::CLUSTER;
+    use model::{ClusterId, MemberId};
+    let source = Node::start(1).await;
+    let dir = source.dir.path().join("fetched");
+    let fetch = async |cluster: ClusterId, member| {
+        let request = peer::StoreRequest {
+            member: MemberId(member),
+            index_min: 77,
+            needs_new_entry: true,
+        };
+        peer::fetch_store(&peer::Plain, &source.url, (cluster, None), request, &dir).await
+    };
+    let refusal = fetch(CLUSTER, 2).await.expect_err("no store").to_string();
+    assert!(
+        refusal.contains("index_min: 77, needs_new_entry: true"),
+        "{refusal}"
+    );
+
+    *source.requests.store.lock().expect("lock") =
+        Some(checkpoint(&source.dir.path().join("checkpoint"), &files()));
+    source.requests.removed.lock().expect("lock").insert(MemberId(3));
+    assert!(matches!(fetch(CLUSTER, 3).await, Err(peer::FetchError::Removed)));
+    let refusal = fetch(ClusterId(5), 2)
+        .await
+        .expect_err("another cluster")
+        .to_string();
+    assert!(
+        refusal.contains("cluster ID mismatch") && !dir.exists(),
+        "{refusal}"
+    );
+
+    fetch(CLUSTER, 2).await.expect("a store");
+    assert!(read(&dir) == files());
+}
