@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 pub(crate) const PATH: &str = "/quorate/founding";
-const STAGE: &str = "quorate-founding";
+pub(crate) const STAGE: &str = "quorate-founding";
 
 /// Largest accepted status: one with the greatest number of directories.
 const STATUS_BYTES_MAX: usize = 256 << 10;

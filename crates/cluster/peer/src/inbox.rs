@@ -1,14 +1,14 @@
 //! Handlers for messages and requests from other members.
 
-use crate::{JoinRequest, JoinResponse};
+use crate::{JoinRequest, JoinResponse, StoreRequest};
 use bytes::Bytes;
 use distributed_tracing::TracedRequest;
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::console::v1::MemberStatus;
 use model::{MemberId, Rejection};
-use raft_engine::StepError;
+use raft_engine::{Checkpoint, StepError};
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Receives raft messages and delivery reports; implemented by [`raft_engine::Handle`]. No method may block.
 pub trait Inbox: Send + Sync + 'static {
@@ -87,6 +87,16 @@ pub trait Requests: Send + Sync + 'static {
 
     /// Returns the hash of this member's keys at a revision.
     async fn hash_kv(&self, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Rejection>;
+
+    /// Compares the checksums of a snapshot that was received into `dir`, before raft gets it. May block.
+    fn verify_snapshot(&self, _dir: &Path) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Returns a verified copy of the store for a member that repairs itself, or the reason why there is none.
+    async fn store_for_repair(&self, _request: StoreRequest) -> Result<Checkpoint, String> {
+        Err("this member supplies no stores".to_owned())
+    }
 
     /// Returns the state of this member, as the console shows it.
     fn status(&self) -> Result<MemberStatus, Rejection> {

@@ -45,6 +45,10 @@ pub use net::{BoxIo, Connector, IncomingConnection, Io, Plain, accept_tcp, conne
 pub use outbox::Outbox;
 pub use peers::{Options, Peers};
 pub use serve::ConnectionHandle;
+pub use snapshot::fetch::{FetchError, StoreRequest, fetch_store};
+
+/// Re-exported for implementations of [`Requests`].
+pub use raft_engine::Checkpoint;
 
 /// Re-exported for implementations of [`Requests`].
 pub use tonic::async_trait;

@@ -3,6 +3,7 @@
 use crate::connection::{CONNECTION_WINDOW_BYTES, PROBE_INTERVAL, PROBE_TIMEOUT, STREAM_WINDOW_BYTES};
 use crate::etcd::is_etcd_path;
 use crate::service::Service;
+use crate::snapshot::fetch;
 use crate::{BoxIo, IncomingConnection, Requests, direct, foundings, http, join, lease_handover};
 use ::http::header::{CONTENT_TYPE, ORIGIN};
 use ::http::{Method, Request, Response, StatusCode, Version};
@@ -186,11 +187,15 @@ impl Router {
             let response = foundings::respond(request, self.service.shared()).await;
             return http::with_cluster_id(response, self.cluster).map(Body::new);
         }
-        if (path == direct::PATH || is_etcd_path(path))
+        if (path == direct::PATH || path == fetch::PATH || is_etcd_path(path))
             && let Err(reason) = self.service.shared().check_founding(request.headers())
         {
             let response = http::text(StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n"));
             return http::with_cluster_id(response, self.cluster).map(Body::new);
+        }
+        if path == fetch::PATH && request.method() == Method::POST {
+            let response = fetch::respond(&request, self.service.shared(), &self.requests);
+            return http::with_cluster_id(response, self.cluster);
         }
         if path == direct::PATH {
             return direct::accept(self.service, request);

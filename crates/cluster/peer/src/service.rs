@@ -129,6 +129,7 @@ impl Peer for Service {
         let sender = self.authenticate(&request)?;
         Ok(Response::new(receive(
             self.shared.clone(),
+            self.requests.clone(),
             sender,
             request.into_inner(),
         )))

@@ -128,6 +128,8 @@ impl Inbox for FakeRaft {
 pub struct FakeRequests {
     pub removed: Mutex<HashSet<MemberId>>,
     pub unhealthy: AtomicBool,
+    /// The store for the next repair.
+    pub store: Mutex<Option<peer::Checkpoint>>,
 }
 
 #[tonic::async_trait]
@@ -174,6 +176,21 @@ impl Requests for FakeRequests {
             hash_revision: request.revision,
             ..Default::default()
         })
+    }
+
+    fn verify_snapshot(&self, dir: &std::path::Path) -> Result<(), String> {
+        match dir.join("rotten").exists() {
+            true => Err("the snapshot is corrupt".to_owned()),
+            false => Ok(()),
+        }
+    }
+
+    async fn store_for_repair(&self, request: peer::StoreRequest) -> Result<peer::Checkpoint, String> {
+        self.store
+            .lock()
+            .expect("lock")
+            .take()
+            .ok_or(format!("no store for {request:?}"))
     }
 
     fn versions(&self) -> Versions {
