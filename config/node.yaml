@@ -306,6 +306,10 @@ feature-gates: ""
 corrupt-check-time: 0s
 # Time between comparisons of compacted data, with the feature gate CompactHashCheck.
 compact-hash-check-time: 1m0s
+# Time between two passes that compare the checksums of all files of the store and the log. 0s: never.
+verify-files-interval: 24h0m0s
+# Stop a member with corrupt files, and replace them with the data of another member.
+auto-repair: true
 
 # --- Recovery and tests -----------------------------------------------------------------------------------------------
 # Remove all other members and continue alone with the data of this one. Use it once, after losing the quorum for good.

@@ -101,6 +101,10 @@ pub struct Config {
     pub corrupt_check_interval: Duration,
     /// Time between comparisons of compacted data.
     pub compact_hash_check_interval: Duration,
+    /// Time between verifications of the store and the log; zero for none.
+    pub verify_files_interval: Duration,
+    /// Replace corrupt files with the data of another member.
+    pub auto_repair: bool,
     /// Bytes that a defragmentation after the start must be able to free. `None`: do not defragment.
     pub defrag_threshold: Option<u64>,
     /// Time between progress notifications on idle watches.
@@ -287,6 +291,8 @@ impl Config {
             },
             corrupt_check_interval: values.corrupt_check_time,
             compact_hash_check_interval: values.compact_hash_check_time,
+            verify_files_interval: values.verify_files_interval,
+            auto_repair: values.auto_repair,
             compaction_pause: or(values.compaction_sleep_interval, Duration::from_millis(10)),
             defrag_threshold: match values.bootstrap_defrag_threshold_megabytes {
                 0 => None,

@@ -312,6 +312,10 @@ crate::flags! {
             "Time between comparisons of all members [never]";
         "compact-hash-check-time" Duration, "TIME", "1m0s" => Full,
             "Time between checks of gate CompactHashCheck";
+        "verify-files-interval" Duration, "TIME", "24h0m0s" => Full,
+            "Time between checks of all files; 0 turns them off";
+        "auto-repair" Bool, "", "true" => Full,
+            "Replace corrupt files with the data of another member";
         "force-new-cluster" Bool, "", "false" => Full,
             "Drop all other members after losing the quorum for good";
         "unsafe-no-fsync" Bool, "", "false" => Full,
