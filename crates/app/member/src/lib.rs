@@ -34,6 +34,7 @@ mod options;
 mod peer_bridge;
 mod peer_urls;
 mod port;
+mod repairs;
 mod replacement;
 mod restore_on_start;
 pub mod run;

@@ -66,6 +66,18 @@ impl ServiceManager {
         })
     }
 
+    /// Keeps both the start timeout and the watchdog from expiring until the returned value is dropped.
+    pub(crate) fn keep_alive(&self) -> PeriodicNotification {
+        let manager = self.clone();
+        let message = format!("WATCHDOG=1\nEXTEND_TIMEOUT_USEC={}", EXTENSION.as_micros());
+        PeriodicNotification::spawn(self, async move {
+            loop {
+                manager.send(&message);
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+        })
+    }
+
     /// Notifies systemd's watchdog, if the unit has one, for as long as this member serves reads, as `/livez` checks.
     pub fn watch(&self, node: node::Handle) -> PeriodicNotification {
         let variable = |name| std::env::var(name).ok();

@@ -51,6 +51,20 @@ impl Occupancy {
         }
     }
 
+    /// Like [`Occupancy::watch`] and [`Stop::next`], for a member that may start again in this process.
+    pub(crate) fn stop_request(&mut self) -> io::Result<impl Future<Output = Option<i32>>> {
+        let signals = (!self.is_shared()).then(Signals::catch).transpose()?;
+        Ok(async move {
+            match signals {
+                Some(mut signals) => Some(signals.next().await),
+                None => {
+                    self.stopped_early().await;
+                    None
+                }
+            }
+        })
+    }
+
     /// Starts catching signals if they stop this member.
     pub fn watch(self) -> io::Result<Stop> {
         Ok(match self {

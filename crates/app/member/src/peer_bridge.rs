@@ -7,8 +7,9 @@ use gateway::{MemberStatus, StatusExchange, StatusSource};
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Rejection, Revision};
 use node::{BoxFuture, Handle, WeakHandle};
-use peer::{Error, JoinRequest, JoinResponse, Versions};
+use peer::{Checkpoint, Error, JoinRequest, JoinResponse, StoreRequest, Versions};
 use rafthttp::Peers;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -223,6 +224,18 @@ impl peer::Requests for PeerRequestHandler {
         let node = self.handle()?;
         let hash = node.hash_kv_unchecked(model::Revision(request.revision));
         hash.await.map_err(node_rejection)
+    }
+
+    fn verify_snapshot(&self, dir: &Path) -> Result<(), String> {
+        let node = self.get().ok_or(Rejection::Stopped.message())?;
+        node.verify_received_snapshot(dir)
+            .map_err(|error| error.to_string())
+    }
+
+    async fn store_for_repair(&self, request: StoreRequest) -> Result<Checkpoint, String> {
+        let node = self.get().ok_or(Rejection::Stopped.message())?;
+        let store = node.store_for_repair(request.member, request.index_min, request.needs_new_entry);
+        store.await.map_err(|error| error.to_string())
     }
 
     fn status(&self) -> Result<MemberStatus, Rejection> {

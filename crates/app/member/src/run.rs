@@ -11,6 +11,7 @@ use crate::notify::ServiceManager;
 use crate::occupancy::Occupancy;
 use crate::options::{gateway_options, node_options, read_descriptors};
 use crate::peer_bridge::{PeerRequestHandler, StatusBridge};
+use crate::repairs::{self, Corrupt, Outcome};
 use crate::replacement::JoinHandler;
 use crate::signal;
 use crate::traces::TraceExport;
@@ -28,6 +29,10 @@ use tracing::{info, warn};
 
 /// Time for remaining connections and tasks to end when the process stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Bounds of the pause before a repair. It doubles, so that a disk that corrupts every copy does not keep the others busy.
+const REPAIR_PAUSE_MIN: Duration = Duration::from_millis(50);
+const REPAIR_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// Runs a member until it receives a signal (returns its number), is removed from the cluster (`None`), or fails.
 pub fn run(config: Config) -> anyhow::Result<Option<i32>> {
@@ -59,7 +64,27 @@ pub(crate) struct Host {
     pub stops_abruptly: bool,
 }
 
-pub(crate) fn run_hosted(config: Config, host: Host) -> anyhow::Result<Option<i32>> {
+/// Runs a member, and starts it again after each repair.
+pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Option<i32>> {
+    let mut pause = Duration::ZERO;
+    loop {
+        let error = match run_once(&config, &mut host, pause) {
+            Ok(ended) => return Ok(ended),
+            Err(error) => error,
+        };
+        let begun = host
+            .open_store
+            .as_ref()
+            .map(|open_store| repairs::begin(&config, open_store, &error));
+        match begun {
+            Some(Ok(true)) => pause = (pause * 2).clamp(REPAIR_PAUSE_MIN, REPAIR_PAUSE_MAX),
+            Some(Err(cause)) => return Err(error.context(format!("cannot begin a repair: {cause:#}"))),
+            Some(Ok(false)) | None => return Err(error),
+        }
+    }
+}
+
+fn run_once(config: &Config, host: &mut Host, pause: Duration) -> anyhow::Result<Option<i32>> {
     // For listeners, peer connections and the node's background tasks. The gateway serves clients on its own runtimes.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -67,13 +92,14 @@ pub(crate) fn run_hosted(config: Config, host: Host) -> anyhow::Result<Option<i3
         .enable_all()
         .build()
         .context("cannot start threads")?;
-    let result = runtime.block_on(serve(&config, host));
+    let result = runtime.block_on(serve(config, host, pause));
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-    result.map_err(|error| data_dir::explain(error, &config))
+    result.map_err(|error| data_dir::explain(error, config))
 }
 
-async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
-    let mut process = host.process;
+/// `pause` precedes a repair.
+async fn serve(config: &Config, host: &mut Host, pause: Duration) -> anyhow::Result<Option<i32>> {
+    let process = &mut host.process;
     let service = match process.is_shared() {
         true => ServiceManager::default(),
         false => ServiceManager::from_environment(),
@@ -82,13 +108,28 @@ async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
     let descriptors = read_descriptors(config)?;
     data_dir::prepare(config)?;
     let fd_budget = FdBudget::allocate(process.members())?;
-    let listeners = Listeners::open(config)?;
-    let open_store = match host.open_store {
-        Some(opener) => opener,
-        None => store::opener(config.storage, fd_budget.store)?,
+    let open_store = match &host.open_store {
+        Some(opener) => opener.clone(),
+        None => host
+            .open_store
+            .insert(store::opener(config.storage, fd_budget.store)?)
+            .clone(),
     };
+    tokio::select! {
+        outcome = repairs::complete(config, &open_store, &service, pause) => {
+            if let Outcome::Removed = outcome.context("the repair failed; the next start continues it")? {
+                warn_removed();
+                return Ok(None);
+            }
+        }
+        () = process.stopped_early() => return Ok(None),
+    }
+    // After a repair, the watchdog is running.
+    let starting = (!pause.is_zero()).then(|| service.keep_alive());
+    let listeners = Listeners::open(config)?;
     let tokens = Arc::new(auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?);
     let registry = metrics::registry(config)?;
+    repairs::register_metrics(config, &registry)?;
     let backup = config.backup.as_ref();
     let backup = backup
         .map(|settings| ContinuousBackup::new(settings, &registry))
@@ -190,13 +231,28 @@ async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
         }
     };
     let mut unsupported = std::pin::pin!(unsupported);
+    let needs_repair = async {
+        match repairs::is_enabled(config) {
+            true => anyhow::Error::new(Corrupt(node.needs_repair().await)),
+            false => std::future::pending().await,
+        }
+    };
+    let mut needs_repair = std::pin::pin!(needs_repair);
+    if !config.verify_files_interval.is_zero() {
+        node.start_verification(config.verify_files_interval);
+    }
     service.status("waiting for a quorum");
     // Until the member is part of the cluster, it cannot serve clients, and signals keep their default action.
     tokio::select! {
         () = node.ready() => {}
         ended = node.stopped() => {
             log_removal(&node);
-            return ended.map(|()| None).context("the node stopped before it was ready");
+            node.halt().await;
+            return ended.map(|()| None).map_err(|error| failure(&node, error, "the node stopped before it was ready"));
+        }
+        error = &mut needs_repair => {
+            node.stop().await;
+            return Err(error);
         }
         () = peers.removed() => {
             warn_removed();
@@ -216,10 +272,12 @@ async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
             return Err(error);
         }
     }
-    if config.features.is_enabled("InitialCorruptCheck") {
-        node.check_initial_corruption()
-            .await
-            .context("initial corruption check failed; remove this member, delete its data directory, and add it again")?;
+    if config.features.is_enabled("InitialCorruptCheck")
+        && let Err(error) = node.check_initial_corruption().await
+    {
+        node.halt().await;
+        let what = "initial corruption check failed; remove this member, delete its data directory, and add it again";
+        return Err(failure(&node, error, what));
     }
     node.start_corruption_checks(node::CorruptionChecks {
         periodic: Some(config.corrupt_check_interval).filter(|interval| !interval.is_zero()),
@@ -239,7 +297,8 @@ async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
     if host.stops_abruptly {
         gateway_options.drain_timeout = Duration::ZERO;
     }
-    let mut stop = process.watch().context("cannot catch signals")?;
+    let is_alone = !process.is_shared();
+    let stop = process.stop_request().context("cannot catch signals")?;
     let (stop_clients, clients_stopped) = tokio::sync::oneshot::channel::<()>();
     let gateway = tokio::spawn(gateway::serve(
         gateway_options,
@@ -259,10 +318,11 @@ async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
     if let Some(ready) = &host.ready {
         let _ = ready.send(());
     }
+    drop(starting);
     let _watchdog = service.watch(node.clone());
 
     let ended = tokio::select! {
-        signal = stop.next() => {
+        signal = stop => {
             if let Some(signal) = signal {
                 info!(signal = signal::name(signal), "received signal; shutting down");
             }
@@ -273,8 +333,13 @@ async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
                 log_removal(&node);
                 Ok(None)
             }
-            Err(error) => Err(anyhow::Error::from(error).context("the node stopped")),
+            Err(error) => {
+                // The others elect a leader as soon as the port is closed.
+                peers.stop();
+                Err(failure(&node, error, "the node stopped"))
+            }
         },
+        error = &mut needs_repair => Err(error),
         () = peers.removed() => {
             warn_removed();
             Ok(None)
@@ -284,7 +349,12 @@ async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
         error = &mut unsupported, if is_mixed => Err(error),
     };
     info!(name = config.name, "closing etcd server");
-    service.stopping("shutting down");
+    // After an error the member may start again, but systemd would end a process that has reported its stop.
+    if ended.is_ok() {
+        service.stopping("shutting down");
+    } else if is_alone && let Err(error) = signal::release() {
+        warn!(%error, "cannot restore the default action of signals");
+    }
     let _ = stop_clients.send(());
     match gateway.await {
         Ok(Ok(())) => {}
@@ -310,6 +380,15 @@ async fn serve(config: &Config, host: Host) -> anyhow::Result<Option<i32>> {
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, peer_server).await;
     info!(name = config.name, "closed etcd server");
     ended
+}
+
+/// Returns the error of a node that has failed. It is [`Corrupt`] if the node knows of damage.
+fn failure(node: &node::Handle, error: node::Error, what: &'static str) -> anyhow::Error {
+    let error = anyhow::Error::from(error).context(what);
+    match node.damage() {
+        Some(damage) => error.context(Corrupt(damage)),
+        None => error,
+    }
 }
 
 /// Logs the reason if the node has stopped because it applied its own removal.

@@ -19,6 +19,18 @@ pub fn exit_on_signal_as_init() -> std::io::Result<()> {
     Ok(())
 }
 
+/// Lets SIGINT and SIGTERM end the process at once again, until the next [`Signals::catch`].
+pub(crate) fn release() -> std::io::Result<()> {
+    static IS_REGISTERED: AtomicBool = AtomicBool::new(false);
+    if std::process::id() != 1 && !IS_REGISTERED.swap(true, Ordering::SeqCst) {
+        for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
+            signal_hook::flag::register_conditional_default(signal, Arc::clone(&IS_STARTING))?;
+        }
+    }
+    IS_STARTING.store(true, Ordering::SeqCst);
+    Ok(())
+}
+
 /// Receiver of SIGINT and SIGTERM.
 pub struct Signals {
     interrupt: Signal,

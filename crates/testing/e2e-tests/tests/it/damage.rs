@@ -214,13 +214,14 @@ async fn missing_files_are_not_replaced_by_empty_ones() {
     }
 }
 
-/// Catches wrong data from one corrupt member of three. The others must continue, and the member must be rebuilt from
-/// them as its log message says.
+/// Catches wrong data from one corrupt member of three that does not repair itself. The others must continue, and the
+/// member must be rebuilt from them.
 #[tokio::test(flavor = "multi_thread")]
 async fn corrupt_member_serves_no_wrong_data_and_is_rebuilt() {
     let setup = Setup::default()
         .flag("--snapshot-count=20")
-        .flag("--snapshot-catchup-entries=5");
+        .flag("--snapshot-catchup-entries=5")
+        .flag("--auto-repair=false");
     let (mut cluster, expected) = written(setup.start(3).await).await;
     let intact = cluster.dir().join("intact");
     let data = cluster.members[2].data_dir();
@@ -274,7 +275,7 @@ async fn corrupt_member_serves_no_wrong_data_and_is_rebuilt() {
     println!("{refused} starts or reads failed, {right} served all data");
     assert!(refused > 0);
 
-    // Follows the steps of the log message: remove the member, delete its data, add it again.
+    // The manual way: remove the member, delete its data, add it again.
     let mut client = cluster.client_of(0).await;
     let list = client.member_list().await.expect("members").members().to_vec();
     let id = list
