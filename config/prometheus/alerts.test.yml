@@ -82,3 +82,48 @@ tests:
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberlags
       - eval_time: 10m
         alertname: MemberLags
+  - interval: 1m
+    input_series:
+      - series: quorate_corruption_found{instance="m1",part="store"}
+        values: 1+0x20
+      - series: quorate_repair_last_timestamp_seconds{instance="m1"}
+        values: 60+0x20
+      - series: quorate_store_write_stalled{instance="m1"}
+        values: 1+0x20
+      - series: quorate_verification_last_success_timestamp_seconds{instance="m1",part="store"}
+        values: 0+0x400
+      - series: quorate_verification_interval_seconds{instance="m1"}
+        values: 600+0x400
+      - series: quorate_verification_last_success_timestamp_seconds{instance="off",part="store"}
+        values: 0+0x400
+      - series: quorate_verification_interval_seconds{instance="off"}
+        values: 0+0x400
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: CorruptFiles
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: m1, part: store}
+            exp_annotations:
+              summary: "the store of m1 is corrupt, and the member has not repaired it"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#corruptfiles
+      - eval_time: 10m
+        alertname: MemberRepaired
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m1}
+            exp_annotations:
+              summary: "m1 had corrupt files and has repaired them: check its disk"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberrepaired
+      - eval_time: 10m
+        alertname: StoreWritesStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m1}
+            exp_annotations:
+              summary: "the storage engine of m1 delays writes"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#storewritesstalled
+      - eval_time: 6h
+        alertname: FilesNotVerified
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m1, part: store}
+            exp_annotations:
+              summary: "the store of m1 has not been verified in time"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#filesnotverified

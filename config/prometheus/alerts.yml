@@ -184,3 +184,30 @@ groups:
         annotations:
           summary: "certificate {{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#certificateexpiressoon
+      - alert: CorruptFiles
+        expr: quorate_corruption_found == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "the {{ $labels.part }} of {{ $labels.instance }} is corrupt, and the member has not repaired it"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#corruptfiles
+      - alert: MemberRepaired
+        expr: time() - quorate_repair_last_timestamp_seconds < 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} had corrupt files and has repaired them: check its disk"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberrepaired
+      - alert: FilesNotVerified
+        expr: time() - quorate_verification_last_success_timestamp_seconds > ignoring (part) group_left 2 * (quorate_verification_interval_seconds > 0) + 7200
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "the {{ $labels.part }} of {{ $labels.instance }} has not been verified in time"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#filesnotverified
+      - alert: StoreWritesStalled
+        expr: avg_over_time(quorate_store_write_stalled[10m]) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the storage engine of {{ $labels.instance }} delays writes"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#storewritesstalled
