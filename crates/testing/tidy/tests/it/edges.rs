@@ -288,6 +288,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "sim",
         &[
+            "repair",
             "model",
             "storage",
             "wal",
