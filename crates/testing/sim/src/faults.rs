@@ -57,7 +57,7 @@ impl Simulation {
             (on.crawl, Fault::Crawl),
         ];
         kinds.extend(all.iter().filter(|(on, _)| *on).map(|(_, fault)| *fault));
-        if self.net.is_cut() {
+        if self.net.is_cut() && self.config.scenario.is_none() {
             kinds.extend([Fault::Heal, Fault::Heal, Fault::Heal]);
         }
         if kinds.is_empty() {

@@ -140,7 +140,11 @@ impl Simulation {
                     self.net.cut(leader, other);
                     self.net.cut(other, leader);
                 }
-                self.run_until(self.now + 3 * SECOND)
+                self.run_until(self.now + 5 * SECOND / 2)?;
+                // All clients may wait at the isolated member by now.
+                let next = self.node(self.current_leader()?.0)?;
+                (0..2 * self.config.catch_up_entries).for_each(|_| next.raft().append_empty_entry());
+                self.run_until(self.now + SECOND / 2)
             }
         }
     }

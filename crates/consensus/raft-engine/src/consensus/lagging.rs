@@ -5,7 +5,7 @@
 
 use super::handover::Time;
 
-/// What a follower knows about the other members.
+/// The state of the other members, as a follower knows it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Others {
     /// The leader commits and applies in time.

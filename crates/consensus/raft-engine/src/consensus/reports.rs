@@ -1,4 +1,4 @@
-//! What members tell each other about their speed, and what a leader observes itself.
+//! The reports of members about their speed, and the own observations of a leader.
 //!
 //! Reports are in the `reject_hint` of heartbeats and their responses, which etcd and older versions leave empty and
 //! ignore. Its lowest bit belongs to `forwarding` and `apply_lag`.
