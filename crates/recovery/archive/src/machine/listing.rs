@@ -24,6 +24,8 @@ pub(super) struct Listings {
     pub given_up: Option<Timeline>,
     /// Start of the last listing that showed the end of the log.
     pub last: Option<Duration>,
+    /// Time at which the complete listing that has just arrived was overdue.
+    pub was_due: Option<Duration>,
     /// An object of this member with the time of day of its upload, to compare with the clock of the destination.
     pub probe: Option<(Item, u64)>,
 }
@@ -61,7 +63,8 @@ impl Machine {
                 Lane::List,
                 (INTERVAL_PER_PAGE * pages).min(LISTING_INTERVAL_MAX / 2),
             );
-            self.state.health.lock().listed = started;
+            let previous = std::mem::replace(&mut self.state.health.lock().listed, started);
+            self.listings.was_due = Some(previous + LISTING_INTERVAL_MAX);
             self.cleanup.is_due = [true; 2];
             self.lanes[Lane::Tail as usize].error = None;
         }

@@ -308,11 +308,12 @@ impl Machine {
 
     /// Releases the entries that the destination has, and publishes what it can restore.
     fn judge(&mut self) {
+        let was_due = self.listings.was_due.take().unwrap_or(self.now);
         let (contents, is_broken) = (self.contents(), self.is_broken());
         let range = contents.and_then(|contents| contents.range);
         let end = range.map_or(0, |range| range.last_index);
-        // Entries that are skipped by a gap keep their age.
-        let waiting = self.pending_since().unwrap_or(self.now);
+        // Entries that are skipped by a gap keep their age, and so does the alert for a late listing that shows a loss.
+        let waiting = self.pending_since().unwrap_or(self.now).min(was_due);
         if let Some(contents) = contents {
             let mut buffer = self.state.buffer.lock();
             buffer.release(contents.last());

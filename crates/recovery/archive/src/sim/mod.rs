@@ -16,7 +16,7 @@ use std::time::Duration;
 use world::{World, seconds};
 
 /// Seeds that have found a fault.
-const FAILED_SEEDS: &[u64] = &[67, 120, 135, 155, 190];
+const FAILED_SEEDS: &[u64] = &[67, 120, 135, 155, 190, 1_798_266_308];
 
 #[test]
 fn the_rules_hold_with_any_faults() {
