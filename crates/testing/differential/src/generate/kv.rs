@@ -108,11 +108,34 @@ fn delete_request(rng: &mut SeededRng) -> DeleteRangeRequest {
 }
 
 pub(super) fn txn(rng: &mut SeededRng) -> Vec<Step> {
-    let request = match rng.below(200) {
+    let mut request = match rng.below(200) {
         0 => large_txn(rng),
         _ => txn_request(rng, 0),
     };
+    avoid_crash(&mut request, false);
     vec![Step::new("KV/Txn", &request)]
+}
+
+/// Lets no put keep a value or a lease after a deletion of all keys from some key on. That can crash etcd, so Quorate
+/// rejects it. Returns whether such a deletion can have run by the end of the transaction.
+fn avoid_crash(txn: &mut TxnRequest, has_deleted: bool) -> bool {
+    let branches = [&mut txn.success, &mut txn.failure].map(|branch| {
+        let mut has_deleted = has_deleted;
+        for operation in branch {
+            match &mut operation.request {
+                Some(Request::RequestDeleteRange(delete)) => {
+                    has_deleted |= delete.range_end.as_ref() == b"\0"
+                }
+                Some(Request::RequestPut(put)) if has_deleted => {
+                    (put.ignore_value, put.ignore_lease) = (false, false)
+                }
+                Some(Request::RequestTxn(nested)) => has_deleted = avoid_crash(nested, has_deleted),
+                _ => {}
+            }
+        }
+        has_deleted
+    });
+    branches.contains(&true)
 }
 
 fn txn_request(rng: &mut SeededRng, depth: u32) -> TxnRequest {
