@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Differences up to this are the jitter of reading two clocks.
 const SUSPENSION_MIN: Duration = Duration::from_millis(1);
 
-/// Says whether a quorum has followed this leader recently.
+/// Tracks whether a quorum has followed this leader recently.
 #[derive(Default)]
 pub(crate) struct LeaderLease {
     /// Time at which the last successful confirmation was requested.

@@ -1,7 +1,7 @@
 //! Passes the remaining times of leases from a leader that leaves in order to its successor.
 //!
 //! A new leader cannot know when a lease was last renewed, so it gives each its full TTL. With regular restarts, a lease
-//! that nobody renews would never end. The previous leader does know. Its times hold for the leader of the next term
+//! without renewals would never end. The previous leader does know. Its times hold for the leader of the next term
 //! only, because the leader of a term in between may have renewed any lease. They do not hold for a lease that the
 //! successor has renewed, or that was granted again under the same id.
 //!
