@@ -131,6 +131,8 @@ impl Handle {
     pub async fn keep_alives_as_leader(&self, ids: &[LeaseId]) -> Result<Vec<i64>> {
         self.confirm_leadership().await?;
         failpoint::point_async!("beforeCheckpointInLeaseRenew");
+        let committed = self.node.engine.committed();
+        let is_behind = self.node.applied_index.get().0 < committed;
         let mut caught_up = false;
         let mut ttls = Vec::with_capacity(ids.len());
         while let Some(id) = ids.get(ttls.len()).copied() {
@@ -159,6 +161,20 @@ impl Handle {
                 Renewal::Expired if !ttls.is_empty() => break,
                 Renewal::Expired if self.node.is_stopping() => return Err(Rejection::Stopped.into()),
                 Renewal::Expired => tokio::time::sleep(RETRY).await,
+            }
+        }
+        if is_behind {
+            // A faster member may have confirmed a revocation already. Only the response waits, so no lease ends meanwhile.
+            self.node.wait_applied(committed).await?;
+            let lessor = &self.node.state.lessor;
+            let mut has_ended = false;
+            for (id, ttl) in ids.iter().zip(&mut ttls) {
+                if *ttl > 0 && !lessor.lock().contains(*id) {
+                    (*ttl, has_ended) = (0, true);
+                }
+            }
+            if has_ended {
+                self.node.wait_for_earlier_leaders().await;
             }
         }
         Ok(ttls)

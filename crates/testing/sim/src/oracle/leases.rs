@@ -55,7 +55,7 @@ impl LeaseChecker {
         self.renewed += 1;
         let lease = self.leases.entry(id).or_default();
         if let Some(end) = lease.end_known
-            && sent_at > end
+            && sent_at >= end
         {
             return Err(format!(
                 "lease {id:x} was renewed by a request sent at {}, but a client knew at {} that it had ended",
