@@ -60,7 +60,7 @@ tests:
       - series: quorate_leader_handovers_total{instance="m2",reason="priority"}
         values: 0+1x30
       - series: quorate_member_lagging{instance="m1"}
-        values: 0+0x4 1+0x3 0+0x20
+        values: 0+0x4 1+0x7 0+0x20
     alert_rule_test:
       - eval_time: 4m
         alertname: LeaderHandedOver
@@ -73,14 +73,14 @@ tests:
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#leaderhandedover
       - eval_time: 25m
         alertname: LeaderHandedOver
-      - eval_time: 7m
+      - eval_time: 10m
         alertname: MemberLags
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1}
             exp_annotations:
               summary: m1 is far behind the leader, and sends its clients to other members
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberlags
-      - eval_time: 10m
+      - eval_time: 15m
         alertname: MemberLags
   - interval: 1m
     input_series:
