@@ -136,12 +136,12 @@ impl NodeInner {
         }
     }
 
-    /// Returns whether a quorum followed this leader within half an election timeout. If another leader has been elected
-    /// since, it gives every lease more time than this one can promise.
+    /// Returns whether a quorum followed this leader within an eighth of an election timeout. If another leader has been
+    /// elected since, it gives every lease more time than this one can promise, even if its clock is four times as fast.
     pub fn has_leader_lease(&self) -> bool {
         let (suspended, length) = (
             self.options.environment.suspended(),
-            self.options.election_timeout / 2,
+            self.options.election_timeout / 8,
         );
         self.leader_lease
             .lock()

@@ -45,7 +45,7 @@
 //! deadlines, so other members forward renewals to it (`handle/leases.rs`). When a deadline passes, the leader proposes a
 //! revocation, which is an ordinary write. Three rules keep a lease from ending early:
 //!
-//! 1. A leader renews only within half an election timeout after a majority has confirmed it.
+//! 1. A leader renews only within an eighth of an election timeout after a majority has confirmed it.
 //! 2. A new leader gives every lease its TTL and one election timeout, which covers all renewals by its predecessor.
 //! 3. A revocation is valid only in the term in which it was decided.
 //!
