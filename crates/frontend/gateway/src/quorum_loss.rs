@@ -107,8 +107,7 @@ pub(crate) fn stream_status() -> Status {
     Status::unavailable("etcdserver: member has lost its leader")
 }
 
-/// Refuses requests as long as there is no leader, beginning after the timeout, and while this member lags. Returns when
-/// the node is dropped.
+/// Refuses requests while this member lags, or has had no leader for `timeout`. Returns when the node is dropped.
 pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
     let started = Instant::now();
     let mut leader = shared.node.leader_watch();
