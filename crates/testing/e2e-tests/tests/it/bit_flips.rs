@@ -60,9 +60,17 @@ async fn flipped_bits_between_members_are_detected() {
         cluster.members[lagging].start();
         cluster.wait_serving(lagging).await;
         // All connections are bad.
+        let rejected = || -> usize { (0..3).map(|member| corruption_reports(&cluster, member)[0]).sum() };
+        let before = rejected();
         proxies.iter().for_each(|proxy| proxy.corrupt(50_000));
-        writer.progress(200).await;
         registers.progress(100).await;
+        // Which bytes are hit is random, and many belong to snapshots or to the framing.
+        for _ in 0..50 {
+            writer.progress(200).await;
+            if rejected() >= before + 3 {
+                break;
+            }
+        }
         proxies.iter().for_each(|proxy| proxy.corrupt(0));
         cluster.wait_ready().await;
     }
