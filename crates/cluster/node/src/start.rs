@@ -20,8 +20,8 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use wal::{Metadata, Recovered, Wal};
 
-/// Maximum size in bytes of the applied entries kept in memory for followers that lag.
-const RETAINED_BYTES_MAX: u64 = 64 << 20;
+/// Maximum size in bytes of the applied entries kept for followers that lag, in memory and in the log that a start reads.
+const RETAINED_BYTES_MAX: u64 = 32 << 20;
 
 /// The opened WAL, and how this member joins the cluster.
 struct RaftLog {

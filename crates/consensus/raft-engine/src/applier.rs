@@ -21,8 +21,9 @@ use crate::{
 const GROUP_ENTRIES_MAX: usize = 4096;
 const GROUP_BYTES_MAX: usize = 8 << 20;
 
-/// Applied entries between two checks of what the state machine has made durable.
+/// Applied entries, or their size, between two checks of what the state machine has made durable.
 const DURABLE_SAMPLE_INTERVAL: u64 = 500;
+const DURABLE_SAMPLE_BYTES: u64 = 4 << 20;
 
 /// Size of the durable entries above which the log is released before `snapshot_count` is reached. With large entries,
 /// the log would otherwise release more segments at once than it can keep for reuse.
@@ -295,8 +296,10 @@ impl Applier {
 
     /// Reports what is durable, so that the log can be released, and requests a flush if too much is not durable.
     fn maybe_release_log(&mut self) {
-        let last_sample = self.durable_samples.back().map_or(0, |(index, _)| *index);
-        if self.applied - last_sample < DURABLE_SAMPLE_INTERVAL.min(self.shared.options.snapshot_count) {
+        let (last_sample, last_bytes) = self.durable_samples.back().copied().unwrap_or_default();
+        if self.applied - last_sample < DURABLE_SAMPLE_INTERVAL.min(self.shared.options.snapshot_count)
+            && self.applied_bytes - last_bytes < DURABLE_SAMPLE_BYTES
+        {
             return;
         }
         self.durable_samples.push_back((self.applied, self.applied_bytes));

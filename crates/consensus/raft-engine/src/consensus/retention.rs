@@ -15,10 +15,7 @@ const SNAPSHOT_TICKS_MAX: u64 = 100;
 
 impl RaftCore {
     pub(super) fn compact(&mut self, applied: u64) {
-        let (entries, bytes) = (self.options.log_retain_entries, self.options.log_retain_bytes);
-        let from = applied
-            .saturating_sub(entries)
-            .max(self.log().retained_from(applied, bytes));
+        let (from, bytes) = (self.retained_after(applied), self.options.log_retain_bytes);
         let needed_after = self.needed_after(from);
         let log = self.raw.mut_store();
         match needed_after {
@@ -32,6 +29,14 @@ impl RaftCore {
                 log.compact(from.min(needed_after.max(limit)));
             }
         }
+    }
+
+    /// Returns the index after which applied entries are kept for followers that lag.
+    fn retained_after(&self, applied: u64) -> u64 {
+        let by_size = self.log().retained_from(applied, self.options.log_retain_bytes);
+        applied
+            .saturating_sub(self.options.log_retain_entries)
+            .max(by_size)
     }
 
     /// Drops a checkpoint that no follower needs: it prevents files of the store from being deleted.
@@ -51,7 +56,7 @@ impl RaftCore {
 
     pub(super) fn durable(&mut self, index: u64) {
         let applied = self.raw.raft.raft_log.applied;
-        let index = index.min(applied.saturating_sub(self.options.log_retain_entries));
+        let index = index.min(self.retained_after(applied)).min(applied);
         if index > self.snapshot_marker_index
             && !self.is_installing()
             && let Some(applied) = self.history.at(index)
