@@ -2,6 +2,7 @@
 //! after each.
 
 use crate::clock::{self, Nanos, SECOND};
+use crate::compactor::Compactor;
 use crate::event_loop::EventLoop;
 use crate::http2::Windows;
 use crate::options::Options;
@@ -198,10 +199,13 @@ impl LoadRunner {
 
 /// Runs a warm-up, then one phase.
 pub fn measure(options: &Options, plan: &dyn Fn(usize) -> Box<dyn Plan>) -> Result<Outcome> {
+    let compactor = Compactor::start(options)?;
     let mut runner = LoadRunner::start(options, &Job::new(options, plan))?;
     if options.total.is_none() {
         runner.warm_up(options.warmup)?;
     }
     runner.phase("run", options.seconds)?;
-    runner.finish()
+    let outcome = runner.finish()?;
+    compactor.map_or(Ok(()), Compactor::finish)?;
+    Ok(outcome)
 }

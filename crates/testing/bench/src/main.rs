@@ -8,6 +8,7 @@
 
 mod caller;
 mod clock;
+mod compactor;
 mod error;
 mod event_loop;
 mod grpc;

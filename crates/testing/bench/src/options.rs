@@ -30,6 +30,12 @@ pub struct Options {
     /// Operations per second on a fixed schedule (open loop). Latencies count from the scheduled time.
     #[arg(long)]
     pub rate: Option<f64>,
+    /// Seconds between compactions of the history during the load, 0 for none. Each keeps the last interval.
+    #[arg(long, default_value_t = 0.0, value_name = "SECONDS")]
+    pub compact_every: f64,
+    /// Write the missing keys before the workload, even if it reads none.
+    #[arg(long)]
+    pub prefill: bool,
     /// Seed of all random choices.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,

@@ -21,6 +21,14 @@ pub fn write(rows: &[(String, Rounds, Rounds)], ours: &str, theirs: &str) -> Str
     let _ = writeln!(out, "|---{}|", "|---:".repeat(names.len()));
     let mut losses = Vec::new();
     for (name, our, their) in rows {
+        if has_errors(our) || has_errors(their) {
+            let _ = writeln!(
+                out,
+                "| {name}: **failed**, see below |{}",
+                " - |".repeat(names.len())
+            );
+            continue;
+        }
         for phase in phases(our) {
             let row = match phase.as_str() {
                 "run" => name.clone(),
@@ -45,6 +53,14 @@ pub fn write(rows: &[(String, Rounds, Rounds)], ours: &str, theirs: &str) -> Str
     }
     failures(&mut out, rows, ours, theirs);
     out
+}
+
+/// Failed operations are cheap, so the figures of such a run mean nothing.
+fn has_errors(rounds: &Rounds) -> bool {
+    rounds
+        .iter()
+        .flat_map(|outcome| &outcome.phases)
+        .any(|phase| phase.errors > 0)
 }
 
 /// Returns the names of the phases, in the order of the first round.
@@ -149,5 +165,13 @@ mod tests {
         let text = write(&rows, "ours", "theirs");
         assert!(text.contains("- put, ops/s: 100 → 50.0 (0.500)"), "{text}");
         assert!(!text.contains("- get"), "{text}");
+
+        let mut failed = rounds(900.0);
+        failed[0].phases[0].errors = 1;
+        let text = write(&[("put".to_owned(), failed, rounds(100.0))], "ours", "theirs");
+        assert!(
+            text.contains("| put: **failed**") && !text.contains("900"),
+            "{text}"
+        );
     }
 }

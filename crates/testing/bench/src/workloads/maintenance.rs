@@ -1,15 +1,13 @@
 //! Puts before and during a maintenance operation.
 
 use super::{background, fill};
-use crate::Result;
 use crate::caller::Caller;
-use crate::grpc::method::{COMPACT, DEFRAGMENT, RANGE, SNAPSHOT};
-use crate::keys::END;
+use crate::grpc::method::{COMPACT, DEFRAGMENT, SNAPSHOT};
 use crate::options::Options;
 use crate::outcome::Outcome;
+use crate::{Result, compactor};
 use model::pb::etcdserverpb::{
-    CompactionRequest, CompactionResponse, DefragmentRequest, DefragmentResponse, RangeRequest,
-    RangeResponse, SnapshotRequest,
+    CompactionRequest, CompactionResponse, DefragmentRequest, DefragmentResponse, SnapshotRequest,
 };
 
 /// Compacts all but the last revision. Every key has an older version to remove.
@@ -17,13 +15,8 @@ pub fn compaction(options: &Options) -> Result<Outcome> {
     fill::filled(options)?;
     fill::again(options)?;
     during_puts(options, |caller| {
-        let request = RangeRequest {
-            key: END.into(),
-            ..RangeRequest::default()
-        };
-        let now: RangeResponse = caller.call(RANGE, &request)?;
         let request = CompactionRequest {
-            revision: now.header.unwrap_or_default().revision,
+            revision: compactor::revision(caller)?,
             physical: true,
         };
         caller.call::<CompactionResponse>(COMPACT, &request)?;

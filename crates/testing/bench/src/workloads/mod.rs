@@ -182,6 +182,9 @@ pub const ALL: &[Workload] = &[
 
 /// Runs a workload, and adds the results that all workloads have.
 pub fn run(workload: &Workload, options: &Options) -> Result<Outcome> {
+    if options.prefill {
+        fill::filled(options)?;
+    }
     let mut outcome = (workload.run)(options)?;
     outcome.workload = workload.name.to_owned();
     outcome.label.clone_from(&options.label);
