@@ -15,9 +15,10 @@ use parking_lot::Mutex;
 use raft_engine::EntryRange;
 use seeded_bugs::SeededBug;
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
-use storage::{Backend, Batch, ColumnFamily, Error, Result, Sizes, Snapshot};
+use storage::{Backend, Batch, ColumnFamily, Error, Extent, KeyFilter, Result, Sizes, Snapshot};
 
 /// Number of held changes from which background work must not add more.
 const OPS_MAX: usize = 100_000;
@@ -153,6 +154,19 @@ impl Backend for HoldingBackend {
 
     fn defragment(&self) -> Result<()> {
         self.engine.defragment()
+    }
+
+    fn extents(&self, family: ColumnFamily) -> Result<Option<Vec<Extent>>> {
+        self.engine.extents(family)
+    }
+
+    fn purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<()> {
+        self.engine.purge(family, keys, keep)
     }
 
     fn sizes(&self) -> Result<Sizes> {

@@ -28,6 +28,8 @@ impl<'a> RangeCursor<'a> {
         (low, high): (Bound<&[u8]>, Bound<&[u8]>),
     ) -> RangeCursor<'a> {
         let mut options = snapshot.scan_options();
+        // Most scans of the log are those of compactions, whose blocks are not read again.
+        options.fill_cache(family != ColumnFamily::Log);
         // RocksDB includes the lower bound and excludes the upper one.
         match low {
             Bound::Unbounded => {}

@@ -90,7 +90,7 @@ impl OwnedSnapshot {
         OwnedSnapshot { read, snapshot, db }
     }
 
-    pub fn db(&self) -> &Db {
+    pub fn db(&self) -> &Arc<Db> {
         &self.db
     }
 

@@ -5,7 +5,10 @@ use crate::db::{Db, OwnedSnapshot};
 use crate::error::{classify_open_error, open_error, runtime_error};
 use crate::info_log::InfoLog;
 use crate::manifest;
+use crate::memory::Memory;
 use crate::options::{Options, Settings};
+use crate::prefetch;
+use crate::tables::{self, ActivePurge};
 use crate::verify::{self, Source};
 use bytes::Bytes;
 use rocksdb::checkpoint::Checkpoint;
@@ -14,18 +17,18 @@ use rocksdb::properties::{
     IS_WRITE_STOPPED, TOTAL_SST_FILES_SIZE,
 };
 use rocksdb::{
-    BottommostLevelCompaction, Cache, CompactOptions, DB, FlushOptions, ReadOptions, ReadTier, WriteBatch,
+    BottommostLevelCompaction, CompactOptions, DB, FlushOptions, ReadOptions, ReadTier, WriteBatch,
     WriteOptions,
 };
 use std::ffi::CStr;
 use std::fs;
 use std::io;
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::path::Path;
 use std::sync::Arc;
 use storage::{
-    Backend, Batch, CheckpointVerifier, ColumnFamily, Cursor, Error, FailStop, Op, Pace, Result, Sizes,
-    Snapshot, Trouble, ValueVisitor, Verified,
+    Backend, Batch, CheckpointVerifier, ColumnFamily, Cursor, Error, Extent, FailStop, KeyFilter, Op, Pace,
+    Result, Sizes, Snapshot, Trouble, ValueVisitor, Verified,
 };
 use support::fs::sync_parent;
 
@@ -34,9 +37,8 @@ const ROW_OVERHEAD_BYTES: usize = 12;
 
 struct Engine {
     db: Arc<Db>,
-    cache: Cache,
-    /// Capacity of `cache` without a reservation.
-    cache_bytes: usize,
+    memory: Memory,
+    purge: ActivePurge,
     read: ReadOptions,
     /// Ignores memtables.
     read_durable: ReadOptions,
@@ -70,8 +72,8 @@ fn open_with(path: &Path, settings: Settings) -> Result<Arc<dyn Backend>> {
     write.disable_wal(true);
     Ok(Arc::new(Engine {
         db: Arc::new(Db::new(rocks, log)?),
-        cache: settings.cache,
-        cache_bytes: settings.cache_bytes,
+        memory: settings.memory,
+        purge: settings.purge,
         read: ReadOptions::default(),
         read_durable,
         write,
@@ -251,6 +253,30 @@ impl Backend for Engine {
         Ok(())
     }
 
+    fn extents(&self, family: ColumnFamily) -> Result<Option<Vec<Extent>>> {
+        (family == ColumnFamily::Log)
+            .then(|| tables::extents(&self.db))
+            .transpose()
+    }
+
+    fn purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<()> {
+        match family {
+            ColumnFamily::Log => tables::purge(&self.db, &self.purge, keys, keep),
+            _ => Ok(()),
+        }
+    }
+
+    fn maintain(&self) -> Result<()> {
+        self.memory
+            .set_files_bytes(self.sum(TOTAL_SST_FILES_SIZE.as_c_str())?);
+        tables::merge_small_files(&self.db)
+    }
+
     fn verify(&self, scratch: &Path, pace: Pace<'_>) -> Result<Verified> {
         // A checkpoint has a copy of the manifest, which the open database never reads again.
         self.checkpoint(scratch)?;
@@ -286,10 +312,7 @@ impl Backend for Engine {
     }
 
     fn reserve_memory(&self, bytes: usize) {
-        // Memtables, indexes and filters need the other half. Clones refer to the same cache.
-        self.cache
-            .clone()
-            .set_capacity(self.cache_bytes - bytes.min(self.cache_bytes / 2));
+        self.memory.reserve(bytes);
     }
 
     fn sizes(&self) -> Result<Sizes> {
@@ -298,7 +321,7 @@ impl Backend for Engine {
             disk,
             in_use: self.sum(ESTIMATE_LIVE_DATA_SIZE.as_c_str())?.min(disk),
             // The cache usage includes the memtables.
-            memory: self.cache.get_usage() as u64 + self.sum(ESTIMATE_TABLE_READERS_MEM.as_c_str())?,
+            memory: self.memory.cache.get_usage() as u64 + self.sum(ESTIMATE_TABLE_READERS_MEM.as_c_str())?,
         })
     }
 }
@@ -309,6 +332,9 @@ impl Snapshot for OwnedSnapshot {
     }
 
     fn get_many(&self, family: ColumnFamily, keys: &[&[u8]], visit: &mut ValueVisitor<'_>) {
+        if keys.len() >= prefetch::KEYS_MIN && prefetch::waits_for_disk() {
+            prefetch::read(self.db(), family, keys);
+        }
         let (db, family) = (self.db(), self.db().family(family));
         // RocksDB sorts the keys itself.
         let values = db
@@ -320,6 +346,10 @@ impl Snapshot for OwnedSnapshot {
                 Err(error) => visit(position, Err(db.error(error))),
             }
         }
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        prefetch::waits_for_disk()
     }
 
     fn scan(

@@ -10,8 +10,12 @@ mod engine;
 mod error;
 mod info_log;
 mod manifest;
+mod memory;
 mod options;
+mod prefetch;
+mod tables;
 mod verify;
 
 pub use engine::open;
+pub use memory::reservable_bytes;
 pub use options::Options;

@@ -1,9 +1,8 @@
 //! Configuration of RocksDB, with the reason for each setting.
 
-use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, LogLevel,
-    WriteBufferManager,
-};
+use crate::memory::Memory;
+use crate::tables::ActivePurge;
+use rocksdb::{BlockBasedIndexType, BlockBasedOptions, ColumnFamilyDescriptor, DBCompressionType, LogLevel};
 use storage::ColumnFamily;
 
 const KIB: usize = 1 << 10;
@@ -12,9 +11,9 @@ const MIB: usize = 1 << 20;
 /// Options of the store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// Total memory in bytes, at least 16 MiB. A third, at most 256 MiB, is for unflushed writes (half as much again
-    /// while a flush is slow). This also limits how much log a restart replays. The rest caches blocks, indexes and
-    /// filters, and shrinks as the unflushed writes grow.
+    /// Limit of the memory in bytes, at least 16 MiB. The store takes 32 MiB and an eighth of the size of its files. A
+    /// third of that, at most 96 MiB, is for unflushed writes (half as much again while a flush is slow). This also
+    /// limits how much log a restart replays. The rest caches blocks, indexes and filters.
     pub memory_bytes: usize,
     /// Threads for compactions, at least 1. One more thread flushes.
     pub compaction_threads: u16,
@@ -39,10 +38,8 @@ impl Default for Options {
 
 /// Resources shared by all column families, and the settings derived from them.
 pub struct Settings {
-    pub cache: Cache,
-    pub cache_bytes: usize,
-    write_buffers: WriteBufferManager,
-    write_buffers_bytes: usize,
+    pub memory: Memory,
+    pub purge: ActivePurge,
     /// Whether new files get indexes and filters in blocks of 4 KiB instead of one block each of some 200 KiB.
     partitioned: bool,
     options: Options,
@@ -72,22 +69,11 @@ const NO_BOTTOMMOST_REWRITE: &str = "bottommost_file_compaction_delay=4294967295
 impl Settings {
     /// Creates the settings for a store whose files currently take `files_bytes`.
     pub fn new(options: Options, files_bytes: u64) -> Settings {
-        let memory = options.memory_bytes.max(16 * MIB);
-        let write_buffers_bytes = (memory / 3).min(256 * MIB);
-        // 0: the cache holds blocks of all sizes and the charges of memtables, so there is no typical entry size.
-        let cache = Cache::new_hyper_clock_cache(memory, 0);
-        // No stalls by this manager: writers wait only when RocksDB has too many memtables to flush.
-        let write_buffers = WriteBufferManager::new_write_buffer_manager_with_cache(
-            write_buffers_bytes,
-            false,
-            cache.clone(),
-        );
+        let memory = Memory::new(options.memory_bytes, files_bytes);
         Settings {
-            cache,
-            cache_bytes: memory,
-            write_buffers,
-            write_buffers_bytes,
-            partitioned: files_bytes / PARTITIONED_MIN_BUDGETS > memory as u64,
+            partitioned: files_bytes / PARTITIONED_MIN_BUDGETS > memory.limit() as u64,
+            memory,
+            purge: ActivePurge::default(),
             options,
         }
     }
@@ -101,7 +87,7 @@ impl Settings {
         // This makes it possible to run without a WAL: after a crash, all column families are at the same point in
         // time.
         o.set_atomic_flush(true);
-        o.set_write_buffer_manager(&self.write_buffers);
+        o.set_write_buffer_manager(&self.memory.write_buffers);
         // There is one writer.
         o.set_allow_concurrent_memtable_write(false);
         o.set_enable_write_thread_adaptive_yield(false);
@@ -147,7 +133,7 @@ impl Settings {
         o.set_compression_type(DBCompressionType::Lz4);
         // The total size of all memtables decides when to flush. With a limit per column family, the smallest one would
         // decide: `meta` is rewritten with every batch, and each of its flushes includes all others.
-        o.set_write_buffer_size(self.write_buffers_bytes);
+        o.set_write_buffer_size(self.memory.write_buffers_bytes_max());
         // One being filled, one being flushed, and one spare before a writer must wait.
         o.set_max_write_buffer_number(3);
         o.set_arena_block_size(if is_large(family) { 512 * KIB } else { 32 * KIB });
@@ -174,6 +160,9 @@ impl Settings {
         }
         o.set_block_based_table_factory(&self.blocks(family));
         if family == ColumnFamily::Log {
+            o.set_compaction_filter_factory(self.purge.clone());
+            // With a filter, RocksDB would rewrite every file once a month.
+            o.set_periodic_compaction_seconds(0);
             return o.get_options_from_string(NO_BOTTOMMOST_REWRITE);
         }
         Ok(o)
@@ -181,7 +170,7 @@ impl Settings {
 
     fn blocks(&self, family: ColumnFamily) -> BlockBasedOptions {
         let mut b = BlockBasedOptions::default();
-        b.set_block_cache(&self.cache);
+        b.set_block_cache(&self.memory.cache);
         // Keep indexes and filters within the memory budget.
         b.set_cache_index_and_filter_blocks(true);
         b.set_cache_index_and_filter_blocks_with_high_priority(true);
@@ -198,7 +187,7 @@ impl Settings {
                 b.set_bloom_filter(10.0, false);
             }
             // These are read in sequence, or by keys that are known to exist, so a filter would only cost.
-            ColumnFamily::Log | ColumnFamily::Versions => b.set_block_size(16 * KIB),
+            ColumnFamily::Log | ColumnFamily::Versions => b.set_block_size(8 * KIB),
             _ => {}
         }
         b

@@ -1,8 +1,10 @@
 //! The interface of storage engines.
 
-use crate::{Batch, CheckpointVerifier, ColumnFamily, Pace, Trouble, Verified, verify_rows};
+use crate::{
+    Batch, CheckpointVerifier, ColumnFamily, Extent, KeyFilter, Pace, Trouble, Verified, verify_rows,
+};
 use bytes::Bytes;
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::path::Path;
 use std::sync::Arc;
 use thiserror::Error;
@@ -39,6 +41,31 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Frees the space of deleted keys. Blocks until this is done, while readers and writers can continue.
     fn defragment(&self) -> Result<()>;
+
+    /// Returns the extents with the flushed rows of a column family, or `None` if the engine cannot
+    /// [`purge`](Self::purge) it. An engine that can must also implement [`Backend::get_durable`].
+    fn extents(&self, _family: ColumnFamily) -> Result<Option<Vec<Extent>>> {
+        Ok(None)
+    }
+
+    /// Frees the space of the flushed rows within `keys`, except for those that `keep` accepts. Unlike deletions, this
+    /// writes nothing for the removed rows. It is not atomic, and may leave some of them.
+    ///
+    /// The rows also disappear from existing snapshots, and from the state after a crash. So the caller must make sure
+    /// that neither needs them, and must never write these keys again.
+    fn purge(
+        &self,
+        _family: ColumnFamily,
+        _keys: &RangeInclusive<Bytes>,
+        _keep: Option<KeyFilter>,
+    ) -> Result<()> {
+        Ok(())
+    }
+
+    /// Does a bounded amount of housekeeping, such as merging small files. Called every few seconds.
+    fn maintain(&self) -> Result<()> {
+        Ok(())
+    }
 
     /// Returns the space used on disk and in memory.
     fn sizes(&self) -> Result<Sizes>;
@@ -93,6 +120,12 @@ pub trait Snapshot: Send + Sync {
                 Err(error) => visit(position, Err(error)),
             }
         }
+    }
+
+    /// Returns whether the reads of this thread have lately waited for the disk. Then [`get_many`](Self::get_many) is much
+    /// faster than single lookups, and fills the engine's cache for them.
+    fn waits_for_disk(&self) -> bool {
+        false
     }
 
     /// Returns a cursor over the keys within the bounds, positioned before the first.

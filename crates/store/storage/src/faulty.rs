@@ -1,7 +1,7 @@
 //! A wrapper that makes chosen operations of an engine fail.
 
 use crate::backend::{Backend, Cursor, Error, Result, Sizes, Snapshot};
-use crate::{Batch, CheckpointVerifier, ColumnFamily, FailStop, Pace, Trouble, Verified};
+use crate::{Batch, CheckpointVerifier, ColumnFamily, Extent, FailStop, KeyFilter, Pace, Trouble, Verified};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::ops::{Bound, RangeInclusive};
@@ -133,6 +133,23 @@ impl Backend for FaultyBackend {
 
     fn defragment(&self) -> Result<()> {
         self.inner.defragment()
+    }
+
+    fn extents(&self, family: ColumnFamily) -> Result<Option<Vec<Extent>>> {
+        self.inner.extents(family)
+    }
+
+    fn purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<()> {
+        self.inner.purge(family, keys, keep)
+    }
+
+    fn maintain(&self) -> Result<()> {
+        self.inner.maintain()
     }
 
     fn sizes(&self) -> Result<Sizes> {

@@ -10,6 +10,7 @@ mod batch;
 mod failstop;
 mod family;
 mod integrity;
+mod purge;
 
 pub mod contract;
 pub mod faulty;
@@ -20,3 +21,4 @@ pub use batch::{Batch, Op};
 pub use failstop::FailStop;
 pub use family::ColumnFamily;
 pub use integrity::{CheckpointVerifier, DamageRecord, Pace, Trouble, Verified, verify_rows};
+pub use purge::{Extent, KeyFilter};

@@ -1,14 +1,16 @@
 //! An in-memory engine, for tests, simulation and members whose data need not outlive the process.
 
 mod file;
+mod purge;
 mod tree;
 
 use crate::backend::{Backend, Cursor, Result, Sizes, Snapshot};
-use crate::{Batch, ColumnFamily, Op};
+use crate::{Batch, ColumnFamily, Extent, KeyFilter, Op};
 use bytes::Bytes;
 use parking_lot::RwLock;
+use purge::PurgedRows;
 use std::collections::VecDeque;
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::path::Path;
 use std::sync::Arc;
 use tree::{PersistentTree, Row, TreeCursor};
@@ -30,6 +32,8 @@ struct State {
     /// States after each of the first batches since the last flush.
     unflushed: VecDeque<Trees>,
     unflushed_max: usize,
+    /// `None` unless purges are simulated.
+    purged: Option<PurgedRows>,
 }
 
 /// One tree per column family, in the order of `ColumnFamily::ALL`.
@@ -46,6 +50,12 @@ impl MemoryBackend {
     /// crash points (see [`MemoryBackend::crash_after`]).
     pub fn with_crash_points(batches: usize) -> MemoryBackend {
         MemoryBackend::with_trees(Trees::default(), batches)
+    }
+
+    /// Makes the store simulate [`Backend::purge`], for tests. It remembers every purged key.
+    pub fn with_purges(mut self) -> MemoryBackend {
+        self.state.get_mut().purged = Some(PurgedRows::default());
+        self
     }
 
     /// Opens a copy written to `dir` by [`Backend::checkpoint`], or an empty store if `dir` is empty or missing. Later
@@ -69,7 +79,11 @@ impl MemoryBackend {
         } else {
             &state.unflushed[kept - 1]
         };
-        MemoryBackend::with_trees(trees.clone(), state.unflushed_max)
+        let crashed = MemoryBackend::with_trees(trees.clone(), state.unflushed_max);
+        match state.purged {
+            Some(_) => crashed.with_purges(),
+            None => crashed,
+        }
     }
 
     fn with_trees(trees: Trees, unflushed_max: usize) -> MemoryBackend {
@@ -78,6 +92,7 @@ impl MemoryBackend {
             flushed: trees,
             unflushed: VecDeque::new(),
             unflushed_max,
+            purged: None,
         };
         MemoryBackend {
             state: RwLock::new(state),
@@ -95,7 +110,11 @@ impl Backend for MemoryBackend {
     }
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
-        Ok(Arc::new(self.state.read().current.clone()))
+        let state = self.state.read();
+        Ok(match &state.purged {
+            Some(purged) => purged.snapshot(state.current.clone()),
+            None => Arc::new(state.current.clone()),
+        })
     }
 
     fn write(&self, batch: Batch) -> Result<()> {
@@ -123,6 +142,24 @@ impl Backend for MemoryBackend {
     }
 
     fn defragment(&self) -> Result<()> {
+        Ok(())
+    }
+
+    fn extents(&self, family: ColumnFamily) -> Result<Option<Vec<Extent>>> {
+        let state = self.state.read();
+        Ok(state
+            .purged
+            .as_ref()
+            .map(|_| purge::extents(state.flushed.tree(family))))
+    }
+
+    fn purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<()> {
+        purge::purge(&mut self.state.write(), family, keys, keep);
         Ok(())
     }
 

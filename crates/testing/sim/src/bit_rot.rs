@@ -5,11 +5,12 @@
 use crate::store::Stores;
 use bytes::Bytes;
 use std::fs;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{
-    Backend, Batch, CheckpointVerifier, ColumnFamily, DamageRecord, Error, Pace, Result, Sizes, Snapshot,
-    Verified,
+    Backend, Batch, CheckpointVerifier, ColumnFamily, DamageRecord, Error, Extent, KeyFilter, Pace, Result,
+    Sizes, Snapshot, Verified,
 };
 
 /// In the directory of a machine: its stores can rot.
@@ -97,6 +98,19 @@ impl Backend for RottingStore {
 
     fn defragment(&self) -> Result<()> {
         self.inner.defragment()
+    }
+
+    fn extents(&self, family: ColumnFamily) -> Result<Option<Vec<Extent>>> {
+        self.inner.extents(family)
+    }
+
+    fn purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<()> {
+        self.inner.purge(family, keys, keep)
     }
 
     fn sizes(&self) -> Result<Sizes> {

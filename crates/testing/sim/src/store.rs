@@ -6,11 +6,12 @@ use seeded_bugs::SeededBug;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::hash::Hasher;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use storage::memory::MemoryBackend;
-use storage::{Backend, Batch, ColumnFamily, Op, Result, Sizes, Snapshot};
+use storage::{Backend, Batch, ColumnFamily, Extent, KeyFilter, Op, Result, Sizes, Snapshot};
 use support::mix;
 
 /// Number of batches after a flush that can each be the last before a crash. All later batches are lost together.
@@ -224,7 +225,7 @@ impl SimStore {
             unflushed: VecDeque::new(),
         };
         Arc::new(SimStore {
-            rows,
+            rows: rows.with_purges(),
             points,
             delayed_index: Mutex::default(),
             digests: Mutex::new(digests),
@@ -345,16 +346,17 @@ fn is_replicated(family: ColumnFamily, key: &[u8]) -> bool {
         ColumnFamily::Lease | ColumnFamily::LeaseKeys | ColumnFamily::Auth | ColumnFamily::Members => true,
         ColumnFamily::Meta => !matches!(
             key,
-            b"mvcc/sweep" | b"mvcc/separated" | b"applied_index" | b"applied_term"
+            b"mvcc/sweep" | b"mvcc/separated" | b"mvcc/inline" | b"applied_index" | b"applied_term"
         ),
         ColumnFamily::Current | ColumnFamily::Log | ColumnFamily::Versions | ColumnFamily::Counts => false,
     }
 }
 
-/// Returns the replicated part of a row. The MVCC head also contains the highest size that this member has reached.
+/// Returns the replicated part of a row. The MVCC head also contains the format of this member's store, and the
+/// highest size that it has reached.
 fn replicated_part<'a>(family: ColumnFamily, key: &[u8], value: &'a [u8]) -> &'a [u8] {
     if family == ColumnFamily::Meta && key == b"mvcc/head" {
-        return &value[..value.len().min(33)];
+        return &value[1..value.len().min(33)];
     }
     value
 }
@@ -430,6 +432,19 @@ impl Backend for SimStore {
 
     fn defragment(&self) -> Result<()> {
         self.rows.defragment()
+    }
+
+    fn extents(&self, family: ColumnFamily) -> Result<Option<Vec<Extent>>> {
+        self.rows.extents(family)
+    }
+
+    fn purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<()> {
+        self.rows.purge(family, keys, keep)
     }
 
     fn sizes(&self) -> Result<Sizes> {

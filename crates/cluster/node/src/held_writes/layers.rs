@@ -104,6 +104,10 @@ impl Snapshot for LayeredSnapshot {
         );
     }
 
+    fn waits_for_disk(&self) -> bool {
+        self.base.waits_for_disk()
+    }
+
     fn scan(
         &self,
         family: ColumnFamily,

@@ -1,0 +1,100 @@
+//! The memory of the engine, which grows with its files up to a limit.
+
+use rocksdb::{Cache, WriteBufferManager};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+const MIB: usize = 1 << 20;
+
+/// Memory of an empty store, and the share of the size of its files that is added.
+const BASE_BYTES: usize = 32 * MIB;
+const FILES_DIVISOR: usize = 8;
+
+/// Larger memtables make inserts slower, and a restart longer.
+const WRITE_BUFFERS_BYTES_MAX: usize = 96 * MIB;
+
+/// The block cache and the memtables of all column families. The memtables are charged to the cache.
+pub struct Memory {
+    pub cache: Cache,
+    pub write_buffers: WriteBufferManager,
+    limit: usize,
+    files_bytes: AtomicUsize,
+    reserved: AtomicUsize,
+}
+
+impl Memory {
+    pub fn new(limit: usize, files_bytes: u64) -> Memory {
+        let limit = limit.max(16 * MIB);
+        // 0: the cache holds blocks of all sizes and the charges of memtables, so there is no typical entry size.
+        let cache = Cache::new_hyper_clock_cache(limit, 0);
+        // No stalls by this manager: writers wait only when RocksDB has too many memtables to flush.
+        let write_buffers = WriteBufferManager::new_write_buffer_manager_with_cache(
+            write_buffers_bytes(limit),
+            false,
+            cache.clone(),
+        );
+        let memory = Memory {
+            cache,
+            write_buffers,
+            limit,
+            files_bytes: AtomicUsize::new(0),
+            reserved: AtomicUsize::new(0),
+        };
+        memory.set_files_bytes(files_bytes);
+        memory
+    }
+
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Returns the size that the memtables can reach.
+    pub fn write_buffers_bytes_max(&self) -> usize {
+        write_buffers_bytes(self.limit)
+    }
+
+    pub fn set_files_bytes(&self, bytes: u64) {
+        self.files_bytes
+            .store(usize::try_from(bytes).unwrap_or(usize::MAX), Relaxed);
+        self.resize();
+    }
+
+    /// Leaves a part of the limit to the caller's cache.
+    pub fn reserve(&self, bytes: usize) {
+        self.reserved.store(bytes, Relaxed);
+        self.resize();
+    }
+
+    fn resize(&self) {
+        let wanted = (BASE_BYTES + self.files_bytes.load(Relaxed) / FILES_DIVISOR).min(self.limit);
+        let left = self.limit - self.reserved.load(Relaxed).min(reservable_bytes(self.limit));
+        // Clones refer to the same cache.
+        self.cache.clone().set_capacity(wanted.min(left));
+        self.write_buffers
+            .set_buffer_size(write_buffers_bytes(wanted).min(left / 3 * 2));
+    }
+}
+
+fn write_buffers_bytes(memory: usize) -> usize {
+    (memory / 3).min(WRITE_BUFFERS_BYTES_MAX)
+}
+
+/// Returns how much of [`Options::memory_bytes`](crate::Options::memory_bytes) the engine gives up for a cache of the
+/// caller. Memtables, indexes and filters need the rest.
+pub fn reservable_bytes(memory_bytes: usize) -> usize {
+    memory_bytes - (memory_bytes / 2).min(128 * MIB).max(memory_bytes / 8)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memtables_grow_with_the_files_and_stay_within_what_is_left() {
+        let memory = Memory::new(256 * MIB, 0);
+        assert_eq!(memory.write_buffers.get_buffer_size(), 32 * MIB / 3);
+        memory.set_files_bytes(u64::MAX);
+        assert_eq!(memory.write_buffers.get_buffer_size(), 256 * MIB / 3);
+        memory.reserve(usize::MAX);
+        assert_eq!(memory.write_buffers.get_buffer_size(), 128 * MIB / 3 * 2);
+    }
+}
