@@ -1,9 +1,10 @@
 //! Reads for tools that look at many versions and need few of their values: search, sizes, history.
 
-use crate::format::{LogRow, Row, log_revision};
+use crate::format::{LogRow, log_revision};
+use crate::key_history::KeyHistory;
 use crate::kv::{Fields, without_value};
-use crate::reader::{self, Order, Reader, VersionRef, read_from_log};
-use crate::{KeyChange, Result, Sizes, View, version_key};
+use crate::reader::{self, Order, VersionRef, read_from_log};
+use crate::{KeyChange, Result, Sizes, View};
 use bytes::Bytes;
 use model::{EventKind, KeyRange, Revision, RevisionKey};
 use std::ops::{Bound, ControlFlow};
@@ -124,8 +125,9 @@ impl View {
         if before.main <= self.compacted {
             return Ok(part);
         }
-        for at in revisions(&self.reader(), key, before)? {
-            let at = at?;
+        let mut history = KeyHistory::new(&*self.snapshot);
+        let mut next = history.change_before(key, before)?;
+        while let Some(at) = next {
             if part.changes.len() >= max || bytes >= bytes_max {
                 part.next = part.changes.last().map(revision_key).transpose()?;
                 return Ok(part);
@@ -150,6 +152,7 @@ impl View {
             let change = change(&*self.snapshot, at, &row)?;
             bytes += change.bytes();
             part.changes.push(change);
+            next = history.predecessor(key, at)?;
         }
         Ok(part)
     }
@@ -257,27 +260,6 @@ fn revision_key(change: &KeyChange) -> Result<RevisionKey> {
         main: Revision(Fields::parse(&change.kv)?.modified),
         sub: change.sub,
     })
-}
-
-/// Returns the revisions before `before` in which a key changed, newest first.
-fn revisions<'a>(
-    reader: &Reader<'a>,
-    key: &[u8],
-    before: RevisionKey,
-) -> Result<impl Iterator<Item = Result<RevisionKey>> + use<'a>> {
-    let row = reader.snapshot.get(ColumnFamily::Current, key)?;
-    let newest = row.map(|row| Row::parse(&row)?.at()).transpose()?;
-    let first = version_key::encode(key, before);
-    let prefix = first.slice(..first.len() - RevisionKey::LEN);
-    let bounds = (Bound::Included(&first[..]), Bound::Unbounded);
-    let mut versions = reader.snapshot.scan(ColumnFamily::Versions, bounds)?;
-    let older = std::iter::from_fn(move || match versions.next() {
-        Ok(Some((row_key, _))) if row_key.starts_with(&prefix) => Some(version_key::revision(row_key)),
-        Ok(_) => None,
-        Err(error) => Some(Err(error.into())),
-    });
-    let all = newest.map(Ok).into_iter().chain(older);
-    Ok(all.filter(move |at| at.as_ref().map_or(true, |at| *at < before)))
 }
 
 fn snapshot_row(snapshot: &dyn Snapshot, at: RevisionKey) -> Result<Bytes> {

@@ -4,6 +4,7 @@
 //! records after the last compaction and up to T. Each record makes the version it replaced obsolete. A deletion below
 //! T is obsolete itself, together with its tombstone in `current`. A deletion at T stays until the next compaction,
 //! because a watcher may still start at T (etcd #18089). Nothing else is read, whatever the number of keys.
+//! In format 3, the obsolete records stay in `log` until purge.rs frees their space, if the engine can purge.
 //!
 //! The scan runs in steps. Each step writes its removals and its position in one batch, between two commits of the
 //! writer. A crash therefore loses whole steps, which are then repeated. The writer and a step can conflict only at a
@@ -13,9 +14,10 @@
 
 use crate::format::{LogRow, Row, log_revision};
 use crate::hash;
+use crate::key_history::is_landmark;
 use crate::kv::Fields;
-use crate::meta::{COMPACTION_PROGRESS_KEY, CompactionJob, CompactionProgress};
-use crate::{HashKv, Result, Sizes, Store, UsageChanges, View, version_key};
+use crate::meta::{COMPACTION_PROGRESS_KEY, CompactionJob, CompactionProgress, StoreMeta};
+use crate::{HashKv, MvccBug, Result, Sizes, Store, UsageChanges, View, version_key};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
 use parking_lot::Mutex;
@@ -62,11 +64,11 @@ impl Store {
         };
         if task.starts
             && self.shared.compaction_hash.load(Ordering::Relaxed)
-            && task.previous == task.finished
+            && task.meta.previous == task.finished
         {
             hash::hash_compaction(&self.shared.hashes, &task.view, task.finished, task.job.target)?;
         }
-        let garbage = GarbageBatch::find(&task.view, task.finished, task.job, max.max(1))?;
+        let garbage = GarbageBatch::find(&task, max.max(1))?;
         self.remove(task, garbage)
     }
 
@@ -112,7 +114,8 @@ impl Store {
             view: self.shared.view.load_full(),
             epoch: state.epoch,
             finished,
-            previous: state.meta.previous,
+            meta: state.meta,
+            leaves_records: state.leaves_obsolete_records(),
             starts: state.compaction.job.is_none(),
             job: state.compaction.job.unwrap_or(new_job),
         })
@@ -126,6 +129,7 @@ impl Store {
             removed,
             bytes,
             usage,
+            ..
         } = garbage;
         let mut state = self.shared.state.lock();
         failpoint::point!("compactAfterAcquiredBatchTxLock");
@@ -169,6 +173,7 @@ impl Store {
             counts: view.counts.clone(),
             page_counts: view.page_counts.clone(),
             usage,
+            _pin: state.next_pin(),
             ..**view
         }));
         if next.is_some() {
@@ -211,7 +216,9 @@ struct Task {
     view: Arc<View>,
     epoch: u64,
     finished: Revision,
-    previous: Revision,
+    meta: StoreMeta,
+    /// Whether obsolete log records are left to a purge.
+    leaves_records: bool,
     /// Whether no step of the job has run yet.
     starts: bool,
     job: CompactionJob,
@@ -220,6 +227,7 @@ struct Task {
 /// Removals of one step.
 struct GarbageBatch {
     batch: Batch,
+    leaves_records: bool,
     /// Tombstones to remove from `current`. If a put has replaced one since, its deletion is in `versions` instead.
     tombstones: Vec<(Bytes, RevisionKey)>,
     /// First log record of the next step; `None` at the end.
@@ -233,10 +241,17 @@ struct GarbageBatch {
 }
 
 impl GarbageBatch {
-    fn find(view: &View, finished: Revision, job: CompactionJob, max: usize) -> Result<GarbageBatch> {
+    fn find(task: &Task, max: usize) -> Result<GarbageBatch> {
+        let Task {
+            ref view,
+            finished,
+            job,
+            ..
+        } = *task;
         let snapshot = &*view.snapshot;
         let mut garbage = GarbageBatch {
             batch: Batch::new(),
+            leaves_records: task.leaves_records && !SeededBug::CompactionDropsTombstone.is_on(),
             tombstones: Vec::new(),
             next: None,
             removed: 0,
@@ -264,13 +279,23 @@ impl GarbageBatch {
             }
             scanned += 1;
             let LogRow { replaced, row, .. } = LogRow::parse(row)?;
-            let key = Fields::parse(row.kv)?.key;
+            let Fields { key, version, .. } = Fields::parse(row.kv)?;
             // The last compaction already removed the versions that the records at `finished` replaced.
-            if let Some(replaced) = replaced.filter(|_| at.main > finished) {
-                garbage.remove_log_row(key, replaced.at, replaced.kv_len);
-                garbage
-                    .batch
-                    .delete(ColumnFamily::Versions, version_key::encode(key, replaced.at));
+            if at.main > finished {
+                if let Some(replaced) = replaced {
+                    garbage.remove_log_row(key, replaced.at, replaced.kv_len);
+                }
+                let is_landmark =
+                    is_landmark(row.kind, version, row.kv.len()) && !MvccBug::LandmarkKept.is_on();
+                let entry_point = match task.meta.is_dense(at.main) {
+                    true => replaced.map(|replaced| replaced.at),
+                    false => is_landmark.then_some(at),
+                };
+                if let Some(at) = entry_point {
+                    garbage
+                        .batch
+                        .delete(ColumnFamily::Versions, version_key::encode(key, at));
+                }
             }
             if SeededBug::CompactionDropsReadable.is_on()
                 && row.kind != EventKind::Delete
@@ -298,7 +323,9 @@ impl GarbageBatch {
     }
 
     fn remove_log_row(&mut self, key: &[u8], at: RevisionKey, kv_len: u64) {
-        self.batch.delete(ColumnFamily::Log, at.encode().to_vec());
+        if !self.leaves_records {
+            self.batch.delete(ColumnFamily::Log, at.encode().to_vec());
+        }
         self.removed += 1;
         self.bytes += Sizes::of_version(kv_len);
         if let Some(usage) = &mut self.usage {

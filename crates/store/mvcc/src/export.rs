@@ -2,8 +2,9 @@
 
 use crate::format::{LogRow, log_revision};
 use crate::hash::key_field_len;
-use crate::meta::{COMPACTION_PROGRESS_KEY, CompactionProgress};
-use crate::{Error, Result, View};
+use crate::meta::CompactionProgress;
+use crate::retained::Retained;
+use crate::{Error, MvccBug, Result, View};
 use model::{EventKind, Revision, RevisionKey};
 use std::ops::Bound;
 use storage::ColumnFamily;
@@ -18,6 +19,7 @@ impl View {
         &self,
         mut visit: impl FnMut(RevisionKey, EventKind, &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
+        let retained = Retained::find(&*self.snapshot)?;
         let everything = (Bound::Unbounded, Bound::Unbounded);
         let mut cursor = self
             .snapshot
@@ -25,6 +27,9 @@ impl View {
             .map_err(Error::from)?;
         while let Some((row_key, row)) = cursor.next().map_err(Error::from)? {
             let at = log_revision(row_key)?;
+            if !retained.contains(at) && !MvccBug::ObsoleteExported.is_on() {
+                continue;
+            }
             let row = LogRow::parse(row)?.row;
             let kv = match row.kind {
                 EventKind::Put => row.kv,
@@ -38,11 +43,6 @@ impl View {
     /// Returns the revision up to which compaction has removed all obsolete versions; [`Revision::NEVER_COMPACTED`] if
     /// there was no compaction.
     pub fn finished_compact_revision(&self) -> Result<Revision> {
-        Ok(
-            match self.snapshot.get(ColumnFamily::Meta, COMPACTION_PROGRESS_KEY)? {
-                Some(row) => CompactionProgress::decode(&row)?.finished,
-                None => Revision::NEVER_COMPACTED,
-            },
-        )
+        Ok(CompactionProgress::load(&*self.snapshot)?.finished)
     }
 }

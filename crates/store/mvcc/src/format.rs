@@ -1,15 +1,16 @@
-//! Encoding of the stored rows. Format version 2; docs/development/formats.md describes the same for people who read
-//! files.
+//! Encoding of the stored rows. docs/development/formats.md describes the same for people who read files.
 //!
 //! ```text
 //! current   user key                         -> KeyValue, trailer: the newest version; or, if `log` has the value,
 //!                                               KeyValue without value, full KeyValue length (4), separated (8), 0x7f
 //! log       main (8), sub (8)                -> replaced, Event, trailer
-//! versions  escaped user key, !main, !sub    -> 0 put | 1 delete: all versions but the newest
+//! versions  escaped user key, !main, !sub    -> 0 put | 1 delete: some versions, see key_history.rs
 //! counts    'f', first key of the chunk      -> number of live keys (8)
-//! meta      "mvcc/head"                      -> format (1), revision, compacted, previous, written, allocated (8 each)
+//! meta      "mvcc/head"                      -> format (1), revision, compacted, previous, written, allocated (8 each),
+//!                                               and in format 3 the last revision of format 2 (8)
 //! meta      "mvcc/sweep"                     -> finished, target, next main, next sub, reclaimed (8 each)
 //! meta      "mvcc/separated"                 -> lowest user key whose small value may be in `log` only
+//! meta      "mvcc/inline"                    -> user key from which all small values are in `current`
 //!
 //! KeyValue  mvccpb.KeyValue as on the wire; of a delete only key and mod_revision
 //! Event     mvccpb.Event around the KeyValue, without prev_kv
@@ -22,11 +23,12 @@
 //! version that a change made obsolete. With it, compaction finds obsolete versions without an index. The trailer is at
 //! the end so that a row of `current` is a suffix of its `log` row. Both rows, and the event for watchers, are slices
 //! of one buffer. A large value is stored in `log` only, because the engine rewrites `current` again and again, and
-//! `log` hardly ever (docs/development/design.md). Version 1 stored all values in `current`; its rows remain
-//! readable.
+//! `log` hardly ever (docs/development/design.md). Format 1 stored all values in `current`; its rows remain
+//! readable. Format 3 has the rows of format 2, but fewer in `versions`, and obsolete ones may remain in `log`.
 
+use crate::key_history::is_landmark;
 use crate::kv::{Fields, Input};
-use crate::{Error, Result, version_key};
+use crate::{Error, Result};
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{EventKind, Revision, RevisionKey, encode_key_value_into, key_value_len};
 use prost::encoding::{encode_varint, encoded_len_varint};
@@ -55,18 +57,18 @@ pub(crate) struct PreviousVersion {
     pub kv_len: u64,
 }
 
-/// All rows that one change writes. Their bytes share one allocation.
+/// The rows of one change in `log` and `current`. Their bytes share one allocation.
 pub(crate) struct EncodedChange {
     pub log_key: Bytes,
     pub log: Bytes,
-    /// Key in `versions` of the replaced row; empty if there was none.
-    pub version_key: Bytes,
     /// Row of `current`: KeyValue and trailer.
     pub row: Bytes,
     pub event: Bytes,
     pub kv: Bytes,
     /// The key, a slice of the KeyValue.
     pub key: Bytes,
+    /// Whether format 3 has a row for it in `versions`.
+    pub is_landmark: bool,
 }
 
 impl EncodedChange {
@@ -84,12 +86,10 @@ impl EncodedChange {
             value,
             lease,
         } = *fields;
-        let (superseded_at, replaced) = match superseded {
-            None => (None, None),
-            Some(ReplacedRow::Tombstone(at)) => (Some(at), None),
-            Some(ReplacedRow::Version(replaced)) => (Some(replaced.at), Some(replaced)),
+        let replaced = match superseded {
+            Some(ReplacedRow::Version(replaced)) => Some(replaced),
+            Some(ReplacedRow::Tombstone(_)) | None => None,
         };
-        let version_len = superseded_at.map_or(0, |_| version_key::len(key));
         let kv_len = key_value_len(key, create, modified, version, value, lease);
         let replaced_len = match replaced {
             None => 1,
@@ -103,12 +103,8 @@ impl EncodedChange {
         let event_len = delete_len + 1 + encoded_len_varint(kv_len as u64) + kv_len;
         let trailer_len = if at.sub < i64::from(SUB_WIDE) { 1 } else { 9 };
 
-        let mut out =
-            BytesMut::with_capacity(RevisionKey::LEN + version_len + replaced_len + event_len + trailer_len);
+        let mut out = BytesMut::with_capacity(RevisionKey::LEN + replaced_len + event_len + trailer_len);
         out.put_slice(&at.encode());
-        if let Some(at) = superseded_at {
-            version_key::put(&mut out, key, at);
-        }
         let log_start = out.len();
         match replaced {
             None => out.put_u8(0),
@@ -134,12 +130,12 @@ impl EncodedChange {
         let key_start = kv_start + 1 + encoded_len_varint(key.len() as u64);
         EncodedChange {
             log_key: out.slice(..RevisionKey::LEN),
-            version_key: out.slice(RevisionKey::LEN..log_start),
             log: out.slice(log_start..),
             row: out.slice(kv_start..),
             event: out.slice(event_start..kv_end),
             kv: out.slice(kv_start..kv_end),
             key: out.slice(key_start..key_start + key.len()),
+            is_landmark: is_landmark(kind, version, kv_len),
         }
     }
 }
@@ -326,6 +322,7 @@ fn put_trailer(out: &mut BytesMut, kind: EventKind, sub: i64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::version_key;
     use model::pb::mvccpb;
     use prost::Message;
 
@@ -376,14 +373,6 @@ mod tests {
             assert_eq!(Fields::parse(row.kv).unwrap(), fields);
             assert_eq!(encoded.key, fields.key);
             assert_eq!(log_revision(&encoded.log_key).unwrap(), at(900, sub));
-            match superseded {
-                None => assert!(encoded.version_key.is_empty()),
-                Some(_) => {
-                    let superseded_at = replaced.map_or(at(700, 130), |replaced| replaced.at);
-                    let version = version_key::decode(&encoded.version_key).unwrap();
-                    assert_eq!(version, (fields.key.to_vec(), superseded_at));
-                }
-            }
             let log = LogRow::parse(&encoded.log).unwrap();
             assert_eq!(
                 (log.replaced, log.row, log.event),
@@ -419,7 +408,7 @@ mod tests {
         );
         assert_eq!(encoded.log_key, &b"\0\0\0\0\0\0\x01\x2c\0\0\0\0\0\0\0\x03"[..]);
         let version = b"key\0\x01\xff\xff\xff\xff\xff\xff\xff\xeb\xff\xff\xff\xff\xff\xff\xff\xff";
-        assert_eq!(encoded.version_key, &version[..]);
+        assert_eq!(version_key::encode(b"key", replaced.at), &version[..]);
         let row = b"\x0a\x03key\x10\x14\x18\xac\x02\x20\x02\x2a\x02hi\x03";
         assert_eq!(encoded.row, &row[..]);
         assert_eq!(encoded.log, [&b"\x14\0\x11\x12\x10"[..], row].concat());

@@ -1,8 +1,9 @@
 //! Checksums for comparing members, backups and real etcd clusters.
 
 use crate::format::{LogRow, log_revision};
-use crate::meta::{COMPACTION_PROGRESS_KEY, CompactionProgress};
+use crate::meta::CompactionProgress;
 use crate::reader::Order;
+use crate::retained::Retained;
 use crate::{Error, Result, Store, View, range_count};
 use crc32c::crc32c_append;
 use model::{EventKind, KeyRange, Rejection, Revision, RevisionKey};
@@ -220,11 +221,12 @@ fn history(view: &View, compacted: Revision, revision: Revision, any_kept: bool)
 
 /// Adds the live versions up to `old` that no record up to `upper` has replaced.
 fn hash_old(snapshot: &dyn Snapshot, mut sum: u32, old: Revision, upper: Revision) -> Result<u32> {
+    let retained = Retained::find(snapshot)?;
     let mut low = RevisionKey::default();
     loop {
         let window = Obsolete::find(snapshot, low, old, upper)?;
         let end = window.end.unwrap_or(last_key_of(old));
-        sum = hash_kept(snapshot, sum, low, end, &window.versions)?;
+        sum = hash_kept(snapshot, sum, low, end, &retained, &window.versions)?;
         match window.end {
             Some(end) => low = end,
             None => return Ok(sum),
@@ -250,10 +252,7 @@ impl Obsolete {
         compacted: Revision,
         upper: Revision,
     ) -> Result<Obsolete> {
-        let finished = match snapshot.get(ColumnFamily::Meta, COMPACTION_PROGRESS_KEY)? {
-            Some(row) => CompactionProgress::decode(&row)?.finished,
-            None => Revision::NEVER_COMPACTED,
-        };
+        let finished = CompactionProgress::load(snapshot)?.finished;
         let mut heap = BinaryHeap::new();
         let mut overflow = false;
         let after = last_key_of(Revision(finished.0.max(0)));
@@ -283,12 +282,16 @@ fn hash_kept(
     mut sum: u32,
     low: RevisionKey,
     end: RevisionKey,
+    retained: &Retained,
     obsolete: &[RevisionKey],
 ) -> Result<u32> {
     let mut obsolete = obsolete.iter().peekable();
     scan_log(snapshot, low, end, |at, row| {
         while obsolete.next_if(|version| **version < at).is_some() {}
-        if row.row.kind == EventKind::Put && obsolete.next_if(|version| **version == at).is_none() {
+        if row.row.kind == EventKind::Put
+            && retained.contains(at)
+            && obsolete.next_if(|version| **version == at).is_none()
+        {
             sum = hash_row(sum, at, row);
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use crate::format::{EncodedChange, PreviousVersion, ReplacedRow, Row};
 use crate::kv::Fields;
+use crate::revision_set::SUB_MAX;
 use crate::{Error, Result, Writer};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
@@ -55,7 +56,7 @@ impl Writer {
     fn import_version(&mut self, at: RevisionKey, kind: EventKind, kv: &[u8]) -> Result<()> {
         let error = |what: &str| Error::Import(format!("version {}/{}: {what}", at.main, at.sub));
         let given = Fields::parse(kv).map_err(|_| error("invalid KeyValue"))?;
-        if at <= self.last_import() || at.main < self.revision() || at.sub < 0 {
+        if at <= self.last_import() || at.main < self.revision() || !(0..=SUB_MAX).contains(&at.sub) {
             return Err(error("out of revision order"));
         }
         if given.key.is_empty() {

@@ -61,11 +61,12 @@
 //! | --- | --- | --- | --- |
 //! | the keys of a range, now | `current` | key | `a`: 2 at 4; `b`: tombstone at 5 |
 //! | the changes since a revision | `log` | revision | all four changes, with their values |
-//! | a key at an old revision | `versions` | key, then newest first | `a` at 2; `b` at 3 |
+//! | a key at an old revision | `versions` | key, then newest first | nothing yet: it has every eighth version |
 //!
-//! A read at an old revision scans `current` too. Only for a key that has changed since does it look in `versions` for
-//! the right revision, and in `log` for the value. Unlike etcd, the store needs no index of all keys in memory, and a
-//! start does not have to build one. `format.rs` has the bytes of each row.
+//! A read at an old revision scans `current` too. Only for a key that has changed since does it read `log`, where
+//! each record names the version that it replaced. `versions` has shortcuts into these chains (`key_history.rs`). Unlike
+//! etcd, the store needs no index of all keys in memory, and a start does not have to build one. `format.rs` has the
+//! bytes of each row.
 //!
 //! Two structures in memory make reads faster without changing their results. `row_cache.rs` keeps the rows of
 //! `current`. `count_index.rs` keeps the number of keys in each chunk of the key space, because every page of a list
@@ -75,10 +76,12 @@
 //!
 //! Compacting to revision T gives up all reads below T. That decision is a write like any other, and takes effect at
 //! once. [`Store::compaction_step`] removes the rows later, in small steps that a crash can repeat. In the example, a
-//! compaction to 4 removes `a=1`, but keeps `b=x`, which a read at 4 still returns. Each record of `log` names the
-//! version that it replaced, so the work depends on the number of changes and not on the number of keys.
+//! compaction to 4 removes `a=1`, but keeps `b=x`, which a read at 4 still returns. The work depends on the number
+//! of changes and not on the number of keys. [`Store::purge_step`] then frees the space in `log`, by rewriting only the
+//! files that are mostly obsolete.
 
 mod browse;
+mod bugs;
 mod change;
 mod error;
 mod kv;
@@ -92,6 +95,7 @@ mod writer;
 
 mod encoded_range;
 mod format;
+mod key_history;
 mod meta;
 mod overlay;
 mod range;
@@ -107,21 +111,29 @@ mod scan_cost;
 mod usage;
 
 mod compaction;
+mod downgrade;
 mod export;
 mod hash;
 mod history;
 mod history_size;
 mod import;
+mod purge;
+mod retained;
+mod revision_set;
 mod verify;
 
 pub use browse::{FoundVersion, FullVersion, HistoryPart};
+pub use bugs::MvccBug;
 pub use change::{KeyChange, RevisionChanges};
 pub use compaction::{FinishedCompaction, Progress};
+pub use downgrade::{downgrade, format_of};
 pub use encoded_range::EncodedRange;
 pub use error::{Error, Result};
 pub use hash::HashKv;
 pub use history::ChangesLimit;
 pub use kv::Kv;
+pub use meta::{FORMAT, FORMAT_INITIAL};
+pub use purge::PurgeProgress;
 pub use read::Read;
 pub use read_memory::{MeteredView, ReadMemory};
 pub use store::{Options, Sizes, Store};

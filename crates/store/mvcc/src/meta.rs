@@ -3,14 +3,17 @@
 use crate::{Error, Result};
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{Revision, RevisionKey};
+use storage::{ColumnFamily, Snapshot};
 
 /// Key of [`StoreMeta`] in the meta family.
 pub(crate) const STORE_META_KEY: &[u8] = b"mvcc/head";
 /// Key of [`CompactionProgress`] in the meta family.
 pub(crate) const COMPACTION_PROGRESS_KEY: &[u8] = b"mvcc/sweep";
 
-/// Format version of all rows of this crate; see format.rs.
-pub(crate) const FORMAT: u8 = 2;
+/// Newest format of the store; see format.rs.
+pub const FORMAT: u8 = 3;
+/// Format of a new store, until [`crate::Store::allow_newest_format`].
+pub const FORMAT_INITIAL: u8 = 2;
 /// Oldest format version that can be read. Its rows are valid in this version too.
 const FORMAT_OLDEST: u8 = 1;
 
@@ -27,6 +30,8 @@ pub(crate) struct StoreMeta {
     pub written: u64,
     /// Maximum of the bytes in use since the last defragmentation.
     pub allocated: u64,
+    /// The last revision that was written in format 2; `None` while the store has that format.
+    pub upgraded_at: Option<Revision>,
 }
 
 /// Progress of compaction, written with the removals of each step.
@@ -56,6 +61,7 @@ impl Default for StoreMeta {
             previous: Revision::NEVER_COMPACTED,
             written: 0,
             allocated: 0,
+            upgraded_at: None,
         }
     }
 }
@@ -71,14 +77,31 @@ impl Default for CompactionProgress {
 }
 
 impl StoreMeta {
+    pub fn load(snapshot: &dyn Snapshot) -> Result<StoreMeta> {
+        let row = snapshot.get(ColumnFamily::Meta, STORE_META_KEY)?;
+        row.map_or_else(|| Ok(StoreMeta::default()), |row| StoreMeta::decode(&row))
+    }
+
+    pub fn format(&self) -> u8 {
+        self.upgraded_at.map_or(FORMAT_INITIAL, |_| FORMAT)
+    }
+
+    /// Returns whether the changes of `revision` were written in format 2, with a row in `versions` for each.
+    pub fn is_dense(&self, revision: Revision) -> bool {
+        self.upgraded_at.is_none_or(|last| revision <= last)
+    }
+
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(41);
-        out.put_u8(FORMAT);
+        let mut out = BytesMut::with_capacity(49);
+        out.put_u8(self.format());
         out.put_i64(self.revision.0);
         out.put_i64(self.compacted.0);
         out.put_i64(self.previous.0);
         out.put_u64(self.written);
         out.put_u64(self.allocated);
+        if let Some(revision) = self.upgraded_at {
+            out.put_i64(revision.0);
+        }
         out.freeze()
     }
 
@@ -90,6 +113,13 @@ impl StoreMeta {
                 known: FORMAT.into(),
             });
         }
+        let (numbers, upgraded_at) = match *format {
+            FORMAT => {
+                let (numbers, last) = numbers.split_last_chunk().ok_or_else(corrupt)?;
+                (numbers, Some(Revision(i64::from_be_bytes(*last))))
+            }
+            _ => (numbers, None),
+        };
         let [revision, compacted, previous, written, allocated] = numbers_of(numbers)?;
         let (revision, compacted) = (revision as i64, compacted as i64);
         Ok(StoreMeta {
@@ -99,11 +129,28 @@ impl StoreMeta {
             previous: Revision(previous as i64),
             written,
             allocated,
+            upgraded_at,
         })
     }
 }
 
 impl CompactionProgress {
+    pub fn load(snapshot: &dyn Snapshot) -> Result<CompactionProgress> {
+        let row = snapshot.get(ColumnFamily::Meta, COMPACTION_PROGRESS_KEY)?;
+        row.map_or_else(
+            || Ok(CompactionProgress::default()),
+            |row| CompactionProgress::decode(&row),
+        )
+    }
+
+    /// Returns the first log record whose replaced version is not removed.
+    pub fn first_unprocessed(&self) -> RevisionKey {
+        let main = Revision(self.finished.0.saturating_add(1).max(0));
+        let after_finished = RevisionKey { main, sub: 0 };
+        self.job
+            .map_or(after_finished, |job| job.next.max(after_finished))
+    }
+
     /// Returns whether the deletion at `at` is removed, with its tombstone in `current` if that still existed.
     pub fn has_removed_delete(&self, at: RevisionKey) -> bool {
         let by_job = |job: CompactionJob| at < job.next && at.main < job.target;
@@ -166,8 +213,12 @@ mod tests {
             previous: Revision(-1),
             written: 1 << 40,
             allocated: 7,
+            upgraded_at: None,
         };
-        assert_eq!(StoreMeta::decode(&meta.encode()).unwrap(), meta);
+        for upgraded_at in [None, Some(Revision(4))] {
+            let meta = StoreMeta { upgraded_at, ..meta };
+            assert_eq!(StoreMeta::decode(&meta.encode()).unwrap(), meta);
+        }
         let next = RevisionKey {
             main: Revision(3),
             sub: 4,
@@ -197,7 +248,7 @@ mod tests {
         row[0] = FORMAT + 1;
         assert!(matches!(
             StoreMeta::decode(&row),
-            Err(Error::Format { found: 3, known: 2 })
+            Err(Error::Format { found: 4, known: 3 })
         ));
         assert!(matches!(StoreMeta::decode(&row[..9]), Err(Error::Format { .. })));
         row[0] = 0;

@@ -1,7 +1,8 @@
 //! Counts the keys of a range at any revision, without a scan where possible.
 
 use crate::count_index::Chunk;
-use crate::format::LogRow;
+use crate::format::{LogRow, Row};
+use crate::key_history::KeyHistory;
 use crate::kv::Fields;
 use crate::reader::{Bounds, Order, Reader};
 use crate::{Error, Result};
@@ -15,17 +16,51 @@ pub(crate) fn count(reader: &Reader<'_>, range: &KeyRange, revision: Revision) -
         return Ok(reader.get_at(key, revision)?.is_some().into());
     }
     let newest = count_newest(reader, range)?;
-    if revision >= reader.revision {
+    if revision >= reader.revision || range.is_empty() {
         return Ok(newest);
     }
-    // Either undo all changes since `revision`, or scan the range. A revision has one change or more, and a key one row
-    // in the scan, so the smaller number indicates the cheaper way. Uncommitted changes are not in the log yet.
-    let changes = (reader.revision.0 - revision.0) as u64;
-    if reader.overlay.is_none() && changes <= newest {
-        count_by_rollback(reader, range, revision, newest)
-    } else {
-        scan(reader, range.bounds(), revision)
+    // Uncommitted changes are not in the log yet.
+    if reader.overlay.is_some() {
+        return scan(reader, range.bounds(), revision);
     }
+    // Either undo all changes since `revision`, of which each revision has one or more, or scan the range.
+    let changes = (reader.revision.0 - revision.0) as u64;
+    if changes.saturating_mul(KEYS_PER_CHANGE) > newest
+        && let Some(count) = count_by_scan(reader, range, revision, changes / CHANGES_PER_READ)?
+    {
+        return Ok(count);
+    }
+    count_by_rollback(reader, range, revision, newest)
+}
+
+/// Scanning this many keys costs about as much as undoing one change.
+const KEYS_PER_CHANGE: u64 = 4;
+/// Undoing this many changes costs about as much as one lookup in the history.
+const CHANGES_PER_READ: u64 = 8;
+
+/// Counts the keys that were live at `revision`. Gives up after `reads_max` lookups in the history.
+fn count_by_scan(
+    reader: &Reader<'_>,
+    range: &KeyRange,
+    revision: Revision,
+    reads_max: u64,
+) -> Result<Option<u64>> {
+    let mut history = KeyHistory::new(reader.snapshot);
+    let mut cursor = reader.snapshot.scan(ColumnFamily::Current, range.bounds())?;
+    let mut count = 0;
+    while let Some((_, row)) = cursor.next()? {
+        let row = Row::parse(row)?;
+        let Fields { create, modified, .. } = Fields::parse(row.kv)?;
+        let was_live = match modified <= revision.0 {
+            true => row.is_live(),
+            false => row.is_live() && create <= revision.0 || history.locate(&row, revision)?.is_some(),
+        };
+        if history.reads > reads_max {
+            return Ok(None);
+        }
+        count += u64::from(was_live);
+    }
+    Ok(Some(count))
 }
 
 /// Counter of the keys that a range scan passes, from which it derives the number of keys in the range.

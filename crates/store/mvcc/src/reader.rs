@@ -2,15 +2,16 @@
 
 use crate::count_index::KeyCountIndex;
 use crate::format::{LogRow, Row};
+use crate::key_history::KeyHistory;
 use crate::kv::Fields;
 use crate::overlay::{Overlay, Versions};
 use crate::page_count_cache::PageCountCache;
 use crate::read_memory::ReadMemory;
-use crate::{Error, Kv, Result, version_key};
+use crate::{Error, Kv, Result};
 use bytes::{Bytes, BytesMut};
-use model::{EventKind, KeyRange, Rejection, Revision, RevisionKey};
+use model::{KeyRange, Rejection, Revision, RevisionKey};
 use std::ops::{Bound, ControlFlow, Deref};
-use storage::{ColumnFamily, Cursor, Snapshot};
+use storage::{ColumnFamily, Snapshot};
 
 pub(crate) type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
@@ -197,7 +198,7 @@ impl<'a> Reader<'a> {
         };
         let parsed = Row::parse(&row)?;
         if revision < self.revision && parsed.modified()? > revision {
-            return History::new(self.snapshot).get(key, revision);
+            return earlier_version(&mut KeyHistory::new(self.snapshot), &parsed, revision);
         }
         Ok(parsed.is_live().then(|| VersionRef {
             bytes: VersionBytes::Shared(row.slice_ref(parsed.kv)),
@@ -311,7 +312,7 @@ impl<'a> OverlayIter<'a> {
 struct VersionResolver<'a> {
     revision: Revision,
     newest: bool,
-    history: History<'a>,
+    history: KeyHistory<'a>,
 }
 
 impl<'a> VersionResolver<'a> {
@@ -319,7 +320,7 @@ impl<'a> VersionResolver<'a> {
         VersionResolver {
             revision,
             newest: revision >= reader.revision,
-            history: History::new(reader.snapshot),
+            history: KeyHistory::new(reader.snapshot),
         }
     }
 
@@ -335,7 +336,7 @@ impl<'a> VersionResolver<'a> {
         } else if let Some(row) = row {
             let row = Row::parse(row)?;
             if !self.newest && row.modified()? > self.revision {
-                self.history.get(key, self.revision)?
+                earlier_version(&mut self.history, &row, self.revision)?
             } else {
                 row.is_live().then_some(VersionRef {
                     bytes: VersionBytes::Borrowed(row.kv),
@@ -353,54 +354,19 @@ impl<'a> VersionResolver<'a> {
     }
 }
 
-/// Lookup of versions that are no longer the newest.
-pub(crate) struct History<'a> {
-    snapshot: &'a dyn Snapshot,
-    /// Cursor and its last position, reused while the keys ascend: a seek in an open cursor is cheaper than a new one.
-    versions: Option<(Bytes, Box<dyn Cursor + 'a>)>,
-}
-
-impl<'a> History<'a> {
-    pub fn new(snapshot: &'a dyn Snapshot) -> History<'a> {
-        History {
-            snapshot,
-            versions: None,
-        }
-    }
-
-    /// Returns the version of `key` at `revision`.
-    pub fn get(&mut self, key: &[u8], revision: Revision) -> Result<Option<VersionRef<'static>>> {
-        let target = version_key::encode(
-            key,
-            RevisionKey {
-                main: revision,
-                sub: i64::MAX,
-            },
-        );
-        let prefix_len = target.len() - RevisionKey::LEN;
-        let mut versions = match self.versions.take() {
-            Some((last, versions)) if last <= target => versions,
-            _ => self
-                .snapshot
-                .scan(ColumnFamily::Versions, (Bound::Unbounded, Bound::Unbounded))?,
-        };
-        versions.seek(&target)?;
-        let at = match versions.next()? {
-            Some((row_key, kind)) if row_key.starts_with(&target[..prefix_len]) => (kind
-                == [EventKind::Put as u8])
-            .then(|| version_key::revision(row_key))
-            .transpose()?,
-            _ => None,
-        };
-        self.versions = Some((target, versions));
-        let Some(at) = at else {
-            return Ok(None);
-        };
-        Ok(Some(VersionRef::shared(
-            read_from_log(self.snapshot, at)?,
-            at.sub,
-        )))
-    }
+/// Returns the version that a key had at `revision`. `newest` is its row of `current`, and is newer than that.
+fn earlier_version(
+    history: &mut KeyHistory<'_>,
+    newest: &Row<'_>,
+    revision: Revision,
+) -> Result<Option<VersionRef<'static>>> {
+    let Some(at) = history.locate(newest, revision)? else {
+        return Ok(None);
+    };
+    Ok(Some(VersionRef::shared(
+        read_from_log(history.snapshot, at)?,
+        at.sub,
+    )))
 }
 
 /// Reads a version that must be in the log.

@@ -1,37 +1,38 @@
-//! Keeps all rows of `current` in memory, as long as they fit (docs/development/design.md).
+//! Keeps the rows of `current` in memory, from the lowest key on and as far as they fit (docs/development/design.md).
 //!
-//! The cache serves small values, so the engine stores them once, in `log`. When the store outgrows the cache, the
-//! following batches copy these values back into `current`, and the cache is dropped. Rows with and without their value
-//! are valid at any time: a crash or another size of the cache changes only the speed of reads.
+//! The cache serves small values, so the engine stores them once, in `log`. When the rows outgrow the cache, each commit
+//! evicts the highest ones, and copies their values back into `current`. Rows with and without their value are valid at
+//! any time: a crash or another size of the cache changes only the speed of reads.
 
+mod fences;
 mod load;
 mod snapshot;
 mod table;
 #[cfg(test)]
 mod tests;
 
-use crate::format::{Row, current_row, row_with_value};
-use crate::reader::read_from_log;
-use crate::{Options, Result};
+use crate::format::{Row, current_row};
+use crate::{MvccBug, Options, Result};
 use bytes::Bytes;
+pub(crate) use load::CacheLoader;
 use parking_lot::RwLock;
 use snapshot::CachedSnapshot;
-use std::ops::Bound;
 use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily, Op, Snapshot};
-use table::{Entry, ROW_OVERHEAD_BYTES, Table};
+use table::{End, Entry, Table};
 
-/// Row of `meta` with the lowest key whose row in `current` may lack a small value. Absent if there is none.
+/// Row of `meta` with the lowest key whose row in `current` may lack a small value. Absent if there is none. Earlier
+/// versions continue to copy values back from there.
 const SEPARATED_FROM_KEY: &[u8] = b"mvcc/separated";
+/// Row of `meta` with a key from which on all rows have their small values. Absent if none is known.
+const INLINE_FROM_KEY: &[u8] = b"mvcc/inline";
 
 /// Values below this fraction of a large one, 64 bytes by default, always stay in `current`. Leaving one out costs 12
 /// bytes, and a lookup at each start.
 const TINY_VALUE_DIVISOR: usize = 32;
 
-/// A batch copies back this many times the bytes that it adds, so the cache exceeds its size by a seventh at most.
-const COPY_BACK_FACTOR: usize = 8;
-/// Each batch also copies back this much, which takes about 0.2 ms.
-const COPY_BACK_BYTES_MIN: usize = if cfg!(test) { 1 } else { 16 << 10 };
+/// Rows that the writer inserts without releasing the table's lock.
+const ROWS_PER_LOCK: usize = 16;
 
 /// The engine is told about the memory of the cache in steps of this size.
 const RESERVATION_STEP_BYTES: usize = 1 << 20;
@@ -39,12 +40,12 @@ const RESERVATION_STEP_BYTES: usize = 1 << 20;
 /// The engine behind its row cache. All writes of the store pass through it.
 pub(crate) struct CachedBackend {
     engine: Arc<dyn Backend>,
-    /// `None` if the rows do not fit.
+    /// `None` if there is no memory for it.
     table: Option<Arc<RwLock<Table>>>,
-    /// Whether the rows have been too large since the store was opened.
-    outgrown: bool,
-    /// Value of [`SEPARATED_FROM_KEY`].
-    separated_from: Option<Bytes>,
+    /// End of the keys whose rows may lack a small value.
+    separated_until: End,
+    /// Whether [`SEPARATED_FROM_KEY`] covers all keys.
+    is_marked: bool,
     /// Number of the last batch.
     batch: u64,
     reserved_bytes: usize,
@@ -52,21 +53,28 @@ pub(crate) struct CachedBackend {
 }
 
 impl CachedBackend {
-    /// Fills the cache, if the store is small enough. `keys` is the number of its live keys.
-    pub fn open(engine: Arc<dyn Backend>, keys: u64, options: Options) -> Result<CachedBackend> {
-        let snapshot = engine.snapshot()?;
-        let table = load::load(&*snapshot, keys, options.large_value(), options.row_cache_bytes)?;
-        let mut backend = CachedBackend {
-            separated_from: snapshot.get(ColumnFamily::Meta, SEPARATED_FROM_KEY)?,
-            outgrown: table.is_none(),
-            table: table.map(|table| Arc::new(RwLock::new(table))),
+    /// Begins with an empty cache.
+    pub fn open(engine: Arc<dyn Backend>, options: Options) -> Result<CachedBackend> {
+        let separated_from = engine.get(ColumnFamily::Meta, SEPARATED_FROM_KEY)?;
+        let separated_until = match separated_from {
+            Some(_) => engine
+                .get(ColumnFamily::Meta, INLINE_FROM_KEY)?
+                .map_or(End::Unbounded, End::Before),
+            None => End::Before(Bytes::new()),
+        };
+        Ok(CachedBackend {
+            table: (options.row_cache_bytes > 0).then(Arc::default),
+            separated_until,
+            is_marked: separated_from.is_some_and(|key| key.is_empty()),
             batch: 0,
             reserved_bytes: 0,
             engine,
             options,
-        };
-        backend.account();
-        Ok(backend)
+        })
+    }
+
+    pub fn engine(&self) -> Arc<dyn Backend> {
+        self.engine.clone()
     }
 
     /// Returns the rows as they are stored.
@@ -91,7 +99,7 @@ impl CachedBackend {
         self.table.as_ref().map_or(0, |table| table.read().bytes())
     }
 
-    /// Writes a batch that sets no rows of `current`. It may delete single ones.
+    /// Writes a batch that sets no cached rows. It may delete single ones.
     pub fn write(&mut self, batch: Batch) -> Result<()> {
         let removed = batch.ops().iter().filter_map(|op| match op {
             Op::Delete(ColumnFamily::Current, key) => Some(key.clone()),
@@ -116,80 +124,94 @@ impl CachedBackend {
         rows: impl ExactSizeIterator<Item = (&'a Bytes, &'a Bytes)>,
     ) -> Result<()> {
         let large = self.options.large_value();
-        let (stored_once, separated_from) = if self.outgrown {
-            let added = batch.bytes() + rows.len() * ROW_OVERHEAD_BYTES;
-            // Before the new rows, which must replace the copies.
-            (
-                large,
-                self.copy_back(&mut batch, COPY_BACK_BYTES_MIN + COPY_BACK_FACTOR * added)?,
-            )
-        } else {
-            (large / TINY_VALUE_DIVISOR, Some(Bytes::new()))
+        // Before the new rows, which must replace the copies.
+        let (end, copies) = self.evict(&mut batch)?;
+        let (copies, late_copies) = match MvccBug::EvictedRowWins.is_on() {
+            true => (Vec::new(), copies),
+            false => (copies, Vec::new()),
         };
-        if separated_from != self.separated_from {
-            match separated_from.clone() {
-                Some(key) => batch.put(ColumnFamily::Meta, SEPARATED_FROM_KEY, key),
-                None => batch.delete(ColumnFamily::Meta, SEPARATED_FROM_KEY),
-            }
-        }
+        put_rows(&mut batch, copies);
         let mut entries = Vec::with_capacity(self.table.as_ref().map_or(0, |_| rows.len()));
         for (key, row) in rows {
-            batch.put(ColumnFamily::Current, key.clone(), current_row(row, stored_once)?);
-            if self.table.is_some() {
-                entries.push(Entry::new(key, &current_row(row, large)?, self.batch + 1)?);
+            let mut stored = current_row(row, large)?;
+            if end.is_after(key) {
+                entries.push(Entry::new(key, &stored, self.batch + 1)?);
+                if stored.len() == row.len() {
+                    stored = current_row(row, large / TINY_VALUE_DIVISOR)?;
+                }
+            }
+            batch.put(ColumnFamily::Current, key.clone(), stored);
+        }
+        put_rows(&mut batch, late_copies);
+        if !entries.is_empty() {
+            if !std::mem::replace(&mut self.is_marked, true) {
+                batch.put(ColumnFamily::Meta, SEPARATED_FROM_KEY, Bytes::new());
+            }
+            if self.separated_until < end {
+                self.set_separated_until(end, &mut batch);
             }
         }
         self.engine.write(batch)?;
         self.batch += 1;
-        self.separated_from = separated_from;
-        if self.separated_from.is_none() {
-            // Older snapshots keep the table, which remains correct for them.
-            self.table = None;
-        }
         if let Some(table) = &self.table {
-            // Locked for each row, so that readers never wait for a whole batch.
-            for entry in entries {
-                table.write().insert(entry);
+            // Locked for a few rows at a time, so that readers never wait for a whole batch.
+            let mut entries = entries.into_iter();
+            while entries.len() > 0 {
+                let mut table = table.write();
+                entries
+                    .by_ref()
+                    .take(ROWS_PER_LOCK)
+                    .for_each(|entry| table.insert(entry));
             }
         }
         self.account();
         Ok(())
     }
 
-    /// Adds the next `bytes` of rows to `batch`, with their small values. Returns the key to continue from.
-    fn copy_back(&self, batch: &mut Batch, mut bytes: usize) -> Result<Option<Bytes>> {
-        let Some(from) = &self.separated_from else {
-            return Ok(None);
+    /// Drops the highest rows until the others fit. Returns the end of these, and the dropped rows with small values.
+    fn evict(&mut self, batch: &mut Batch) -> Result<(End, Vec<Entry>)> {
+        let Some(table) = self.table.clone() else {
+            return Ok((End::Before(Bytes::new()), Vec::new()));
         };
-        let snapshot = self.snapshot()?;
-        let mut cursor = snapshot.scan(ColumnFamily::Current, (Bound::Included(from), Bound::Unbounded))?;
-        while let Some((key, row)) = cursor.next()? {
-            let key = Bytes::copy_from_slice(key);
-            if bytes == 0 {
-                return Ok(Some(key));
-            }
-            let parsed = Row::parse(row)?;
-            let mut len = row.len();
-            if parsed.lacks_small_value(self.options.large_value()) {
-                let kv = read_from_log(&*snapshot, parsed.at()?)?;
-                len = kv.len();
-                batch.put(ColumnFamily::Current, key, row_with_value(&kv, parsed.sub));
-            } else if self.table.is_some() && parsed.is_live() && parsed.separated_kv_len.is_none() {
+        let mut table = table.write();
+        let (mut copies, mut copies_all) = (Vec::new(), self.separated_until <= *table.end());
+        while table.bytes() > self.options.row_cache_bytes {
+            for entry in &table.evict_last().entries {
+                let row = Row::parse(&entry.row)?;
+                copies_all &= !row.lacks_small_value(self.options.large_value());
                 // Writing the row costs less than asking the engine whether it has the value.
-                batch.put(ColumnFamily::Current, key, Bytes::copy_from_slice(row));
+                if row.is_live() && row.separated_kv_len.is_none() {
+                    copies.push(entry.clone());
+                }
             }
-            bytes = bytes.saturating_sub(len + ROW_OVERHEAD_BYTES);
         }
-        Ok(None)
+        if copies_all && *table.end() < self.separated_until {
+            self.set_separated_until(table.end().clone(), batch);
+        }
+        Ok((table.end().clone(), copies))
     }
 
-    /// Checks the size of the cache, and takes its memory from the engine's caches.
+    fn set_separated_until(&mut self, end: End, batch: &mut Batch) {
+        match &end {
+            End::Before(key) => batch.put(ColumnFamily::Meta, INLINE_FROM_KEY, key.clone()),
+            End::Unbounded => batch.delete(ColumnFamily::Meta, INLINE_FROM_KEY),
+        }
+        self.separated_until = end;
+    }
+
+    /// Takes the memory of the cache from the engine's caches.
     fn account(&mut self) {
         let bytes = self.cached_bytes();
-        self.outgrown |= bytes > self.options.row_cache_bytes;
         if bytes.abs_diff(self.reserved_bytes) >= RESERVATION_STEP_BYTES {
             self.reserved_bytes = bytes;
             self.engine.reserve_memory(bytes);
         }
+    }
+}
+
+fn put_rows(batch: &mut Batch, entries: Vec<Entry>) {
+    for entry in entries {
+        let key = Bytes::copy_from_slice(entry.key());
+        batch.put(ColumnFamily::Current, key, Bytes::from_owner(entry.row));
     }
 }

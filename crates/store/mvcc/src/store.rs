@@ -3,16 +3,17 @@
 use crate::compaction::Waiters;
 use crate::count_index::KeyCountIndex;
 use crate::hash::HashCache;
-use crate::meta::{COMPACTION_PROGRESS_KEY, CompactionProgress, STORE_META_KEY, StoreMeta};
+use crate::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
 use crate::page_count_cache::PageCountCache;
-use crate::row_cache::CachedBackend;
+use crate::purge::Purger;
+use crate::row_cache::{CacheLoader, CachedBackend};
 use crate::{Error, Result, View, Writer, count_index_rows};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use model::Revision;
 use parking_lot::Mutex;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use storage::{Backend, Batch, ColumnFamily};
 
 /// Size from which storing a value twice, and again with each compaction of its key, costs more than an extra lookup
@@ -30,8 +31,8 @@ pub struct Options {
     pub large_value_bytes: Option<u32>,
     /// Whether each compaction computes etcd's compaction hash, which costs a pass over all live keys.
     pub compaction_hash: bool,
-    /// Memory for the newest version of every key, without large values. A store that needs more has no such cache.
-    /// May change each time the store is opened.
+    /// Memory for the newest version of every key, without large values. A store that needs more caches its lowest keys.
+    /// See [`Store::cache_step`]. May change each time the store is opened.
     pub row_cache_bytes: usize,
 }
 
@@ -54,6 +55,11 @@ pub(crate) struct Shared {
     pub hashes: HashCache,
     pub compaction_hash: AtomicBool,
     pub waiters: Waiters,
+    /// These two are locked before `state`.
+    pub purger: Mutex<Purger>,
+    pub loader: Mutex<CacheLoader>,
+    pub allows_newest_format: AtomicBool,
+    format: AtomicU8,
     allocated: AtomicU64,
     in_use: AtomicU64,
     row_cache_bytes: AtomicU64,
@@ -73,6 +79,11 @@ pub(crate) struct WriterState {
     pub removed: u64,
     /// Requested by [`Store::count_usage`].
     pub usage_starts: Option<Arc<Vec<Bytes>>>,
+    /// Pin of new views.
+    pub pin: Arc<()>,
+    /// Pins of the views before the last compaction step.
+    pub older_views: Vec<Weak<()>>,
+    can_purge: bool,
 }
 
 /// Sizes in bytes, like those of etcd's database file; see [`Store::sizes`].
@@ -107,7 +118,7 @@ impl Sizes {
 }
 
 impl Store {
-    /// Opens the store in `backend`, which may be empty. Reads the keys only if they may fit into the row cache.
+    /// Opens the store in `backend`, which may be empty. Fills the row cache only if the store is small.
     ///
     /// Fails if the rows are corrupt or of a newer format.
     pub fn open(backend: Arc<dyn Backend>, options: Options) -> Result<(Store, Writer)> {
@@ -118,6 +129,10 @@ impl Store {
             hashes: HashCache::default(),
             compaction_hash: AtomicBool::new(options.compaction_hash),
             waiters: Waiters::default(),
+            purger: Mutex::default(),
+            loader: Mutex::default(),
+            allows_newest_format: AtomicBool::new(false),
+            format: AtomicU8::new(0),
             allocated: AtomicU64::new(0),
             in_use: AtomicU64::new(0),
             row_cache_bytes: AtomicU64::new(0),
@@ -125,6 +140,7 @@ impl Store {
             state: Mutex::new(state),
         });
         shared.update_stats(&shared.state.lock());
+        shared.load_small_store()?;
         let writer = Writer::new(shared.clone());
         Ok((Store { shared }, writer))
     }
@@ -148,7 +164,19 @@ impl Store {
         self.shared.compaction_hash.store(enabled, Ordering::Relaxed);
     }
 
-    /// Returns the memory of the row cache; 0 if the store is too large for it.
+    /// Returns the format of the store.
+    pub fn format(&self) -> u8 {
+        self.shared.format.load(Ordering::Relaxed)
+    }
+
+    /// Lets the next commit change the store to [`FORMAT`](crate::FORMAT), which makes writes and compactions cheaper.
+    /// Earlier versions open such a store only after [`downgrade`](crate::downgrade). Its space is freed by
+    /// [`Store::purge_step`].
+    pub fn allow_newest_format(&self, allowed: bool) {
+        self.shared.allows_newest_format.store(allowed, Ordering::Relaxed);
+    }
+
+    /// Returns the memory of the row cache.
     pub fn row_cache_bytes(&self) -> u64 {
         self.shared.row_cache_bytes.load(Ordering::Relaxed)
     }
@@ -181,6 +209,7 @@ impl Shared {
     /// Publishes sizes and compaction progress, so that readers need not wait for the lock, which is held during disk
     /// writes.
     pub fn update_stats(&self, state: &WriterState) {
+        self.format.store(state.meta.format(), Ordering::Relaxed);
         self.allocated.store(state.meta.allocated, Ordering::Relaxed);
         self.row_cache_bytes
             .store(state.backend.cached_bytes() as u64, Ordering::Relaxed);
@@ -197,21 +226,17 @@ impl Shared {
 impl WriterState {
     pub fn load(backend: Arc<dyn Backend>, options: Options) -> Result<(WriterState, View)> {
         let snapshot = backend.snapshot()?;
-        let meta = match snapshot.get(ColumnFamily::Meta, STORE_META_KEY)? {
-            Some(row) => StoreMeta::decode(&row)?,
-            None => StoreMeta::default(),
-        };
-        let compaction = match snapshot.get(ColumnFamily::Meta, COMPACTION_PROGRESS_KEY)? {
-            Some(row) => CompactionProgress::decode(&row)?,
-            None => CompactionProgress::default(),
-        };
+        let meta = StoreMeta::load(&*snapshot)?;
+        let compaction = CompactionProgress::load(&*snapshot)?;
         if compaction.finished > meta.compacted {
             return Err(Error::Corrupt(
                 "compaction progress is beyond the compacted revision".into(),
             ));
         }
         let counts = KeyCountIndex::new(count_index_rows::load(&*snapshot)?);
-        let backend = CachedBackend::open(backend, counts.total(), options)?;
+        let can_purge = backend.extents(ColumnFamily::Log)?.is_some();
+        let backend = CachedBackend::open(backend, options)?;
+        let pin = Arc::new(());
         let view = View {
             counts,
             snapshot: backend.snapshot()?,
@@ -219,6 +244,7 @@ impl WriterState {
             compacted: meta.compacted,
             page_counts: Arc::new(PageCountCache::default()),
             usage: None,
+            _pin: pin.clone(),
         };
         let state = WriterState {
             backend,
@@ -227,8 +253,24 @@ impl WriterState {
             epoch: 0,
             removed: 0,
             usage_starts: None,
+            pin,
+            older_views: Vec::new(),
+            can_purge,
         };
         Ok((state, view))
+    }
+
+    /// Returns whether compaction leaves obsolete log records to a purge, instead of deleting them.
+    pub fn leaves_obsolete_records(&self) -> bool {
+        self.can_purge && self.meta.upgraded_at.is_some()
+    }
+
+    /// Returns the pin of the views after a compaction step.
+    pub fn next_pin(&mut self) -> Arc<()> {
+        self.older_views.retain(|pin| pin.strong_count() > 0);
+        self.older_views
+            .push(Arc::downgrade(&std::mem::take(&mut self.pin)));
+        self.pin.clone()
     }
 
     /// Returns the accounted size of all stored versions.

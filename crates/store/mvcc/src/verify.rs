@@ -1,8 +1,10 @@
 //! Consistency check of all stored rows, for tests and tools.
 
 use crate::format::{LogRow, Row, log_revision};
+use crate::key_history::is_landmark;
 use crate::kv::Fields;
-use crate::meta::{COMPACTION_PROGRESS_KEY, CompactionProgress, STORE_META_KEY, StoreMeta};
+use crate::meta::{CompactionProgress, StoreMeta};
+use crate::retained::Retained;
 use crate::{Error, Result, Sizes, Store, count_index_rows, version_key};
 use bytes::Bytes;
 use model::{EventKind, RevisionKey};
@@ -15,6 +17,8 @@ impl Store {
     pub fn verify(&self) -> Result<()> {
         let state = self.shared.state.lock();
         let snapshot = state.backend.engine_snapshot()?;
+        // Keeps purges away from the snapshot.
+        let _view = self.view();
         drop(state);
         Verify::new(&*snapshot)?.run()
     }
@@ -26,22 +30,16 @@ struct Verify<'a> {
     snapshot: &'a dyn Snapshot,
     meta: StoreMeta,
     compaction: CompactionProgress,
+    retained: Retained,
 }
 
 impl<'a> Verify<'a> {
     fn new(snapshot: &'a dyn Snapshot) -> Result<Verify<'a>> {
-        let meta = match snapshot.get(ColumnFamily::Meta, STORE_META_KEY)? {
-            Some(row) => StoreMeta::decode(&row)?,
-            None => StoreMeta::default(),
-        };
-        let compaction = match snapshot.get(ColumnFamily::Meta, COMPACTION_PROGRESS_KEY)? {
-            Some(row) => CompactionProgress::decode(&row)?,
-            None => CompactionProgress::default(),
-        };
         Ok(Verify {
             snapshot,
-            meta,
-            compaction,
+            meta: StoreMeta::load(snapshot)?,
+            compaction: CompactionProgress::load(snapshot)?,
+            retained: Retained::find(snapshot)?,
         })
     }
 
@@ -52,23 +50,26 @@ impl<'a> Verify<'a> {
                 self.meta, self.compaction
             ));
         }
-        let logged = self.log()?;
-        let (superseded, newest) = (self.versions()?, self.current()?);
-        if logged != superseded + newest {
+        let (logged, expected) = self.log()?;
+        let (indexed, newest) = (self.versions()?, self.current()?);
+        if indexed != expected || self.meta.upgraded_at.is_none() && logged != indexed + newest {
             return corrupt(format!(
-                "{logged} versions in log, {superseded} in versions, {newest} in current"
+                "{logged} versions in log, {indexed} in versions, {newest} in current"
             ));
         }
         self.counts()
     }
 
-    /// Checks that every log record is the newest of its key or has a row in `versions`, and that the version it
-    /// replaced exists as long as a readable revision needs it. Returns the number of records.
-    fn log(&self) -> Result<u64> {
+    /// Checks that every retained log record has its rows in `versions`, and that the version it replaced exists as long
+    /// as a readable revision needs it. Returns the numbers of these records and of these rows.
+    fn log(&self) -> Result<(u64, u64)> {
         let mut cursor = self.snapshot.scan(ColumnFamily::Log, EVERYTHING)?;
-        let (mut records, mut bytes) = (0, 0);
+        let (mut records, mut entry_points, mut bytes) = (0, 0, 0);
         while let Some((row_key, row)) = cursor.next()? {
             let at = log_revision(row_key)?;
+            if !self.retained.contains(at) {
+                continue;
+            }
             let LogRow { replaced, row, .. } = LogRow::parse(row)?;
             let fields = Fields::parse(row.kv)?;
             let place = || format!("log record {}/{}", at.main, at.sub);
@@ -81,15 +82,24 @@ impl<'a> Verify<'a> {
                 ));
             }
             let newest = self.newest(fields.key)?;
-            let kind = self
-                .snapshot
-                .get(ColumnFamily::Versions, &version_key::encode(fields.key, at))?;
-            let superseded = kind.as_deref() == Some(&[row.kind as u8]);
-            if newest < Some(at) || superseded == (newest == Some(at)) {
-                return corrupt(format!(
-                    "{} is not in exactly one of current and versions",
-                    place()
-                ));
+            if newest < Some(at) {
+                return corrupt(format!("{} is not in current", place()));
+            }
+            let put = match self.meta.is_dense(at.main) {
+                _ if self.is_processed(at) => None,
+                true => replaced.map(|replaced| replaced.at),
+                false => is_landmark(row.kind, fields.version, row.kv.len()).then_some(at),
+            };
+            let deletion = (row.kind == EventKind::Delete && newest != Some(at)).then_some(at);
+            for (at, kind) in [(put, EventKind::Put), (deletion, EventKind::Delete)] {
+                let Some(at) = at else { continue };
+                let found = self
+                    .snapshot
+                    .get(ColumnFamily::Versions, &version_key::encode(fields.key, at))?;
+                if found.as_deref() != Some(&[kind as u8]) {
+                    return corrupt(format!("{} lacks its row in versions", place()));
+                }
+                entry_points += 1;
             }
             // The version that a deletion at the compacted revision replaced may never have been imported.
             let is_orphan = replaced.is_none() && at.main > self.meta.compacted;
@@ -111,11 +121,12 @@ impl<'a> Verify<'a> {
                 "versions have {bytes} bytes, but {in_use:?} are accounted for"
             ));
         }
-        Ok(records)
+        Ok((records, entry_points))
     }
 
     fn replaced(&self, by: RevisionKey, key: &[u8], at: RevisionKey, kv_len: u64) -> Result<()> {
         let log = self.snapshot.get(ColumnFamily::Log, &at.encode())?;
+        let log = log.filter(|_| self.retained.contains(at));
         let place = || {
             format!(
                 "version {}/{}, replaced by {}/{},",
@@ -142,7 +153,7 @@ impl<'a> Verify<'a> {
 
     /// Returns whether compaction has processed this record.
     fn is_processed(&self, at: RevisionKey) -> bool {
-        at.main <= self.compaction.finished || self.compaction.job.is_some_and(|job| at < job.next)
+        at < self.compaction.first_unprocessed()
     }
 
     /// Checks that every row of `versions` has a log record. Returns the number of rows.

@@ -1,10 +1,10 @@
 //! Immutable state of the store after one commit.
 
 use crate::count_index::KeyCountIndex;
-use crate::format::Row;
+use crate::format::{LogRow, Row};
 use crate::history::{self, ChangesLimit};
 use crate::page_count_cache::PageCountCache;
-use crate::reader::{Arena, Order, Reader, read_from_log};
+use crate::reader::{Arena, Order, Reader, missing_in_log};
 use crate::{EncodedRange, Error, Kv, Read, Result, RevisionChanges, UsageChanges, range_count};
 use bytes::Bytes;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
@@ -12,6 +12,9 @@ use model::{KeyRange, Revision};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use storage::{ColumnFamily, Snapshot};
+
+/// Large values that are looked up together. The engine holds all of them in memory.
+const LOG_LOOKUPS_MAX: usize = 16;
 
 /// Receives the position of a key among those that were asked for, and its newest version as an encoded KeyValue.
 pub type VersionVisitor<'a> = dyn FnMut(usize, Result<Option<&[u8]>>) + 'a;
@@ -25,6 +28,8 @@ pub struct View {
     pub(crate) compacted: Revision,
     pub(crate) page_counts: Arc<PageCountCache>,
     pub(crate) usage: Option<Arc<UsageChanges>>,
+    /// Shared by the views between two compaction steps. A purge waits until the pins before its own are dropped.
+    pub(crate) _pin: Arc<()>,
 }
 
 /// Part of a range, for streaming.
@@ -115,19 +120,33 @@ impl View {
     /// Passes the newest version of each key to `visit` as an encoded KeyValue, with the position of the key. A batch
     /// costs less than as many lookups of one key.
     pub fn newest_versions(&self, keys: &[&[u8]], visit: &mut VersionVisitor<'_>) {
-        let snapshot = &*self.snapshot;
-        let read_log = |row: &Row<'_>| read_from_log(snapshot, row.at()?);
-        snapshot.get_many(ColumnFamily::Current, keys, &mut |position, row| {
-            let row = row.map_err(Error::from);
-            match row.and_then(|row| row.map(Row::parse).transpose()) {
-                Ok(Some(row)) if row.is_live() && row.separated_kv_len.is_some() => match read_log(&row) {
-                    Ok(version) => visit(position, Ok(Some(&version))),
+        let mut separated = Vec::new();
+        self.snapshot
+            .get_many(ColumnFamily::Current, keys, &mut |position, row| {
+                let row = row.map_err(Error::from);
+                match row.and_then(|row| row.map(Row::parse).transpose()) {
+                    Ok(Some(row)) if row.is_live() && row.separated_kv_len.is_some() => match row.at() {
+                        Ok(at) => separated.push((position, at, at.encode())),
+                        Err(error) => visit(position, Err(error)),
+                    },
+                    Ok(row) => visit(position, Ok(row.filter(Row::is_live).map(|row| row.kv))),
                     Err(error) => visit(position, Err(error)),
-                },
-                Ok(row) => visit(position, Ok(row.filter(Row::is_live).map(|row| row.kv))),
-                Err(error) => visit(position, Err(error)),
-            }
-        });
+                }
+            });
+        for part in separated.chunks(LOG_LOOKUPS_MAX) {
+            let keys: Vec<&[u8]> = part.iter().map(|(_, _, key)| &key[..]).collect();
+            self.snapshot
+                .get_many(ColumnFamily::Log, &keys, &mut |index, record| {
+                    let (position, at, _) = part[index];
+                    let record = record
+                        .map_err(Error::from)
+                        .and_then(|record| record.ok_or_else(|| missing_in_log(at)));
+                    visit(
+                        position,
+                        record.and_then(LogRow::parse).map(|record| Some(record.row.kv)),
+                    );
+                });
+        }
     }
 
     pub(crate) fn reader(&self) -> Reader<'_> {

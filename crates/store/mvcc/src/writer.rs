@@ -7,11 +7,12 @@ use crate::meta::{STORE_META_KEY, StoreMeta};
 use crate::overlay::{Overlay, Version};
 use crate::reader::Reader;
 use crate::store::{Shared, WriterState};
-use crate::{Error, Result, Sizes, Tx, UsageChanges, View, count_index_rows};
+use crate::{Error, Result, Sizes, Tx, UsageChanges, View, count_index_rows, version_key};
 use bytes::Bytes;
 use model::{EventKind, Rejection, Revision, RevisionKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use storage::{Backend, Batch, ColumnFamily};
 
 /// Collects the changes of many requests and commits them as one batch. Each store has one writer, owned by the apply
@@ -31,8 +32,8 @@ pub struct Writer {
     touched: BTreeSet<Bytes>,
     overlay: Overlay,
     batch: Batch,
-    /// Keys in `versions` of the live versions that uncommitted changes replace.
-    replaced_versions: Vec<Bytes>,
+    /// Keys of the rows for puts that the uncommitted changes add to `versions`.
+    entry_points: Vec<Bytes>,
     /// Tombstones that uncommitted puts replace, with their keys in `versions`. The commit moves them there, unless
     /// compaction has removed them meanwhile.
     replaced_tombstones: Vec<(Bytes, RevisionKey)>,
@@ -58,7 +59,7 @@ impl Writer {
             touched: BTreeSet::new(),
             overlay: Overlay::default(),
             batch: Batch::new(),
-            replaced_versions: Vec::new(),
+            entry_points: Vec::new(),
             replaced_tombstones: Vec::new(),
             changes: Vec::new(),
             last_import: RevisionKey::default(),
@@ -142,8 +143,8 @@ impl Writer {
         let base = self.base();
         let mut batch = std::mem::take(&mut self.batch);
         // In key order, each insert into the engine follows much of the path of the one before.
-        self.replaced_versions.sort_unstable();
-        for key in self.replaced_versions.drain(..) {
+        self.entry_points.sort_unstable();
+        for key in self.entry_points.drain(..) {
             batch.put(ColumnFamily::Versions, key, version_kind(EventKind::Put));
         }
         let touched = std::mem::take(&mut self.touched);
@@ -167,6 +168,9 @@ impl Writer {
             if !state.compaction.has_removed_delete(tombstone) {
                 batch.put(ColumnFamily::Versions, key, version_kind(EventKind::Delete));
             }
+        }
+        if meta.upgraded_at.is_none() && self.shared.allows_newest_format.load(Ordering::Relaxed) {
+            meta.upgraded_at = Some(meta.revision);
         }
         if meta != state.meta {
             batch.put(ColumnFamily::Meta, STORE_META_KEY, meta.encode());
@@ -195,6 +199,7 @@ impl Writer {
             compacted: meta.compacted,
             page_counts: base.page_counts.clone(),
             usage: self.usage.as_ref().map(|(changes, _)| Arc::new(changes.clone())),
+            _pin: state.pin.clone(),
         });
         let has_written = meta.revision != state.meta.revision;
         state.meta = meta;
@@ -221,11 +226,8 @@ impl Writer {
         let mut state = self.shared.state.lock();
         let epoch = state.epoch + 1;
         let usage_starts = state.usage_starts.take();
-        *state = WriterState {
-            epoch,
-            usage_starts,
-            ..new
-        };
+        *state = new;
+        (state.epoch, state.usage_starts) = (epoch, usage_starts);
         self.shared.view.store(view);
         self.shared.hashes.clear();
         self.shared.update_stats(&state);
@@ -234,7 +236,7 @@ impl Writer {
             .waiters
             .notify(self.shared.finished_compact_revision());
         *self = Writer::new(self.shared.clone());
-        Ok(())
+        self.shared.load_small_store()
     }
 
     fn chunk_keys(&self) -> u64 {
@@ -293,12 +295,16 @@ impl Writer {
             usage.record(&encoded.key, before, encoded.kv.len() as u64, is_live);
         }
         self.batch.put(ColumnFamily::Log, encoded.log_key, encoded.log);
-        match superseded {
-            None => {}
-            Some(ReplacedRow::Version(_)) => self.replaced_versions.push(encoded.version_key),
-            Some(ReplacedRow::Tombstone(tombstone)) => {
-                self.replaced_tombstones.push((encoded.version_key, tombstone))
-            }
+        let entry_point = match superseded {
+            _ if !self.meta.is_dense(at.main) => encoded.is_landmark.then_some(at),
+            Some(ReplacedRow::Version(replaced)) => Some(replaced.at),
+            Some(ReplacedRow::Tombstone(_)) | None => None,
+        };
+        self.entry_points
+            .extend(entry_point.map(|at| version_key::encode(&encoded.key, at)));
+        if let Some(ReplacedRow::Tombstone(at)) = superseded {
+            self.replaced_tombstones
+                .push((version_key::encode(&encoded.key, at), at));
         }
         let row = encoded.row;
         self.overlay.insert(encoded.key.clone(), Version { at, row });

@@ -1,6 +1,6 @@
 //! Reads of one state of the store. Rows that have not changed since come from the cache, all others from the engine.
 
-use super::table::{Entry, Page, Table};
+use super::table::{End, Entry, Page, Table};
 use crate::reader::Bounds;
 use bytes::Bytes;
 use parking_lot::RwLock;
@@ -19,18 +19,21 @@ pub(super) struct CachedSnapshot {
 enum Lookup {
     Found(Arc<[u8]>),
     Absent,
-    /// The key may have changed after the snapshot.
-    Changed,
+    /// The key is not cached, or may have changed after the snapshot.
+    Unknown,
 }
 
 impl CachedSnapshot {
     fn lookup(&self, key: &[u8]) -> Lookup {
         let table = self.table.read();
+        if !table.end().is_after(key) {
+            return Lookup::Unknown;
+        }
         let (_, page) = table.page(Bound::Included(key));
         match page.find(key).map(|at| &page.entries[at]) {
             Some(entry) if entry.written <= self.batch => Lookup::Found(entry.row.clone()),
             None if page.removed <= self.batch => Lookup::Absent,
-            _ => Lookup::Changed,
+            _ => Lookup::Unknown,
         }
     }
 
@@ -80,7 +83,7 @@ impl Snapshot for CachedSnapshot {
         match self.lookup(key) {
             Lookup::Found(row) => Ok(Some(Bytes::from_owner(row))),
             Lookup::Absent => Ok(None),
-            Lookup::Changed => self.engine.get(family, key),
+            Lookup::Unknown => self.engine.get(family, key),
         }
     }
 
@@ -88,15 +91,23 @@ impl Snapshot for CachedSnapshot {
         if family != ColumnFamily::Current {
             return self.engine.get_many(family, keys, visit);
         }
+        let mut unknown = Vec::new();
         for (position, key) in keys.iter().enumerate() {
             match self.lookup(key) {
                 Lookup::Found(row) => visit(position, Ok(Some(&row))),
                 Lookup::Absent => visit(position, Ok(None)),
-                Lookup::Changed => self
-                    .engine
-                    .get_many(family, &[key], &mut |_, row| visit(position, row)),
+                Lookup::Unknown => unknown.push(position),
             }
         }
+        if !unknown.is_empty() {
+            let keys: Vec<&[u8]> = unknown.iter().map(|position| keys[*position]).collect();
+            self.engine
+                .get_many(family, &keys, &mut |index, row| visit(unknown[index], row));
+        }
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        self.engine.waits_for_disk()
     }
 
     fn scan(&self, family: ColumnFamily, bounds: Bounds<'_>) -> Result<Box<dyn Cursor + '_>> {
@@ -121,6 +132,7 @@ impl Snapshot for CachedSnapshot {
             end,
             page: Arc::default(),
             unread: 0..0,
+            uncached: None,
         }))
     }
 }
@@ -135,6 +147,8 @@ struct PageCursor<'a> {
     end: Option<Bytes>,
     page: Arc<Page>,
     unread: Range<usize>,
+    /// Reads the rest, once the scan has reached the end of the cache.
+    uncached: Option<Box<dyn Cursor + 'a>>,
 }
 
 impl PageCursor<'_> {
@@ -143,6 +157,17 @@ impl PageCursor<'_> {
         self.start
             .clone()
             .filter(|start| self.end.as_ref().is_none_or(|end| start < end))
+    }
+
+    /// Leaves the keys from `start` on to the engine.
+    fn leave_cache(&mut self, start: &[u8]) -> Result<()> {
+        let bounds = (
+            Bound::Included(start),
+            self.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded),
+        );
+        self.uncached = Some(self.snapshot.engine.scan(ColumnFamily::Current, bounds)?);
+        self.start = None;
+        Ok(())
     }
 
     fn row(&self, at: usize) -> (&[u8], &[u8]) {
@@ -156,12 +181,27 @@ impl Cursor for PageCursor<'_> {
         while self.unread.is_empty()
             && let Some(start) = self.remaining()
         {
-            let page = self.snapshot.table.read().page(Bound::Included(&start)).1.clone();
-            let end = page.end.iter().chain(&self.end).min().cloned();
+            let table = self.snapshot.table.read();
+            let (cached, page) = (table.end().clone(), table.page(Bound::Included(&start)).1.clone());
+            drop(table);
+            if !cached.is_after(&start) {
+                self.leave_cache(&start)?;
+                break;
+            }
+            let end = page
+                .end
+                .iter()
+                .chain(&self.end)
+                .chain(cached.key())
+                .min()
+                .cloned();
             (self.page, self.unread) = self.snapshot.rows(page, &start, end.as_deref())?;
             self.start = end;
         }
-        Ok(self.unread.next().map(|at| self.row(at)))
+        match self.unread.next() {
+            Some(at) => Ok(Some(self.row(at))),
+            None => self.uncached.as_mut().map_or(Ok(None), |cursor| cursor.next()),
+        }
     }
 
     fn prev(&mut self) -> Result<Option<(&[u8], &[u8])>> {
@@ -169,18 +209,26 @@ impl Cursor for PageCursor<'_> {
             && let Some(start) = self.remaining()
         {
             let table = self.snapshot.table.read();
+            if *table.end() < self.end.clone().map_or(End::Unbounded, End::Before) {
+                drop(table);
+                self.leave_cache(&start)?;
+                break;
+            }
             let (fence, page) = table.page(self.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded));
             let (start, page) = (start.max(fence.cloned().unwrap_or_default()), page.clone());
             drop(table);
             (self.page, self.unread) = self.snapshot.rows(page, &start, self.end.as_deref())?;
             self.end = Some(start);
         }
-        Ok(self.unread.next_back().map(|at| self.row(at)))
+        match self.unread.next_back() {
+            Some(at) => Ok(Some(self.row(at))),
+            None => self.uncached.as_mut().map_or(Ok(None), |cursor| cursor.prev()),
+        }
     }
 
     fn seek(&mut self, key: &[u8]) -> Result<()> {
         self.start = Some(Bytes::copy_from_slice(key.max(&self.low)));
-        self.unread = 0..0;
+        (self.unread, self.uncached) = (0..0, None);
         Ok(())
     }
 }

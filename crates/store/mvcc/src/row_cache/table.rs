@@ -3,18 +3,47 @@
 //! It has only the newest row of each key. Rows and pages carry the number of the batch that changed them, so that a
 //! reader of an older state knows what to ask the engine for.
 
+use super::fences::FenceMap;
 use bytes::Bytes;
 use prost::encoding::encoded_len_varint;
-use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
 /// Rows at which a page is split. A scan takes the lock once per page. The writer copies a page that a scan holds.
 const PAGE_ROWS_MAX: usize = if cfg!(test) { 4 } else { 64 };
 /// Memory of a row besides its bytes: its entry in a page that is partly full, reference counts, and rounding.
-pub(super) const ROW_OVERHEAD_BYTES: usize = 96;
+const ROW_OVERHEAD_BYTES: usize = 96;
 /// Memory of a page besides its fence and entries.
 const PAGE_OVERHEAD_BYTES: usize = 256;
+
+/// The upper end of a range of keys.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum End {
+    Before(Bytes),
+    Unbounded,
+}
+
+impl Default for End {
+    fn default() -> End {
+        End::Before(Bytes::new())
+    }
+}
+
+impl End {
+    pub fn is_after(&self, key: &[u8]) -> bool {
+        match self {
+            End::Before(end) => key < &end[..],
+            End::Unbounded => true,
+        }
+    }
+
+    pub fn key(&self) -> Option<&Bytes> {
+        match self {
+            End::Before(end) => Some(end),
+            End::Unbounded => None,
+        }
+    }
+}
 
 /// A row of `current`.
 #[derive(Clone)]
@@ -22,8 +51,9 @@ pub(super) struct Entry {
     pub row: Arc<[u8]>,
     /// Number of the batch that wrote it.
     pub written: u64,
-    key_start: u32,
     key_len: u32,
+    /// Length that counts as used memory. It includes a value that is still to be loaded.
+    reserved: u32,
 }
 
 impl Entry {
@@ -35,8 +65,8 @@ impl Entry {
             Ok(key_len) if has_key => Ok(Entry {
                 row: row.into(),
                 written,
-                key_start: key_start as u32,
                 key_len,
+                reserved: row.len() as u32,
             }),
             _ => Err(storage::Error::Corrupt(
                 "a row of current contains another key".into(),
@@ -45,11 +75,15 @@ impl Entry {
     }
 
     pub fn key(&self) -> &[u8] {
-        &self.row[self.key_start as usize..][..self.key_len as usize]
+        &self.row[1 + encoded_len_varint(self.key_len.into())..][..self.key_len as usize]
     }
 
-    fn bytes(&self) -> usize {
-        self.row.len() + ROW_OVERHEAD_BYTES
+    pub fn reserve(&mut self, len: u64) {
+        self.reserved = len as u32;
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.reserved as usize + ROW_OVERHEAD_BYTES
     }
 }
 
@@ -102,14 +136,16 @@ fn tag(key: &[u8]) -> u8 {
     crc32c::crc32c(key) as u8
 }
 
-/// All rows of `current`.
+/// The rows of `current` up to some key.
 #[derive(Default)]
 pub(super) struct Table {
     /// The keys below the first fence.
     first: Arc<Page>,
     /// By fence, the lowest key that a page can have.
-    pages: BTreeMap<Bytes, Arc<Page>>,
+    pages: FenceMap<Arc<Page>>,
     bytes: usize,
+    /// Rows from here on are not cached, or are being loaded.
+    end: End,
 }
 
 impl Table {
@@ -118,18 +154,60 @@ impl Table {
         self.bytes
     }
 
+    pub fn end(&self) -> &End {
+        &self.end
+    }
+
+    /// Moves the end up, after the rows before it were inserted as of `batch`.
+    pub fn extend(&mut self, end: End, batch: u64) {
+        let Some(start) = std::mem::replace(&mut self.end, end).key().cloned() else {
+            return;
+        };
+        // Older snapshots may have other keys.
+        self.page_mut(&start).removed = batch;
+        for (_, page) in self
+            .pages
+            .iter_back_mut()
+            .take_while(|(fence, _)| **fence > start)
+        {
+            Arc::make_mut(page).removed = batch;
+        }
+    }
+
+    /// Removes the last page, and moves the end down to its fence.
+    pub fn evict_last(&mut self) -> Arc<Page> {
+        let (fence, page) = match self.pages.remove_floor(Bound::Unbounded) {
+            Some((fence, page)) => {
+                self.bytes -= fence.len() + PAGE_OVERHEAD_BYTES;
+                self.page_mut(&fence).end = None;
+                (fence, page)
+            }
+            None => (Bytes::new(), std::mem::take(&mut self.first)),
+        };
+        self.bytes -= page.entries.iter().map(Entry::bytes).sum::<usize>();
+        self.end = End::Before(fence);
+        page
+    }
+
+    /// Replaces a row by the same one with its value, if `is_same` accepts the cached row.
+    pub fn complete(&mut self, entry: Entry, is_same: impl FnOnce(&[u8]) -> bool) {
+        let page = self.page_mut(entry.key());
+        if let Some(at) = page
+            .find(entry.key())
+            .filter(|at| is_same(&page.entries[*at].row))
+        {
+            page.entries[at].row = entry.row;
+        }
+    }
+
     /// Returns the last page that can have keys up to `high`, and its fence.
     pub fn page(&self, high: Bound<&[u8]>) -> (Option<&Bytes>, &Arc<Page>) {
-        let last = self.pages.range::<[u8], _>((Bound::Unbounded, high)).next_back();
+        let last = self.pages.floor(high);
         last.map_or((None, &self.first), |(fence, page)| (Some(fence), page))
     }
 
     fn page_mut(&mut self, key: &[u8]) -> &mut Page {
-        let last = self
-            .pages
-            .range_mut::<[u8], _>((Bound::Unbounded, Bound::Included(key)))
-            .next_back();
-        Arc::make_mut(last.map_or(&mut self.first, |(_, page)| page))
+        Arc::make_mut(self.pages.floor_mut(key).unwrap_or(&mut self.first))
     }
 
     pub fn insert(&mut self, entry: Entry) {
@@ -173,7 +251,7 @@ impl Table {
             && page.entries.is_empty()
         {
             let (fence, end) = (fence.clone(), page.end.clone());
-            self.pages.remove(&fence);
+            self.pages.remove_floor(Bound::Included(&fence));
             self.bytes -= fence.len() + PAGE_OVERHEAD_BYTES;
             let lower = self.page_mut(key);
             (lower.removed, lower.end) = (batch, end);

@@ -35,7 +35,8 @@ fn put(writer: &mut Writer, number: u64, len: usize) {
 
 fn change(store: &Store, writer: &mut Writer, random: &mut SplitMix64) {
     let number = random.below(60);
-    match random.below(12) {
+    match random.below(15) {
+        12.. => drop(store.cache_step().unwrap()),
         0 => {
             let range = KeyRange::new(key(number), key(number + 8));
             writer.begin().delete_range(&range).unwrap();
@@ -71,7 +72,7 @@ fn old_snapshots_and_open_cursors_do_not_see_changes() {
     for seed in 0..150 {
         let random = &mut SplitMix64(seed);
         let engine = Arc::new(MemoryBackend::new());
-        let (store, mut writer) = open(&engine, random.pick(&[20_000, 1 << 20]));
+        let (store, mut writer) = open(&engine, random.pick(&[3_000, 10_000, 20_000, 1 << 20]));
         for _ in 0..30 {
             let (cached, stored) = (store.view().snapshot().clone(), engine.snapshot().unwrap());
             let resolve = |row: &[u8]| version(&*stored, row);
@@ -123,22 +124,39 @@ fn small_values_are_stored_once_and_loaded_at_the_start() {
     assert_eq!(rows_without_value(&**store.view().snapshot()), 1);
 }
 
-/// Catches a cache that grows without a limit, and ranges that need a lookup for each key after it is gone.
+/// Catches a cache that grows without a limit or is dropped whole, and ranges that need a lookup for each key.
 #[test]
-fn values_return_to_their_rows_when_the_cache_is_outgrown() {
+fn values_return_to_the_rows_that_the_cache_loses() {
     const BYTES: usize = 100_000;
     for restarts in [false, true] {
         let engine = Arc::new(MemoryBackend::new());
         let (mut store, mut writer) = open(&engine, BYTES);
-        for number in 0..400 {
-            put(&mut writer, number, 200);
-            assert!(store.row_cache_bytes() as usize <= BYTES + BYTES / 7);
-            if restarts {
+        for number in 0..600 {
+            put(&mut writer, number * 7 % 600, 200);
+            assert!(store.row_cache_bytes() as usize <= BYTES + 1000);
+            if restarts && number % 20 == 0 {
                 (store, writer) = open(&engine, BYTES);
+                while store.cache_step().unwrap() {}
             }
         }
-        assert_eq!(store.row_cache_bytes(), 0);
-        assert_eq!(rows_without_value(&*engine.snapshot().unwrap()), 0);
+        assert!(store.row_cache_bytes() as usize > BYTES / 4 * 3);
+        assert_eq!(rows_without_value(&**store.view().snapshot()), 0);
+        assert!((100..300).contains(&rows_without_value(&*engine.snapshot().unwrap())));
         store.verify().unwrap();
     }
+}
+
+#[test]
+fn a_smaller_cache_returns_values_in_the_background() {
+    let engine = Arc::new(MemoryBackend::new());
+    let (_, mut writer) = open(&engine, 1 << 20);
+    (0..300).for_each(|number| put(&mut writer, number, 200));
+    for bytes in [20_000, 0] {
+        let (store, mut writer) = open(&engine, bytes);
+        while store.cache_step().unwrap() {}
+        put(&mut writer, 0, 200);
+        assert_eq!(rows_without_value(&**store.view().snapshot()), 0);
+        store.verify().unwrap();
+    }
+    assert_eq!(rows_without_value(&*engine.snapshot().unwrap()), 0);
 }

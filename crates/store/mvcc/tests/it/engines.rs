@@ -26,7 +26,7 @@ impl Engine for MemoryBackend {
     const KEEPS_SOME: bool = true;
 
     fn new() -> MemoryBackend {
-        MemoryBackend::with_crash_points(10_000)
+        MemoryBackend::with_crash_points(10_000).with_purges()
     }
 
     fn handle(this: &Arc<MemoryBackend>) -> Arc<dyn Backend> {
@@ -63,7 +63,9 @@ impl Engine for RocksDb {
     const KEEPS_SOME: bool = false;
 
     fn new() -> RocksDb {
-        RocksDb::open(Arc::new(tempfile::tempdir().unwrap()), 0)
+        // Crashes are simulated by copies, so syncs to a disk would only take time.
+        let scratch = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+        RocksDb::open(Arc::new(scratch.unwrap()), 0)
     }
 
     fn handle(this: &Arc<RocksDb>) -> Arc<dyn Backend> {

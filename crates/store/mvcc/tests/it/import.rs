@@ -139,7 +139,7 @@ fn history(random: &mut SplitMix64) -> Model {
 }
 
 /// Returns whether etcd's compaction keeps this event.
-fn is_kept(model: &Model, event: &Event) -> bool {
+pub fn is_kept(model: &Model, event: &Event) -> bool {
     let newest = model
         .events
         .iter()

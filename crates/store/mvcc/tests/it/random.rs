@@ -1,17 +1,19 @@
-//! Random requests against the store and the model, with compactions, crashes and reads at any revision in between.
-//! Runs on the memory backend and on RocksDB.
+//! Random requests against the store and the model, with compactions, purges, changes of the format, crashes and reads
+//! at any revision in between. Runs on the memory backend and on RocksDB.
 
 use crate::engines::{Engine, RocksDb};
-use crate::hashes;
 use crate::model::{Event, Model};
 use crate::support::Fixture;
+use crate::{hashes, import};
 use ::support::SplitMix64;
 use bytes::Bytes;
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
-use model::{KeyRange, Rejection, Revision};
-use mvcc::{ChangesLimit, Error, KeyChange, Read, RevisionChanges};
+use model::{KeyRange, Rejection, Revision, RevisionKey};
+use mvcc::{ChangesLimit, Error, KeyChange, MvccBug, PurgeProgress, Read, RevisionChanges, View};
+use std::ops::Bound::Unbounded;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use storage::faulty::{FaultyBackend, Operation};
 use storage::memory::MemoryBackend;
 
 /// Seeds to run first. Add the seed that a failing test prints.
@@ -45,7 +47,7 @@ const KEYS: &[&[u8]] = &[
 
 #[test]
 fn the_store_behaves_like_the_model() {
-    play::<MemoryBackend>(120, 60);
+    play::<MemoryBackend>(120, 200);
 }
 
 /// The fault: errors that only the production engine can have, in cursors, tombstones, batches and flushes.
@@ -53,6 +55,10 @@ fn the_store_behaves_like_the_model() {
 fn the_store_on_rocksdb_behaves_like_the_model() {
     play::<RocksDb>(100, 400);
 }
+
+seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, MvccBug, || {
+    (0..1000).any(|seed| std::panic::catch_unwind(|| Run::<MemoryBackend>::new(seed).steps(200)).is_err())
+});
 
 /// Threads that share the seeds. An engine on disk mostly waits for syncs.
 const THREADS: usize = 8;
@@ -86,6 +92,10 @@ struct Run<E> {
     committed: Model,
     /// States after the last flush and after each batch since.
     durable: Vec<Model>,
+    /// A slow reader's view, and the state that it must show.
+    held: Option<(Arc<View>, Model)>,
+    /// Share of the requests that put one of two keys, whose chains of versions thus get long.
+    hot_percent: u64,
     /// Number of responses compared with the model's.
     compared: u64,
 }
@@ -99,28 +109,36 @@ impl<E: Engine> Run<E> {
             committed: model.clone(),
             durable: vec![model.clone()],
             model,
+            held: None,
+            hot_percent: [0, 30, 80][seed as usize % 3],
             compared: 0,
         }
     }
 
     fn steps(mut self, steps: usize) -> u64 {
         for _ in 0..steps {
-            match self.random.below(100) {
+            match self.random.below(120) {
                 0..50 => self.request(),
                 50..72 => self.commit(),
                 72..80 => self.compact(),
-                80..90 => self.compaction_step(),
-                90..94 => self.read(),
+                80..92 => self.compaction_step(),
+                92..96 => self.read(),
+                96..100 => self.fixture.store.allow_newest_format(true),
+                100..103 => self.hold_view(),
                 // Flushes and restarts of a real engine take most of the time.
-                94.. if !E::KEEPS_SOME && self.random.percent(75) => self.read(),
-                94..97 => self.flush(),
-                _ => self.crash(),
+                103.. if !E::KEEPS_SOME && self.random.percent(60) => self.read(),
+                103..111 => self.purge(),
+                111..114 => self.cache_steps(),
+                114..116 => self.flush(),
+                116..119 => self.crash(),
+                _ => self.downgrade(),
             }
         }
         self.commit();
         self.check();
         self.fixture.remove_obsolete();
         self.check();
+        self.purge_everything();
         self.compared
     }
 
@@ -128,8 +146,9 @@ impl<E: Engine> Run<E> {
         let mut tx = self.fixture.writer.begin();
         for _ in 0..1 + self.random.below(4) {
             self.compared += 1;
-            if self.random.percent(60) {
-                let key = Bytes::from_static(self.random.pick(KEYS));
+            let is_hot = self.random.percent(self.hot_percent);
+            if is_hot || self.random.percent(60) {
+                let key = Bytes::from_static(self.random.pick(if is_hot { &KEYS[1..3] } else { KEYS }));
                 let value = Bytes::from(vec![b'v'; self.random.below(4) as usize]);
                 let lease = self.random.pick(&[0, 0, 7, -7]);
                 let before = tx.put(key.clone(), value.clone(), lease).unwrap();
@@ -190,6 +209,71 @@ impl<E: Engine> Run<E> {
         self.compared += 20;
     }
 
+    fn hold_view(&mut self) {
+        self.held = self
+            .random
+            .percent(70)
+            .then(|| (self.fixture.view(), self.committed.clone()));
+    }
+
+    fn purge(&mut self) {
+        if self.random.percent(30) {
+            self.fixture.store.request_purge();
+        }
+        for _ in 0..1 + self.random.below(6) {
+            let progress = self.fixture.store.purge_step().unwrap();
+            if matches!(progress, PurgeProgress::NeedsFlush { .. }) && self.random.percent(70) {
+                self.flush();
+                // The steps after a flush must not be purged with those before it.
+                self.compaction_step();
+            }
+        }
+        self.check();
+    }
+
+    /// Checks that no obsolete record remains when nothing needs it.
+    fn purge_everything(&mut self) {
+        self.held = None;
+        self.flush();
+        self.fixture.store.request_purge();
+        while self.fixture.store.purge_step().unwrap() == PurgeProgress::More {}
+        assert_eq!(self.fixture.store.purge_step().unwrap(), PurgeProgress::Idle);
+        self.check();
+        let snapshot = E::handle(&self.fixture.backend).snapshot().unwrap();
+        let mut log = snapshot
+            .scan(storage::ColumnFamily::Log, (Unbounded, Unbounded))
+            .unwrap();
+        let stored = std::iter::from_fn(|| log.next().unwrap().map(drop)).count();
+        assert_eq!(stored, exported(&self.fixture.view()).len());
+    }
+
+    fn cache_steps(&mut self) {
+        while self.fixture.store.cache_step().unwrap() && self.random.percent(70) {}
+        self.check();
+        // The steps may have written batches.
+        self.flush();
+    }
+
+    /// Restarts after a conversion to format 2. Sometimes a crash interrupts that.
+    fn downgrade(&mut self) {
+        self.crash();
+        let stopped = Arc::new(self.fixture.backend.crash(0));
+        if E::KEEPS_SOME && self.random.percent(50) {
+            let faulty = FaultyBackend::new(E::handle(&stopped));
+            faulty.fail_nth(Operation::Flush, 1);
+            let _ = mvcc::downgrade(&faulty);
+            self.fixture = Fixture::open_with(
+                stopped.crash(self.random.below(4) as usize),
+                options(&mut self.random),
+            );
+        } else {
+            mvcc::downgrade(&*E::handle(&stopped)).unwrap();
+            self.fixture = Fixture::open_with(stopped.crash(0), options(&mut self.random));
+            assert_eq!(self.fixture.store.format(), mvcc::FORMAT_INITIAL);
+        }
+        self.check();
+    }
+
     fn flush(&mut self) {
         self.fixture.flush();
         self.durable.drain(..self.durable.len() - 1);
@@ -203,6 +287,8 @@ impl<E: Engine> Run<E> {
         };
         let batches = self.random.below(most) as usize;
         self.fixture = Fixture::open_with(self.fixture.backend.crash(batches), options(&mut self.random));
+        self.fixture.store.allow_newest_format(self.random.percent(50));
+        self.held = None;
         self.committed = self.durable[batches].clone();
         self.model = self.committed.clone();
         self.durable = vec![self.committed.clone()];
@@ -241,9 +327,68 @@ impl<E: Engine> Run<E> {
         hashes::compare(&self.fixture.store, &self.committed, Revision(revision));
         compare_range(&*view, &self.committed, &mut self.random);
         compare_chunks(&view, &self.committed, &mut self.random);
-        // Revisions, events, hash, range and pages.
-        self.compared += 5;
+        compare_key_history(&view, &self.committed, &mut self.random);
+        if !self.fixture.store.compaction_pending() {
+            let kept = self.committed.events.iter().filter(|event| {
+                let is_last_deletion =
+                    event.kind == model::EventKind::Delete && event.revision == self.committed.compacted;
+                is_last_deletion || import::is_kept(&self.committed, event)
+            });
+            let kept: Vec<_> = kept.map(|event| (event.revision, event.sub)).collect();
+            assert_eq!(exported(&view), kept);
+        }
+        if let Some((view, model)) = &self.held {
+            compare_chunks(view, model, &mut self.random);
+        }
+        // Revisions, events, hash, range, pages and the history of a key.
+        self.compared += 6;
     }
+}
+
+fn exported(view: &View) -> Vec<(i64, i64)> {
+    let mut positions = Vec::new();
+    view.export(|at, _, _| {
+        positions.push((at.main.0, at.sub));
+        Ok::<_, Error>(())
+    })
+    .unwrap();
+    positions
+}
+
+fn compare_key_history(view: &View, model: &Model, random: &mut SplitMix64) {
+    let key = random.pick(&KEYS[..5]);
+    let main = random.below(model.revision as u64 + 2) as i64;
+    let before = RevisionKey {
+        main: Revision(main),
+        sub: random.below(2) as i64,
+    };
+    let own = model
+        .events
+        .iter()
+        .rev()
+        .filter(|event| event.key == key && (event.revision, event.sub) < (main, before.sub));
+    let (readable, compacted): (Vec<_>, Vec<_>) = own.partition(|event| event.revision > model.compacted);
+    let visible = compacted
+        .into_iter()
+        .take(1)
+        .filter(|event| event.kind == model::EventKind::Put);
+    let mut expected: Vec<_> = readable
+        .into_iter()
+        .chain(visible)
+        .map(|event| event.kv.clone())
+        .collect();
+    if main <= model.compacted {
+        expected.clear();
+    }
+    let found = view.key_history(key, before, usize::MAX, usize::MAX).unwrap();
+    assert_eq!(
+        found
+            .changes
+            .into_iter()
+            .map(|change| change.kv)
+            .collect::<Vec<_>>(),
+        expected
+    );
 }
 
 /// Returns the events that a watcher starting at `from` must receive.

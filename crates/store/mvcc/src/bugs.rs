@@ -1,0 +1,29 @@
+//! Seeded bugs of the store.
+
+seeded_bugs::declare! {
+    /// Bugs that the comparison with the model must find.
+    pub enum MvccBug {
+        /// A read at an old revision ignores that the key was deleted and created again.
+        DeletionsNotSearched,
+        /// Compaction leaves the rows of landmarks.
+        LandmarkKept,
+        /// A purge removes versions that were replaced after the compacted revision.
+        ReplacedVersionPurged,
+        /// A purge removes a deletion at the compacted revision.
+        DeletionPurged,
+        /// A purge drops a whole extent although it has records after the compacted revision.
+        RecentRecordsPurged,
+        /// A purge does not wait until the compaction is durable.
+        PurgedBeforeDurable,
+        /// A purge does not wait for older views.
+        PurgedUnderReader,
+        /// An export contains obsolete records.
+        ObsoleteExported,
+        /// The conversion to format 2 leaves obsolete records.
+        ObsoleteDowngraded,
+        /// An evicted row is copied back over a newer one.
+        EvictedRowWins,
+        /// Older views read rows that were cached after them.
+        LoadedRowsBackdated,
+    }
+}

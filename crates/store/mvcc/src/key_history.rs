@@ -1,0 +1,171 @@
+//! Finds the earlier versions of a key.
+//!
+//! Each log record names the version that it replaced, so the versions of a key form a chain from the newest one back
+//! to its creation. The column family `versions` has entry points into these chains:
+//!
+//! - every deletion after which the key was created again, because a creation names no earlier version;
+//! - landmarks, which keep each walk short. A row for every version would cost a put as much as its other rows together;
+//! - for revisions that were written in format 2, every replaced version.
+//!
+//! A lookup enters at the oldest of these after the wanted revision, or at the newest version, and walks back from there.
+
+use crate::format::{LogRow, Row};
+use crate::kv::Fields;
+use crate::reader::missing_in_log;
+use crate::{Error, MvccBug, Result, version_key};
+use bytes::Bytes;
+use model::{EventKind, Revision, RevisionKey};
+use std::ops::Bound;
+use storage::{ColumnFamily, Cursor, Snapshot};
+
+/// Every this many versions of a key, and every version of this size, is a landmark. Both are part of format 3.
+const LANDMARK_INTERVAL: i64 = 8;
+const LANDMARK_BYTES: usize = 2 << 10;
+
+/// Rows of one key that a lookup passes before it opens a cursor at the wanted revision instead.
+const PASSED_ROWS_MAX: usize = 8;
+
+/// Returns whether a change is a landmark. `kv_len` is the length of its KeyValue.
+pub(crate) fn is_landmark(kind: EventKind, version: i64, kv_len: usize) -> bool {
+    kind == EventKind::Put && (version % LANDMARK_INTERVAL == 0 || kv_len >= LANDMARK_BYTES)
+}
+
+/// Lookups in one snapshot. They are cheapest in ascending order of keys.
+pub(crate) struct KeyHistory<'a> {
+    pub snapshot: &'a dyn Snapshot,
+    /// Reused, because a seek in an open cursor is cheaper than a new one.
+    versions: Option<Box<dyn Cursor + 'a>>,
+    /// `versions` has no rows from the first key up to the second one, or up to its end.
+    gap: Option<(Bytes, Option<Bytes>)>,
+    /// Number of reads so far.
+    pub reads: u64,
+}
+
+impl<'a> KeyHistory<'a> {
+    pub fn new(snapshot: &'a dyn Snapshot) -> KeyHistory<'a> {
+        KeyHistory {
+            snapshot,
+            versions: None,
+            gap: None,
+            reads: 0,
+        }
+    }
+
+    /// Returns the position of the version that a key had at a readable `revision`. `newest` is its row of `current`,
+    /// and is newer than that.
+    pub fn locate(&mut self, newest: &Row<'_>, revision: Revision) -> Result<Option<RevisionKey>> {
+        let fields = Fields::parse(newest.kv)?;
+        let existed = newest.is_live() && fields.create <= revision.0;
+        let after = RevisionKey {
+            main: revision.next(),
+            sub: 0,
+        };
+        let entry =
+            match existed && fields.version <= LANDMARK_INTERVAL || MvccBug::DeletionsNotSearched.is_on() {
+                true => None,
+                false => self.oldest_from(fields.key, after)?,
+            };
+        if entry.is_none() && newest.is_live() && !existed {
+            return Ok(None);
+        }
+        let mut at = entry.map_or_else(|| newest.at(), Ok)?;
+        loop {
+            match self.replaced_by(at)? {
+                Some(earlier) if earlier >= after => at = earlier,
+                // After a creation, the deletion before it is not after `revision`: it would have been the entry point.
+                found => return Ok(found),
+            }
+        }
+    }
+
+    /// Returns the position of the last change of a key before `before`, which is above the compacted revision.
+    pub fn change_before(&mut self, key: &[u8], before: RevisionKey) -> Result<Option<RevisionKey>> {
+        let Some(row) = self.snapshot.get(ColumnFamily::Current, key)? else {
+            return Ok(None);
+        };
+        let mut at = Row::parse(&row)?.at()?;
+        if at >= before {
+            at = self.oldest_from(key, before)?.unwrap_or(at);
+        }
+        while at >= before {
+            match self.predecessor(key, at)? {
+                Some(earlier) => at = earlier,
+                None => return Ok(None),
+            }
+        }
+        Ok(Some(at))
+    }
+
+    /// Returns the position of the change of `key` before the one at `at`, which is above the compacted revision.
+    pub fn predecessor(&mut self, key: &[u8], at: RevisionKey) -> Result<Option<RevisionKey>> {
+        if let Some(replaced) = self.replaced_by(at)? {
+            return Ok(Some(replaced));
+        }
+        let own = version_key::encode(key, at);
+        let mut cursor = self
+            .snapshot
+            .scan(ColumnFamily::Versions, (Bound::Excluded(&own), Bound::Unbounded))?;
+        let found = cursor
+            .next()?
+            .filter(|(row_key, _)| row_key.starts_with(prefix_of(&own)));
+        found
+            .map(|(row_key, _)| version_key::revision(row_key))
+            .transpose()
+    }
+
+    fn replaced_by(&mut self, at: RevisionKey) -> Result<Option<RevisionKey>> {
+        self.reads += 1;
+        let record = self.snapshot.get(ColumnFamily::Log, &at.encode())?;
+        match LogRow::parse(&record.ok_or_else(|| missing_in_log(at))?)?.replaced {
+            Some(replaced) if replaced.at >= at => Err(Error::Corrupt(format!(
+                "log record {}/{} replaces a later one",
+                at.main, at.sub
+            ))),
+            replaced => Ok(replaced.map(|replaced| replaced.at)),
+        }
+    }
+
+    /// Returns the oldest entry point of `key` at or after `from`.
+    fn oldest_from(&mut self, key: &[u8], from: RevisionKey) -> Result<Option<RevisionKey>> {
+        let last = version_key::encode(key, from);
+        let prefix = last.slice_ref(prefix_of(&last));
+        if let Some((start, end)) = &self.gap
+            && *start <= prefix
+            && end.as_ref().is_none_or(|end| *end > last)
+        {
+            return Ok(None);
+        }
+        self.reads += 1;
+        let cursor = match &mut self.versions {
+            Some(cursor) => cursor,
+            none => none.insert(
+                self.snapshot
+                    .scan(ColumnFamily::Versions, (Bound::Unbounded, Bound::Unbounded))?,
+            ),
+        };
+        cursor.seek(&prefix)?;
+        let mut oldest = None;
+        for _ in 0..PASSED_ROWS_MAX {
+            match cursor.next()? {
+                Some((row_key, _)) if row_key <= &last[..] => oldest = Some(version_key::revision(row_key)?),
+                next => {
+                    if oldest.is_none() {
+                        self.gap = Some((prefix, next.map(|(row_key, _)| Bytes::copy_from_slice(row_key))));
+                    }
+                    return Ok(oldest);
+                }
+            }
+        }
+        let bounds = (Bound::Included(&prefix[..]), Bound::Included(&last[..]));
+        let mut cursor = self.snapshot.scan(ColumnFamily::Versions, bounds)?;
+        let found = cursor.prev()?;
+        found
+            .map(|(row_key, _)| version_key::revision(row_key))
+            .transpose()
+    }
+}
+
+/// Returns the part of a key in `versions` that all versions of the user key share.
+fn prefix_of(row_key: &[u8]) -> &[u8] {
+    &row_key[..row_key.len() - RevisionKey::LEN]
+}
