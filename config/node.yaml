@@ -212,8 +212,9 @@ bootstrap-defrag-threshold-megabytes: 0
 storage:
   # rocksdb, fjall (written in Rust), or memory, which loses all data when the process ends.
   backend: rocksdb
-  # Bytes of memory for caches and unflushed writes together, whatever the size of the data.
-  memory-bytes: 100663296
+  # Limit in bytes of the memory for caches and unflushed writes together. RocksDB takes only what the data needs.
+  # 0: a quarter of the memory of the machine or container, and at least 96 MiB. For fjall, 96 MiB.
+  memory-bytes: 0
 # Directory for the Raft log. Put it on a disk of its own if other writes slow it down. Empty: <data-dir>/member/wal
 wal-dir: ""
 # The member releases old Raft log entries each time this many entries have been applied.

@@ -55,6 +55,8 @@ pub enum Command {
     Migrate(Migrate),
     /// Convert the data directory of a stopped member back for etcd
     Revert(Revert),
+    /// Convert the data directory of a stopped member for an earlier Quorate
+    Downgrade(Downgrade),
     /// Print the version
     Version,
     /// Print a completion script for a shell
@@ -64,6 +66,13 @@ pub enum Command {
 #[derive(Args, Debug)]
 pub struct Defrag {
     /// Data directory of Quorate or etcd
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub data_dir: PathBuf,
+}
+
+#[derive(Args, Debug)]
+pub struct Downgrade {
+    /// Data directory of Quorate
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: PathBuf,
 }
@@ -206,7 +215,7 @@ const GROUPS: &[Group] = &[
     ("Backups:", &["snapshot", "restore", "backup"]),
     (
         "Data directories of stopped servers:",
-        &["defrag", "hashkv", "migrate", "revert"],
+        &["defrag", "hashkv", "migrate", "revert", "downgrade"],
     ),
     ("Tools:", &["completion", "version"]),
 ];
@@ -223,6 +232,14 @@ const PAGES: &[Page] = &[
         examples: &[(
             "Release free disk space while the server is stopped",
             "quorateutl defrag --data-dir=/var/lib/quorate",
+        )],
+    },
+    Page {
+        path: "downgrade",
+        args: &[],
+        examples: &[(
+            "Prepare the rollback of an upgrade",
+            "quorateutl downgrade --data-dir=/var/lib/quorate",
         )],
     },
     Page {

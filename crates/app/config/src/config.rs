@@ -172,7 +172,7 @@ pub struct Config {
 pub struct Storage {
     /// The engine.
     pub engine: Engine,
-    /// Bytes for caches and unflushed writes together.
+    /// Limit in bytes of caches and unflushed writes together. 0 derives it from the memory of the process.
     pub memory_bytes: u64,
 }
 

@@ -70,6 +70,11 @@ impl node::Peers for PeerClient {
         })
     }
 
+    fn store_format(&self, member: MemberId) -> BoxFuture<Option<u8>> {
+        let peers = self.peers.clone();
+        Box::pin(async move { peers.store_format_of(member).await.ok() })
+    }
+
     fn hash_kv(&self, member: MemberId, revision: Revision) -> BoxFuture<node::Result<pb::HashKvResponse>> {
         let peers = self.peers.clone();
         Box::pin(async move {
@@ -260,6 +265,10 @@ impl peer::Requests for PeerRequestHandler {
             storage: version(Handle::storage_version, "unknown"),
             quorate: VERSION.to_owned(),
         }
+    }
+
+    fn store_format(&self) -> u8 {
+        node::STORE_FORMAT
     }
 
     fn members(&self) -> Vec<pb::Member> {

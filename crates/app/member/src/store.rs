@@ -1,15 +1,19 @@
 //! Selection of the storage engine.
 
+use crate::system_memory;
 use config::{Engine, Storage};
 use node::StoreOpener;
 use std::sync::Arc;
+
+/// Lower bound of the default memory limit.
+const MEMORY_BYTES_MIN: u64 = 96 << 20;
 
 /// Returns an opener for the configured engine, which keeps at most `open_files_max` files open. Fails early if this
 /// build does not contain the engine.
 pub fn opener(storage: Storage, open_files_max: u16) -> anyhow::Result<StoreOpener> {
     match storage.engine {
-        Engine::RocksDb => rocksdb(storage.memory_bytes, open_files_max),
-        Engine::Fjall => fjall(storage.memory_bytes, open_files_max),
+        Engine::RocksDb => rocksdb(memory_bytes(storage), open_files_max),
+        Engine::Fjall => fjall(memory_bytes(storage), open_files_max),
         Engine::Memory => Ok(Arc::new(|dir| {
             storage::memory::MemoryBackend::open(dir)
                 .map(|store| Arc::new(store) as Arc<dyn storage::Backend>)
@@ -19,11 +23,21 @@ pub fn opener(storage: Storage, open_files_max: u16) -> anyhow::Result<StoreOpen
 
 /// Returns the size of the row cache. Only RocksDB gives up its own memory for it.
 pub fn row_cache_bytes(storage: Storage) -> usize {
-    /// A member fills the cache before it serves, so this limits the time of a start.
-    const BYTES_MAX: u64 = 512 << 20;
     match storage.engine {
-        Engine::RocksDb => (storage.memory_bytes / 2).min(BYTES_MAX) as usize,
-        Engine::Fjall | Engine::Memory => 0,
+        #[cfg(feature = "rocksdb")]
+        Engine::RocksDb => {
+            storage_rocksdb::reservable_bytes(usize::try_from(memory_bytes(storage)).unwrap_or(usize::MAX))
+        }
+        _ => 0,
+    }
+}
+
+/// Returns the configured limit, or its default. Only RocksDB takes less than its limit while the store is small.
+fn memory_bytes(storage: Storage) -> u64 {
+    match (storage.memory_bytes, storage.engine) {
+        (0, Engine::RocksDb) => (system_memory::available() as u64 / 4).max(MEMORY_BYTES_MIN),
+        (0, Engine::Fjall | Engine::Memory) => MEMORY_BYTES_MIN,
+        (bytes, _) => bytes,
     }
 }
 

@@ -48,6 +48,8 @@ pub(crate) struct Integrity {
     /// Time between two verifications. None runs before it is set.
     interval: OnceLock<Duration>,
     pub log_reader: OnceLock<wal::Reader>,
+    /// Snapshots whose receivers are to be asked for their format, and those to be verified.
+    unasked: Mutex<Vec<snapshots::Outgoing>>,
     outgoing: Mutex<Vec<snapshots::Outgoing>>,
     next_scratch: AtomicU64,
     metrics: IntegrityMetrics,
@@ -61,6 +63,7 @@ impl Integrity {
             needs_repair: watch::Sender::new(None),
             interval: OnceLock::new(),
             log_reader: OnceLock::new(),
+            unasked: Mutex::default(),
             outgoing: Mutex::default(),
             next_scratch: AtomicU64::new(0),
             metrics: IntegrityMetrics::register(registry)?,

@@ -7,6 +7,7 @@ mod lease_expiry;
 mod no_space_alarm;
 mod quota_usage;
 mod space_warning;
+mod upkeep;
 mod watch;
 
 use crate::inner::NodeInner;
@@ -107,6 +108,7 @@ pub(crate) struct Wakeups {
     space_warning: Arc<Wakeup>,
     quota_usage: Arc<Wakeup>,
     defragment: Arc<Wakeup>,
+    upkeep: Arc<Wakeup>,
 }
 
 impl Wakeups {
@@ -123,6 +125,7 @@ impl Wakeups {
             space_warning,
             quota_usage,
             defragment,
+            upkeep,
         } = self;
         let all = [
             leases,
@@ -136,6 +139,7 @@ impl Wakeups {
             space_warning,
             quota_usage,
             defragment,
+            upkeep,
         ];
         for wakeup in all {
             Wakeup::wake(wakeup);
@@ -199,6 +203,7 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
             compaction::Compaction::new(shared.clone()),
         ),
         ScheduledJob::new("flush", &wakeups.flush, flush::Flush::new(shared.clone())),
+        ScheduledJob::new("upkeep", &wakeups.upkeep, upkeep::Upkeep::new(shared.clone())),
         ScheduledJob::new("integrity", &wakeups.integrity, Monitor::new(shared.clone())),
         ScheduledJob::new(
             "verification",

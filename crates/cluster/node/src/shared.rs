@@ -62,6 +62,8 @@ pub(crate) struct Notifiers {
     pub versions: Notify,
     /// Wakes the task that waits for the removal of this member.
     pub removal: Notify,
+    /// A snapshot waits until its receiver is asked for its format.
+    pub snapshots: Notify,
 }
 
 impl Shared {
@@ -100,6 +102,7 @@ impl Shared {
                 stopping: watch::Sender::new(false),
                 versions: Notify::new(),
                 removal: Notify::new(),
+                snapshots: Notify::new(),
             },
             options,
             member,

@@ -17,6 +17,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Smaller groups have too few disk reads to overlap.
+const PREFETCH_ENTRIES_MIN: usize = 4;
+
 /// Replicated state of this member. Owned by the engine's apply thread.
 pub(crate) struct NodeStateMachine {
     node: Arc<Shared>,
@@ -171,6 +174,13 @@ impl NodeStateMachine {
     }
 
     fn apply_group(&mut self, group: Vec<CommittedEntry>) -> Result<ConfChangeResult, apply::Error> {
+        if group.len() >= PREFETCH_ENTRIES_MIN {
+            let commands = group.iter().filter_map(|entry| match entry {
+                CommittedEntry::Command { data, .. } => Some(data),
+                CommittedEntry::Empty { .. } | CommittedEntry::ConfChange { .. } => None,
+            });
+            apply::prefetch(&self.node.state.store.view(), commands);
+        }
         let mut conf_change_result = ConfChangeResult::Accepted;
         for entry in group {
             let archived = self

@@ -4,6 +4,7 @@
 mod auto_compaction;
 mod publish;
 mod removal;
+mod store_format;
 mod traces;
 mod versions;
 
@@ -16,5 +17,7 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(versions::run(node.clone()));
     tokio::spawn(auto_compaction::run(node.clone()));
     tokio::spawn(removal::run(node.clone()));
+    tokio::spawn(store_format::upgrade(node.clone()));
+    tokio::spawn(store_format::ask_receivers(node.clone()));
     tokio::spawn(traces::run(node.clone()));
 }

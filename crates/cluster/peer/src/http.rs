@@ -15,6 +15,10 @@ use url::Url;
 
 const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
+const STORE_FORMAT_PATH: &str = "/quorate/store-format";
+/// Format of the versions that do not serve this path.
+pub(crate) const STORE_FORMAT_WITHOUT_PATH: u8 = 2;
+
 /// Largest accepted response body: far above that of any member.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
@@ -43,6 +47,14 @@ pub async fn members_of(connector: &dyn Connector, url: &str) -> Result<ClusterM
 /// Fetches the versions of the member at a peer URL.
 pub async fn version_of(connector: &dyn Connector, url: &str) -> Result<Versions, Error> {
     Ok(call(connector, url, "/version", None).await?.1)
+}
+
+/// Fetches the newest format of the store that the member at a peer URL can read.
+pub async fn store_format_of(connector: &dyn Connector, url: &str) -> Result<u8, Error> {
+    match call(connector, url, STORE_FORMAT_PATH, None).await {
+        Err(error) if is_not_found(&error) => Ok(STORE_FORMAT_WITHOUT_PATH),
+        response => Ok(response?.1),
+    }
 }
 
 /// Encodes members in etcd's JSON, as in the response to `GET /members`.
@@ -109,6 +121,7 @@ pub(crate) fn respond(
                 .insert(ALLOW, HeaderValue::from_static("GET"));
             response
         }
+        STORE_FORMAT_PATH => json(&requests.store_format()),
         "/version" => json(&requests.versions()),
         "/members" => json(
             &requests

@@ -109,6 +109,11 @@ pub trait Requests: Send + Sync + 'static {
     /// Returns the response to `GET /version`.
     fn versions(&self) -> Versions;
 
+    /// Returns the newest format of the store that this member can read.
+    fn store_format(&self) -> u8 {
+        crate::http::STORE_FORMAT_WITHOUT_PATH
+    }
+
     /// Returns the response to `GET /members`: the members as this one knows them.
     fn members(&self) -> Vec<pb::Member>;
 

@@ -310,6 +310,19 @@ impl Peers {
         result
     }
 
+    /// Queries a member for the newest format of the store that it can read, over a separate connection.
+    pub async fn store_format_of(&self, id: MemberId) -> Result<u8, Error> {
+        let peer = self.shared.peer(id).ok_or(Error::UnknownMember(id))?;
+        let mut result = Err(Error::UnknownMember(id));
+        for url in peer.urls() {
+            result = http::store_format_of(&*self.shared.connector, &url).await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+
     /// Completes when another member reports that this one was removed from the cluster.
     pub async fn removed(&self) {
         // The sender lives as long as `self`.

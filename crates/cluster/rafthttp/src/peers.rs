@@ -252,6 +252,14 @@ impl Peers {
         result
     }
 
+    /// Queries a member for the newest format of the store that it can read. Snapshots for etcd are exported from any.
+    pub async fn store_format_of(&self, id: MemberId) -> Result<u8, Error> {
+        match self.etcd(id) {
+            Some(_) => Ok(u8::MAX),
+            None => self.quorate.store_format_of(id).await,
+        }
+    }
+
     /// Completes when another member reports that this one was removed from the cluster.
     pub async fn removed(&self) {
         let Some(shared) = &self.mixed else {

@@ -58,6 +58,14 @@ impl Checkpoint {
         )
     }
 
+    /// Takes ownership of the directory `path`, which has the same state in another form, to be sent instead.
+    pub fn converted(&self, path: std::path::PathBuf) -> Self {
+        Self {
+            _sending: self._sending.clone(),
+            ..Self::new(path, self.index(), self.term())
+        }
+    }
+
     /// Returns the directory.
     pub fn path(&self) -> &Path {
         &self.files.path

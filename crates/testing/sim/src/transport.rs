@@ -292,6 +292,10 @@ impl Peers for SimTransport {
         })
     }
 
+    fn store_format(&self, _member: MemberId) -> BoxFuture<Option<u8>> {
+        Box::pin(std::future::ready(Some(node::STORE_FORMAT)))
+    }
+
     fn version(&self, member: MemberId) -> BoxFuture<Option<String>> {
         let response = self.request(member, PeerRequest::Version);
         Box::pin(async move {

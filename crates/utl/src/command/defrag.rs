@@ -38,6 +38,9 @@ fn defragment(dir: &Path, timeout: Duration) -> Result {
             while let mvcc::Progress::More { .. } = keys.compaction_step(1000).map_err(Failure::error)? {}
             drop(compacting);
             let _defragmenting = progress::bar("defragmenting");
+            keys.request_purge();
+            backend.flush().map_err(Failure::error)?;
+            while keys.purge_step().map_err(Failure::error)? == mvcc::PurgeProgress::More {}
             backend.defragment().map_err(Failure::error)?;
             keys.reset_allocated_size().map_err(Failure::error)?;
             backend.flush().map_err(Failure::error)?;

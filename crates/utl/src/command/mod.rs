@@ -3,6 +3,7 @@
 mod backup;
 mod completion;
 mod defrag;
+mod downgrade;
 mod hash_kv;
 mod init;
 mod migrate;
@@ -37,6 +38,7 @@ pub fn run(cli: Cli) -> Result {
         Command::Backup(Backup::Prune(flags)) => prune::run(flags),
         Command::Backup(Backup::Snapshot(flags)) => request_snapshot::run(flags),
         Command::Migrate(flags) => migrate::run(flags, timeout),
+        Command::Downgrade(flags) => downgrade::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));

@@ -285,8 +285,8 @@ crate::flags! {
     }
 
     "Storage and tuning" {
-        "storage-memory-bytes" Unsigned, "BYTES", "100663296" at "storage.memory-bytes" => Full,
-            "Memory for caches and unflushed writes [96 MiB]";
+        "storage-memory-bytes" Unsigned, "BYTES", "0" at "storage.memory-bytes" => Full,
+            "Limit of caches and unflushed writes [a quarter]";
         "storage-backend" Word(&["rocksdb", "fjall", "memory"]), "", "rocksdb" at "storage.backend" => Full,
             "Storage engine; memory keeps nothing on disk";
         "wal-dir" Text, "DIR", "" => Full,

@@ -1,4 +1,5 @@
 //! Verifies the snapshots that this member sends and receives. Both sides do, because the other may be an older version.
+//! Converts them for such a version.
 
 use super::IntegrityBug;
 use crate::data_dir::link_tree;
@@ -15,11 +16,19 @@ use std::time::Duration;
 use storage::{Backend, Pace, Verified};
 
 /// A snapshot that waits for its verification.
-pub(super) struct Outgoing {
+pub(crate) struct Outgoing {
     to: u64,
     message: Bytes,
     checkpoint: Checkpoint,
     store: Arc<dyn Backend>,
+    /// The receiver cannot read the format of the checkpoint.
+    needs_conversion: bool,
+}
+
+impl Outgoing {
+    pub fn receiver(&self) -> MemberId {
+        MemberId(self.to)
+    }
 }
 
 /// The engine's transport. Holds snapshots back until [`SnapshotSender`] has verified them.
@@ -35,18 +44,18 @@ impl Transport for VerifyingTransport {
 
     fn send_snapshot(&self, to: u64, message: Bytes, checkpoint: Checkpoint) {
         let Some(node) = self.node.upgrade() else { return };
-        let store = node.store.backend();
-        if store.checkpoint_verifier().is_none() || IntegrityBug::DamageSent.is_on() {
-            return self.inner.send_snapshot(to, message, checkpoint);
-        }
         let outgoing = Outgoing {
             to,
             message,
             checkpoint,
-            store,
+            store: node.store.backend(),
+            needs_conversion: false,
         };
-        node.integrity.outgoing.lock().push(outgoing);
-        node.wakeups.snapshots.wake();
+        if node.state.store.format() == mvcc::FORMAT_INITIAL {
+            return node.queue_snapshot(outgoing, mvcc::FORMAT_INITIAL);
+        }
+        node.integrity.unasked.lock().push(outgoing);
+        node.notifiers.snapshots.notify_one();
     }
 }
 
@@ -70,12 +79,20 @@ impl Job for SnapshotSender {
                 message,
                 checkpoint,
                 store,
+                needs_conversion,
             } = snapshot;
-            match node.verify_own(store, checkpoint.path()) {
-                Ok(()) => node
+            let verified = node
+                .verify_own(store, checkpoint.path())
+                .map_err(mvcc::Error::from);
+            let prepared = verified.and_then(|()| match needs_conversion {
+                true => node.convert(checkpoint),
+                false => Ok(checkpoint.clone()),
+            });
+            match prepared {
+                Ok(checkpoint) => node
                     .options
                     .transport
-                    .send_snapshot(*to, message.clone(), checkpoint.clone()),
+                    .send_snapshot(*to, message.clone(), checkpoint),
                 // The engine counts a dropped checkpoint as a failed transfer.
                 Err(error) => {
                     tracing::warn!(peer = %MemberId(*to), %error, "not sending a snapshot that is not verified")
@@ -87,6 +104,41 @@ impl Job for SnapshotSender {
 }
 
 impl Shared {
+    pub fn take_unasked_snapshots(&self) -> Vec<Outgoing> {
+        std::mem::take(&mut *self.integrity.unasked.lock())
+    }
+
+    /// Sends a snapshot to a member that reads formats up to `format`, after the verification and conversion it needs.
+    pub fn queue_snapshot(&self, mut snapshot: Outgoing, format: u8) {
+        snapshot.needs_conversion = format < self.state.store.format();
+        let needs_verification =
+            snapshot.store.checkpoint_verifier().is_some() && !IntegrityBug::DamageSent.is_on();
+        if !needs_verification && !snapshot.needs_conversion {
+            return self
+                .options
+                .transport
+                .send_snapshot(snapshot.to, snapshot.message, snapshot.checkpoint);
+        }
+        self.integrity.outgoing.lock().push(snapshot);
+        self.wakeups.snapshots.wake();
+    }
+
+    /// Returns a copy in the format of earlier versions. Other members may be receiving the checkpoint itself.
+    fn convert(&self, checkpoint: &Checkpoint) -> mvcc::Result<Checkpoint> {
+        tracing::info!(
+            index = checkpoint.index(),
+            "converting a snapshot for a member that runs an earlier version"
+        );
+        let links = Checkpoint::new(self.scratch("converting"), 0, 0);
+        link_tree(checkpoint.path(), links.path())
+            .map_err(|error| storage::Error::Engine(error.to_string()))?;
+        let store = (self.options.open_store)(links.path())?;
+        mvcc::downgrade(&*store)?;
+        let converted = checkpoint.converted(self.scratch("converted"));
+        store.checkpoint(converted.path())?;
+        Ok(converted)
+    }
+
     /// Writes a checkpoint of `store`, unless it is known to be damaged.
     pub fn checkpoint(&self, store: &Arc<dyn Backend>, dir: &Path) -> storage::Result<()> {
         self.check_undamaged()?;

@@ -4,17 +4,23 @@
 
 use super::Job;
 use crate::shared::Shared;
-use mvcc::Progress;
+use model::Revision;
+use mvcc::{Progress, Read};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Interval of checks. An installed snapshot may contain history that its sender had not removed yet.
 const INTERVAL: Duration = Duration::from_millis(500);
 
+/// A step grows with the writes since the last one, so that compaction outpaces them, up to this many times its size.
+const STEP_GROWTH_MAX: usize = 16;
+
 /// Progress of the current compaction.
 pub(crate) struct Compaction {
     node: Arc<Shared>,
     started_at: Option<Duration>,
+    /// Revision of the store at the last step of this compaction.
+    revision: Option<Revision>,
 }
 
 impl Compaction {
@@ -22,6 +28,7 @@ impl Compaction {
         Compaction {
             node,
             started_at: None,
+            revision: None,
         }
     }
 }
@@ -36,12 +43,22 @@ impl Job for Compaction {
         // etcd always computes this hash, and returns it as HashKV of the compacted revision.
         let needs_hash = node.options.compaction_hash || node.options.peers.has_etcd_members();
         node.state.store.set_compaction_hash(needs_hash);
-        let step = node.state.store.compaction_step(node.options.compaction_batch);
+        let (revision, batch) = (node.state.store.view().revision(), node.options.compaction_batch);
+        let written = self
+            .revision
+            .take()
+            .map_or(0, |before| revision.0.abs_diff(before.0) as usize);
+        let records = batch.saturating_add(written.saturating_mul(2));
+        let step = node
+            .state
+            .store
+            .compaction_step(records.min(batch.saturating_mul(STEP_GROWTH_MAX)));
         let ended = node.clock.now();
         match step {
             Ok(Progress::Idle) => return ended + INTERVAL,
             Ok(Progress::More { .. }) => {
                 self.started_at.get_or_insert(now);
+                self.revision = Some(revision);
                 let took = ended.saturating_sub(now);
                 node.metrics.compaction_pause.observe(took.as_secs_f64() * 1e3);
             }

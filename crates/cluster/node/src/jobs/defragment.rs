@@ -2,8 +2,13 @@
 
 use super::{Job, NEVER};
 use crate::shared::Shared;
+use mvcc::PurgeProgress;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// A defragmentation waits this often for slow readers of compacted history. Then their space is freed later.
+const WAITS_MAX: usize = 500;
+const WAIT: Duration = Duration::from_millis(10);
 
 /// Defragments after the start if at least `threshold` bytes can be freed. Readers and writers do not wait for it.
 pub(crate) struct DefragmentAtStart {
@@ -67,7 +72,25 @@ fn try_defragment(node: &Shared) -> mvcc::Result<()> {
     failpoint::point!("defragOpenFileError" => |text| return Err(storage::Error::Engine(text).into()));
     failpoint::point!("defragBeforeCopy");
     failpoint::point!("defragdbFail" => |text| return Err(storage::Error::Engine(text).into()));
+    purge(node)?;
     node.store.backend().defragment()?;
     failpoint::point!("defragBeforeRename");
     node.state.store.reset_allocated_size()
+}
+
+/// Removes all obsolete records from the engine's files.
+fn purge(node: &Shared) -> mvcc::Result<()> {
+    node.state.store.request_purge();
+    let mut waits = 0;
+    while waits < WAITS_MAX && !node.is_stopping() {
+        match node.state.store.purge_step()? {
+            PurgeProgress::Idle => break,
+            PurgeProgress::More => continue,
+            PurgeProgress::NeedsFlush { .. } => node.store.flush(node.applied_index.get())?,
+            _ => {}
+        }
+        waits += 1;
+        std::thread::sleep(WAIT);
+    }
+    Ok(())
 }

@@ -36,7 +36,8 @@ gauges! {
     pending "etcd_server_proposals_pending" "Proposals of this member that wait to be applied.";
     db_size "etcd_mvcc_db_total_size_in_bytes" "Size of the store that the quota is compared with, in bytes.";
     db_in_use "etcd_mvcc_db_total_size_in_use_in_bytes" "The part of the store's size that holds data, in bytes.";
-    row_cache "quorate_row_cache_bytes" "Memory for the newest version of every key; 0 if the store is too large for this cache.";
+    store_format "quorate_store_format" "Version of the format of the store.";
+    row_cache "quorate_row_cache_bytes" "Memory of the cache for the newest versions of keys.";
     open_reads "etcd_mvcc_db_open_read_transactions" "Open read transactions: always 0, because reads use snapshots.";
     revision "etcd_debugging_mvcc_current_revision" "Current revision of the keys.";
     compacted "etcd_debugging_mvcc_compact_revision" "Compacted revision of the keys, -1 before the first compaction.";
@@ -169,6 +170,7 @@ impl NodeCollector {
         let sizes = node.state.store.sizes();
         gauges.db_size.set(number(sizes.allocated));
         gauges.db_in_use.set(number(sizes.in_use));
+        gauges.store_format.set(node.state.store.format().into());
         gauges.row_cache.set(number(node.state.store.row_cache_bytes()));
         gauges.open_reads.set(0);
         let view = node.state.store.view();

@@ -1,0 +1,77 @@
+//! Keeps the store readable for members that run an earlier version.
+//!
+//! A member changes to the newest format only when all others can read it, so a rolling upgrade can be abandoned until
+//! its last step. If an earlier version joins after that, its snapshots are converted.
+
+use crate::inner::NodeInner;
+use model::MemberId;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Interval of checks while the store has an older format.
+const INTERVAL: Duration = Duration::from_secs(4);
+const PEER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Allows the newest format while all members can read it.
+pub(crate) async fn upgrade(node: Arc<NodeInner>) {
+    let mut ready = node.notifiers.ready.subscribe();
+    // Until then, this member may not know all others.
+    tokio::select! {
+        biased;
+        _ = ready.wait_for(|ready| *ready) => {}
+        () = node.stopping() => return,
+    }
+    let store = &node.state.store;
+    while !node.options.keep_cluster_version {
+        // An installed snapshot can have the older format again.
+        let round = async {
+            store.allow_newest_format(store.format() < mvcc::FORMAT && all_read_newest(&node).await);
+            tokio::time::sleep(INTERVAL).await;
+        };
+        tokio::select! {
+            biased;
+            () = node.stopping() => return,
+            () = round => {}
+        }
+    }
+}
+
+async fn all_read_newest(node: &NodeInner) -> bool {
+    let cluster = node.state.cluster();
+    for member in cluster.members().filter(|member| member.id != node.member) {
+        if readable_format(node, member.id).await < Some(mvcc::FORMAT) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Asks the receiver of each snapshot for its format. An earlier answer would not do: it may have been rolled back since.
+pub(crate) async fn ask_receivers(node: Arc<NodeInner>) {
+    loop {
+        tokio::select! {
+            biased;
+            () = node.stopping() => return,
+            () = node.notifiers.snapshots.notified() => {}
+        }
+        for snapshot in node.take_unasked_snapshots() {
+            let node = node.clone();
+            tokio::spawn(async move {
+                let format = tokio::select! {
+                    biased;
+                    () = node.stopping() => None,
+                    format = readable_format(&node, snapshot.receiver()) => format,
+                };
+                // The engine counts a dropped checkpoint as a failed transfer.
+                if let Some(format) = format {
+                    node.queue_snapshot(snapshot, format);
+                }
+            });
+        }
+    }
+}
+
+async fn readable_format(node: &NodeInner, member: MemberId) -> Option<u8> {
+    let request = node.options.peers.store_format(member);
+    tokio::time::timeout(PEER_TIMEOUT, request).await.ok().flatten()
+}

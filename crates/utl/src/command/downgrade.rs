@@ -1,0 +1,34 @@
+//! `downgrade`
+
+use crate::cli::Downgrade;
+use crate::directory::Directory;
+use crate::{Result, log, progress};
+use ctl::Failure;
+use std::time::Duration;
+
+pub fn run(flags: &Downgrade, timeout: Duration) -> Result {
+    let shown = flags.data_dir.display().to_string();
+    let Directory::Quorate(store) = Directory::find(&flags.data_dir)? else {
+        return Err(Failure::error(format!(
+            "{shown} is a data directory of etcd: to convert it for another version of etcd, use quorateutl migrate"
+        )));
+    };
+    let backend = store.open(timeout)?;
+    let before = mvcc::format_of(&*backend).map_err(Failure::error)?;
+    let converting = progress::bar("converting");
+    mvcc::downgrade(&*backend).map_err(Failure::error)?;
+    drop(converting);
+    let message = match before == mvcc::FORMAT_INITIAL {
+        true => "earlier versions can already read the store",
+        false => "converted the store for earlier versions",
+    };
+    log(
+        "info",
+        message,
+        &[
+            ("path", &shown),
+            ("store-format", &mvcc::FORMAT_INITIAL.to_string()),
+        ],
+    );
+    Ok(())
+}
