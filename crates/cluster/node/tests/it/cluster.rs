@@ -37,7 +37,7 @@ impl Stores {
             if let Some(store) = stores.get(path) {
                 return Ok(store.clone());
             }
-            let store = Arc::new(MemoryBackend::open(path)?);
+            let store = Arc::new(MemoryBackend::open(path)?.with_purges());
             stores.insert(path.to_owned(), store.clone());
             Ok(store)
         })

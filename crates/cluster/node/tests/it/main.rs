@@ -8,4 +8,5 @@ mod quotas;
 mod scenarios;
 mod single;
 mod slow_store;
+mod store_format;
 mod traces;

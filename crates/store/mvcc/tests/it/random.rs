@@ -19,6 +19,9 @@ use storage::memory::MemoryBackend;
 /// Seeds to run first. Add the seed that a failing test prints.
 const FAILED_SEEDS: &[u64] = &[];
 
+/// The seeds that must pass, and of which one must fail with each seeded bug.
+const MEMORY_SEEDS: u64 = 200;
+
 const KEYS: &[&[u8]] = &[
     b"\0",
     b"a",
@@ -47,7 +50,7 @@ const KEYS: &[&[u8]] = &[
 
 #[test]
 fn the_store_behaves_like_the_model() {
-    play::<MemoryBackend>(120, 200);
+    play::<MemoryBackend>(MEMORY_SEEDS, 200);
 }
 
 /// The fault: errors that only the production engine can have, in cursors, tombstones, batches and flushes.
@@ -57,7 +60,8 @@ fn the_store_on_rocksdb_behaves_like_the_model() {
 }
 
 seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, MvccBug, || {
-    (0..1000).any(|seed| std::panic::catch_unwind(|| Run::<MemoryBackend>::new(seed).steps(200)).is_err())
+    (0x5eed_0000..0x5eed_0000 + MEMORY_SEEDS)
+        .any(|seed| std::panic::catch_unwind(|| Run::<MemoryBackend>::new(seed).steps(200)).is_err())
 });
 
 /// Threads that share the seeds. An engine on disk mostly waits for syncs.

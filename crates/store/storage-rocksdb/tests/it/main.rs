@@ -2,6 +2,7 @@
 
 mod damage;
 mod directory;
+mod tables;
 
 use std::collections::BTreeSet;
 use std::path::Path;
