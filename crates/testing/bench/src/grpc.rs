@@ -6,6 +6,7 @@ pub mod method {
     pub const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
     pub const PUT: &str = "/etcdserverpb.KV/Put";
     pub const TXN: &str = "/etcdserverpb.KV/Txn";
+    pub const DELETE_RANGE: &str = "/etcdserverpb.KV/DeleteRange";
     pub const COMPACT: &str = "/etcdserverpb.KV/Compact";
     pub const WATCH: &str = "/etcdserverpb.Watch/Watch";
     pub const LEASE_GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";

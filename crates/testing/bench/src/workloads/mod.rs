@@ -5,6 +5,7 @@ mod expiry;
 mod failover;
 mod fill;
 mod first_answer;
+mod history;
 mod keep_alive;
 mod kubernetes;
 mod lease;
@@ -82,6 +83,24 @@ pub const ALL: &[Workload] = &[
         "list",
         "read pages of --limit [500] at the revision of the start, while --background puts a second go on",
         range::list,
+    ),
+    workload(
+        "behind-deleted",
+        "read the first key after all others were deleted",
+        |options| history::behind_deleted(options, false),
+    ),
+    workload("behind-compacted", "the same after a compaction", |options| {
+        history::behind_deleted(options, true)
+    }),
+    workload(
+        "count-old",
+        "count all keys at a revision after which each has changed",
+        |options| history::at_old_revision(options, true),
+    ),
+    workload(
+        "range-old",
+        "read --limit [1000] keys at such a revision",
+        |options| history::at_old_revision(options, false),
     ),
     workload("range-stream", "read all keys through RangeStream", |options| {
         range::run(options, range::Shape::stream())
