@@ -23,14 +23,23 @@ pub(crate) fn count(reader: &Reader<'_>, range: &KeyRange, revision: Revision) -
     if reader.overlay.is_some() {
         return scan(reader, range.bounds(), revision);
     }
-    // Either undo all changes since `revision`, of which each revision has one or more, or scan the range.
-    let changes = (reader.revision.0 - revision.0) as u64;
-    if changes.saturating_mul(KEYS_PER_CHANGE) > newest
-        && let Some(count) = count_by_scan(reader, range, revision, changes / CHANGES_PER_READ)?
+    // Either undo all changes since `revision`, or scan the range. A revision has one change or many, and a scan may need
+    // the history, so each way gives up when the other one has become cheaper.
+    let (revisions, changes_max) = ((reader.revision.0 - revision.0) as u64, newest / KEYS_PER_CHANGE);
+    if revisions <= changes_max
+        && let Some(count) = count_by_rollback(reader, range, revision, newest, changes_max)?
     {
         return Ok(count);
     }
-    count_by_rollback(reader, range, revision, newest)
+    if let Some(count) = count_by_scan(
+        reader,
+        range,
+        revision,
+        revisions.max(changes_max) / CHANGES_PER_READ,
+    )? {
+        return Ok(count);
+    }
+    Ok(count_by_rollback(reader, range, revision, newest, u64::MAX)?.unwrap_or_default())
 }
 
 /// Scanning this many keys costs about as much as undoing one change.
@@ -162,8 +171,15 @@ fn scan(reader: &Reader<'_>, bounds: Bounds<'_>, revision: Revision) -> Result<u
     Ok(count)
 }
 
-/// Counts by undoing the changes since `revision`: keys created since did not exist, keys deleted since did.
-fn count_by_rollback(reader: &Reader<'_>, range: &KeyRange, revision: Revision, newest: u64) -> Result<u64> {
+/// Counts by undoing the changes since `revision`: keys created since did not exist, keys deleted since did. Gives up
+/// after `changes_max` changes.
+fn count_by_rollback(
+    reader: &Reader<'_>,
+    range: &KeyRange,
+    revision: Revision,
+    newest: u64,
+    changes_max: u64,
+) -> Result<Option<u64>> {
     let from = RevisionKey {
         main: revision.next(),
         sub: 0,
@@ -173,8 +189,12 @@ fn count_by_rollback(reader: &Reader<'_>, range: &KeyRange, revision: Revision, 
         .snapshot
         .scan(ColumnFamily::Log, (Bound::Included(&from), Bound::Unbounded))?;
     // Cannot overflow: bounded by the number of rows.
-    let mut delta = 0i64;
+    let (mut delta, mut changes) = (0i64, 0);
     while let Some((_, value)) = cursor.next()? {
+        changes += 1;
+        if changes > changes_max {
+            return Ok(None);
+        }
         let row = LogRow::parse(value)?.row;
         let fields = Fields::parse(row.kv)?;
         if range.contains(fields.key) {
@@ -187,5 +207,6 @@ fn count_by_rollback(reader: &Reader<'_>, range: &KeyRange, revision: Revision, 
     }
     newest
         .checked_add_signed(delta)
+        .map(Some)
         .ok_or_else(|| Error::Corrupt("key count index does not match the log".into()))
 }
