@@ -42,6 +42,7 @@ target-voters: 0
 # With target-voters, a learner takes the place of a voter that has not responded for this time.
 replace-after: 5m
 # After a migration from etcd 3.5 or 3.6, do not raise the cluster version. That etcd can then take over again.
+# The store keeps its format too, so that an earlier Quorate can.
 keep-cluster-version: false
 
 # Milliseconds between heartbeats of the leader. Set it to about the round-trip time between members.

@@ -108,6 +108,10 @@ pub fn purge(
     result
 }
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "RocksDB does not signal the end of a compaction"
+)]
 fn rewrite_overlapping(db: &Db, keys: &RangeInclusive<Bytes>) -> Result<()> {
     for _ in 0..ATTEMPTS {
         let mut files = files(db, ColumnFamily::Log)?;

@@ -79,6 +79,10 @@ fn try_defragment(node: &Shared) -> mvcc::Result<()> {
 }
 
 /// Removes all obsolete records from the engine's files.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a reader does not signal that it has dropped its view"
+)]
 fn purge(node: &Shared) -> mvcc::Result<()> {
     node.state.store.request_purge();
     let mut waits = 0;

@@ -14,6 +14,9 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Allows the newest format while all members can read it.
 pub(crate) async fn upgrade(node: Arc<NodeInner>) {
+    if node.options.keep_cluster_version {
+        return;
+    }
     let mut ready = node.notifiers.ready.subscribe();
     // Until then, this member may not know all others.
     tokio::select! {
@@ -22,7 +25,7 @@ pub(crate) async fn upgrade(node: Arc<NodeInner>) {
         () = node.stopping() => return,
     }
     let store = &node.state.store;
-    while !node.options.keep_cluster_version {
+    loop {
         // An installed snapshot can have the older format again.
         let round = async {
             store.allow_newest_format(store.format() < mvcc::FORMAT && all_read_newest(&node).await);

@@ -57,6 +57,10 @@ fn a_purge_removes_only_the_rows_that_it_names() {
 
 /// Catches a member that gains a file with each flush, for ever.
 #[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "polls for the background work of RocksDB"
+)]
 fn small_files_are_merged() {
     let scratch = tempfile::tempdir().unwrap();
     let store = open(scratch.path(), Options::default()).unwrap();
