@@ -307,14 +307,10 @@ impl SimStore {
             None => self.rows.get(family, key)?,
         };
         if let Some(old) = old {
-            digest.rest = digest
-                .rest
-                .wrapping_sub(hash(family, key, replicated_part(family, key, &old)));
+            digest.rest = digest.rest.wrapping_sub(row_hash(family, key, &old));
         }
         if let Some(value) = value {
-            digest.rest = digest
-                .rest
-                .wrapping_add(hash(family, key, replicated_part(family, key, value)));
+            digest.rest = digest.rest.wrapping_add(row_hash(family, key, value));
         }
         changed_rows.insert(place, value.cloned());
         Ok(())
@@ -352,13 +348,18 @@ fn is_replicated(family: ColumnFamily, key: &[u8]) -> bool {
     }
 }
 
-/// Returns the replicated part of a row. The MVCC head also contains the format of this member's store, and the
-/// highest size that it has reached.
-fn replicated_part<'a>(family: ColumnFamily, key: &[u8], value: &'a [u8]) -> &'a [u8] {
-    if family == ColumnFamily::Meta && key == b"mvcc/head" {
-        return &value[1..value.len().min(33)];
+/// Hashes the replicated part of a row. The MVCC head also contains the format of this member's store, and the highest
+/// size that it has reached.
+fn row_hash(family: ColumnFamily, key: &[u8], value: &[u8]) -> u64 {
+    if family != ColumnFamily::Meta || key != b"mvcc/head" {
+        return hash(family, key, value);
     }
-    value
+    let part = &value[1..value.len().min(33)];
+    // A change of the format writes the head of an empty store, which means the same as no head.
+    match part == [1, -1, -1, 0].map(i64::to_be_bytes).as_flattened() {
+        true => 0,
+        false => hash(family, key, part),
+    }
 }
 
 fn hash(family: ColumnFamily, key: &[u8], value: &[u8]) -> u64 {
