@@ -39,11 +39,12 @@ impl Upkeep {
             return Ok(true);
         }
         let progress = node.state.store.purge_step()?;
-        if let PurgeProgress::NeedsFlush {
-            obsolete_bytes: FLUSH_OBSOLETE_BYTES..,
-        } = progress
+        // The flush job would skip this on an idle member: the steps of a compaction apply no entry.
+        if let PurgeProgress::NeedsFlush { obsolete_bytes } = progress
+            && obsolete_bytes >= FLUSH_OBSOLETE_BYTES
+            && let Err(error) = node.store.flush(node.applied_index.get())
         {
-            node.wakeups.flush.request();
+            node.fail(format!("failed to flush the store: {error}"));
         }
         Ok(progress == PurgeProgress::More)
     }
