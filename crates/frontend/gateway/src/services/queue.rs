@@ -46,14 +46,30 @@ impl WaitQueue {
         }
     }
 
-    /// Returns the caller for the next request. A call that waits outlives its token, so after the first request only the
-    /// current permissions of the user count.
-    fn caller(&self) -> Caller {
-        let mut caller = self.caller.clone();
-        if self.is_admitted.load(Ordering::Relaxed) {
-            caller.auth_revision = self.shared.node.auth().revision();
+    /// Runs a request for the caller. A call that waits outlives its token, so after the first request only the current
+    /// permissions of the user count.
+    async fn on_behalf<T, F>(&self, request: impl Fn(Caller) -> F) -> Result<T, Status>
+    where
+        F: Future<Output = Result<T, node::Error>>,
+    {
+        let is_admitted = self.is_admitted.load(Ordering::Relaxed);
+        let current = || self.shared.node.auth().revision();
+        loop {
+            let mut caller = self.caller.clone();
+            if is_admitted {
+                caller.auth_revision = current();
+            }
+            let used = caller.auth_revision;
+            match request(caller).await {
+                // Users or roles changed while the request ran. It had no effect.
+                Err(node::Error::Rejected(Rejection::AuthOldRevision)) if is_admitted && current() > used => {
+                }
+                result => {
+                    self.is_admitted.fetch_or(result.is_ok(), Ordering::Relaxed);
+                    return result.map_err(status);
+                }
+            }
         }
-        caller
     }
 
     /// Returns the caller's lease, or grants a new one.
@@ -157,26 +173,20 @@ impl WaitQueue {
     }
 
     pub async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
+        let (node, request) = (&self.shared.node, &request);
         let mut response = self
-            .shared
-            .node
-            .range(request, &self.caller())
-            .await
-            .map_err(status)?;
-        self.is_admitted.store(true, Ordering::Relaxed);
+            .on_behalf(|caller| async move { node.range(request.clone(), &caller).await })
+            .await?;
         self.shared.fill(&mut response.header);
         Ok(response)
     }
 
     pub async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
         apply::validate::txn(&request, self.shared.options.txn_ops_max).map_err(rejected)?;
+        let (node, request) = (&self.shared.node, &request);
         let mut response = self
-            .shared
-            .node
-            .txn(request, &self.caller())
-            .await
-            .map_err(status)?;
-        self.is_admitted.store(true, Ordering::Relaxed);
+            .on_behalf(|caller| async move { node.txn(request.clone(), &caller).await })
+            .await?;
         self.shared.fill(&mut response.header);
         Ok(response)
     }

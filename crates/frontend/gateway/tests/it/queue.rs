@@ -290,6 +290,44 @@ async fn a_waiting_lock_outlives_an_unrelated_change_of_roles() {
     server.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lock_is_handed_on_while_roles_change_without_pause() {
+    let server = Server::start().await;
+    lease(&server, 1).await;
+    lease(&server, 2).await;
+    enable_auth(&server).await;
+    let root = token(&server, "root").await;
+    let (mut client, mut kv) = (server.lock().await, server.kv().await);
+    for round in 0..20 {
+        let held = client.lock(with_token(lock(1), "token", &root)).await.unwrap();
+        let (mut other, request) = (client.clone(), with_token(lock(2), "token", &root));
+        let waiter = tokio::spawn(async move { other.lock(request).await });
+        within(async {
+            let queued = || with_token(get("q/2"), "token", &root);
+            while kv.range(queued()).await.unwrap().into_inner().count == 0 {}
+        })
+        .await;
+
+        let (mut auth, token) = (server.auth().await, root.clone());
+        let changes = tokio::spawn(async move {
+            for number in 0..10 {
+                let name = format!("role-{round}-{number}");
+                let request = with_token(pb::AuthRoleAddRequest { name }, "token", &token);
+                auth.role_add(request).await.unwrap();
+            }
+        });
+        // A new request may fail for its old revision, as in etcd. The waiting call must not.
+        let key = held.into_inner().key;
+        let unlock = || with_token(UnlockRequest { key: key.clone() }, "token", &root);
+        within(async { while client.unlock(unlock()).await.is_err() {} }).await;
+        let key = within(waiter).await.unwrap().unwrap().into_inner().key;
+        changes.await.unwrap();
+        let unlock = with_token(UnlockRequest { key }, "token", &root);
+        client.unlock(unlock).await.unwrap();
+    }
+    server.stop().await;
+}
+
 #[tokio::test]
 async fn campaigning_again_proclaims_the_new_value() {
     let server = Server::start().await;
