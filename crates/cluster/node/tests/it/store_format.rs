@@ -6,12 +6,10 @@ use model::{MemberId, Revision};
 use node::{Caller, Handle, Options};
 use storage::ColumnFamily;
 
+/// Returns 0 for a store that has not committed anything yet.
 fn format(node: &Handle) -> u8 {
-    node.view()
-        .snapshot()
-        .get(ColumnFamily::Meta, b"mvcc/head")
-        .unwrap()
-        .unwrap()[0]
+    let head = node.view().snapshot().get(ColumnFamily::Meta, b"mvcc/head");
+    head.unwrap().map_or(0, |head| head[0])
 }
 
 /// Member 3 stands for an earlier version, which never changes its format.
