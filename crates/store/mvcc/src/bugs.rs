@@ -25,5 +25,9 @@ seeded_bugs::declare! {
         EvictedRowWins,
         /// Older views read rows that were cached after them.
         LoadedRowsBackdated,
+        /// A copy of the count index is filed under the revision before its changes.
+        CountsBackdated,
+        /// Chains of versions that are followed together end after one step.
+        ChainsCutShort,
     }
 }

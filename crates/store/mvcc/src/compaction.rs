@@ -171,6 +171,7 @@ impl Store {
         self.shared.view.store(Arc::new(View {
             snapshot: state.backend.snapshot()?,
             counts: view.counts.clone(),
+            count_history: view.count_history.clone(),
             page_counts: view.page_counts.clone(),
             usage,
             _pin: state.next_pin(),

@@ -86,6 +86,25 @@ impl KeyCountIndex {
         }
     }
 
+    /// Returns the number of keys in the chunks that overlap `range`.
+    pub fn count_max(&self, range: &KeyRange) -> u64 {
+        if range.is_empty() {
+            return 0;
+        }
+        let end = match range {
+            KeyRange::Single(_) => return 1,
+            KeyRange::From(_) => self.total(),
+            KeyRange::Interval(_, end) => {
+                let chunk = self.chunk(end);
+                match chunk.fence == end {
+                    true => chunk.before,
+                    false => chunk.before + chunk.count,
+                }
+            }
+        };
+        end.saturating_sub(self.chunk(range.start()).before)
+    }
+
     /// Returns at most `max` keys within a range that split it into parts with similar numbers of keys.
     pub fn split_points(&self, range: &KeyRange, max: usize) -> Vec<Bytes> {
         let fences = || {

@@ -9,7 +9,7 @@
 //!
 //! A lookup enters at the oldest of these after the wanted revision, or at the newest version, and walks back from there.
 
-use crate::format::{LogRow, Row};
+use crate::format::{LogRow, PreviousVersion, Row};
 use crate::kv::Fields;
 use crate::reader::missing_in_log;
 use crate::{Error, MvccBug, Result, version_key};
@@ -54,6 +54,45 @@ impl<'a> KeyHistory<'a> {
     /// Returns the position of the version that a key had at a readable `revision`. `newest` is its row of `current`,
     /// and is newer than that.
     pub fn locate(&mut self, newest: &Row<'_>, revision: Revision) -> Result<Option<RevisionKey>> {
+        let Some(mut at) = self.entry_point(newest, revision)? else {
+            return Ok(None);
+        };
+        loop {
+            match self.replaced_by(at)? {
+                Some(earlier) if earlier.main > revision => at = earlier,
+                // After a creation, the deletion before it is not after `revision`: it would have been the entry point.
+                found => return Ok(found),
+            }
+        }
+    }
+
+    /// Follows the chains from several entry points together. Returns the version of each key at `revision`.
+    pub fn locate_many(
+        &self,
+        entry_points: &[Option<RevisionKey>],
+        revision: Revision,
+    ) -> Result<Vec<Option<PreviousVersion>>> {
+        let mut found = vec![None; entry_points.len()];
+        let numbered = entry_points.iter().enumerate();
+        let mut walking: Vec<(usize, RevisionKey)> =
+            numbered.filter_map(|(chain, at)| Some((chain, (*at)?))).collect();
+        while !walking.is_empty() {
+            let step = std::mem::take(&mut walking);
+            read_records(self.snapshot, &step, |chain, at, record| {
+                match replaced_in(at, record)? {
+                    Some(earlier) if earlier.at.main > revision && !MvccBug::ChainsCutShort.is_on() => {
+                        walking.push((chain, earlier.at));
+                    }
+                    version => found[chain] = version,
+                }
+                Ok(())
+            })?;
+        }
+        Ok(found)
+    }
+
+    /// Returns the change from which the chain leads to the version at `revision`; `None` if there was no such version.
+    pub fn entry_point(&mut self, newest: &Row<'_>, revision: Revision) -> Result<Option<RevisionKey>> {
         let fields = Fields::parse(newest.kv)?;
         let existed = newest.is_live() && fields.create <= revision.0;
         let after = RevisionKey {
@@ -68,14 +107,7 @@ impl<'a> KeyHistory<'a> {
         if entry.is_none() && newest.is_live() && !existed {
             return Ok(None);
         }
-        let mut at = entry.map_or_else(|| newest.at(), Ok)?;
-        loop {
-            match self.replaced_by(at)? {
-                Some(earlier) if earlier >= after => at = earlier,
-                // After a creation, the deletion before it is not after `revision`: it would have been the entry point.
-                found => return Ok(found),
-            }
-        }
+        entry.map_or_else(|| newest.at(), Ok).map(Some)
     }
 
     /// Returns the position of the last change of a key before `before`, which is above the compacted revision.
@@ -116,13 +148,8 @@ impl<'a> KeyHistory<'a> {
     fn replaced_by(&mut self, at: RevisionKey) -> Result<Option<RevisionKey>> {
         self.reads += 1;
         let record = self.snapshot.get(ColumnFamily::Log, &at.encode())?;
-        match LogRow::parse(&record.ok_or_else(|| missing_in_log(at))?)?.replaced {
-            Some(replaced) if replaced.at >= at => Err(Error::Corrupt(format!(
-                "log record {}/{} replaces a later one",
-                at.main, at.sub
-            ))),
-            replaced => Ok(replaced.map(|replaced| replaced.at)),
-        }
+        let record = record.ok_or_else(|| missing_in_log(at))?;
+        Ok(replaced_in(at, &LogRow::parse(&record)?)?.map(|replaced| replaced.at))
     }
 
     /// Returns the oldest entry point of `key` at or after `from`.
@@ -163,6 +190,38 @@ impl<'a> KeyHistory<'a> {
             .map(|(row_key, _)| version_key::revision(row_key))
             .transpose()
     }
+}
+
+/// Returns the version that the record at `at` replaced.
+fn replaced_in(at: RevisionKey, record: &LogRow<'_>) -> Result<Option<PreviousVersion>> {
+    match record.replaced {
+        Some(replaced) if replaced.at >= at => Err(Error::Corrupt(format!(
+            "log record {}/{} replaces a later one",
+            at.main, at.sub
+        ))),
+        replaced => Ok(replaced),
+    }
+}
+
+/// Reads log records that must exist, in one lookup. Passes each to `visit` with the number that the caller gave it.
+pub(crate) fn read_records(
+    snapshot: &dyn Snapshot,
+    wanted: &[(usize, RevisionKey)],
+    mut visit: impl FnMut(usize, RevisionKey, &LogRow<'_>) -> Result<()>,
+) -> Result<()> {
+    let keys: Vec<[u8; RevisionKey::LEN]> = wanted.iter().map(|(_, at)| at.encode()).collect();
+    let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
+    let mut result = Ok(());
+    snapshot.get_many(ColumnFamily::Log, &keys, &mut |position, record| {
+        if result.is_ok() {
+            let (number, at) = wanted[position];
+            result = record.map_err(Error::from).and_then(|record| {
+                let record = record.ok_or_else(|| missing_in_log(at))?;
+                visit(number, at, &LogRow::parse(record)?)
+            });
+        }
+    });
+    result
 }
 
 /// Returns the part of a key in `versions` that all versions of the user key share.

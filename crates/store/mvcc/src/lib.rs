@@ -70,7 +70,7 @@
 //!
 //! Two structures in memory make reads faster without changing their results. `row_cache.rs` keeps the rows of
 //! `current`. `count_index.rs` keeps the number of keys in each chunk of the key space, because every page of a list
-//! reports how many keys the whole range has.
+//! reports how many keys the whole range has. `count_history.rs` keeps copies of these numbers for old revisions.
 //!
 //! # Compaction
 //!
@@ -97,12 +97,14 @@ mod encoded_range;
 mod format;
 mod key_history;
 mod meta;
+mod old_versions;
 mod overlay;
 mod range;
 mod reader;
 mod row_cache;
 mod version_key;
 
+mod count_history;
 mod count_index;
 mod count_index_rows;
 mod page_count_cache;

@@ -1,6 +1,6 @@
 //! Counts the keys of a range at any revision, without a scan where possible.
 
-use crate::count_index::Chunk;
+use crate::count_index::{Chunk, KeyCountIndex};
 use crate::format::{LogRow, Row};
 use crate::key_history::KeyHistory;
 use crate::kv::Fields;
@@ -15,31 +15,61 @@ pub(crate) fn count(reader: &Reader<'_>, range: &KeyRange, revision: Revision) -
     if let KeyRange::Single(key) = range {
         return Ok(reader.get_at(key, revision)?.is_some().into());
     }
-    let newest = count_newest(reader, range)?;
-    if revision >= reader.revision || range.is_empty() {
-        return Ok(newest);
+    if range.is_empty() {
+        return Ok(0);
     }
-    // Uncommitted changes are not in the log yet.
-    if reader.overlay.is_some() {
-        return scan(reader, range.bounds(), revision);
+    if revision >= reader.revision {
+        return count_indexed(&Base::newest(reader), range);
     }
-    // Either undo all changes since `revision`, or scan the range. A revision has one change or many, and a scan may need
-    // the history, so each way gives up when the other one has become cheaper.
-    let (revisions, changes_max) = ((reader.revision.0 - revision.0) as u64, newest / KEYS_PER_CHANGE);
+    let base = match reader.count_history.at_or_after(revision) {
+        Some(copy) => Base {
+            reader,
+            counts: &copy.counts,
+            revision: copy.revision,
+        },
+        // Uncommitted changes are not in the log yet.
+        None if reader.overlay.is_some() => return scan(reader, range.bounds(), revision),
+        None => Base::newest(reader),
+    };
+    // Either undo the changes between `revision` and the base, or scan the range. A revision has one change or many, and
+    // a scan may need the history, so each way gives up when the other one has become cheaper.
+    let revisions = (base.revision.0 - revision.0) as u64;
+    let changes_max = base.counts.count_max(range) / KEYS_PER_CHANGE;
     if revisions <= changes_max
-        && let Some(count) = count_by_rollback(reader, range, revision, newest, changes_max)?
+        && let Some(count) = count_by_rollback(&base, range, revision, changes_max)?
     {
         return Ok(count);
     }
-    if let Some(count) = count_by_scan(
-        reader,
-        range,
-        revision,
-        revisions.max(changes_max) / CHANGES_PER_READ,
-    )? {
+    let reads_max = revisions.max(changes_max) / CHANGES_PER_READ;
+    if let Some(count) = count_by_scan(reader, range.bounds(), revision, reads_max)? {
         return Ok(count);
     }
-    Ok(count_by_rollback(reader, range, revision, newest, u64::MAX)?.unwrap_or_default())
+    Ok(count_by_rollback(&base, range, revision, u64::MAX)?.unwrap_or_default())
+}
+
+/// A count index, and the readable revision at which it is exact.
+struct Base<'a> {
+    reader: &'a Reader<'a>,
+    counts: &'a KeyCountIndex,
+    revision: Revision,
+}
+
+impl<'a> Base<'a> {
+    fn newest(reader: &'a Reader<'a>) -> Base<'a> {
+        Base {
+            reader,
+            counts: reader.counts,
+            revision: reader.revision,
+        }
+    }
+
+    /// Counts by reading the keys.
+    fn scan(&self, bounds: Bounds<'_>) -> Result<u64> {
+        if self.revision >= self.reader.revision {
+            return scan(self.reader, bounds, self.revision);
+        }
+        Ok(count_by_scan(self.reader, bounds, self.revision, u64::MAX)?.unwrap_or_default())
+    }
 }
 
 /// Scanning this many keys costs about as much as undoing one change.
@@ -47,15 +77,15 @@ const KEYS_PER_CHANGE: u64 = 4;
 /// Undoing this many changes costs about as much as one lookup in the history.
 const CHANGES_PER_READ: u64 = 8;
 
-/// Counts the keys that were live at `revision`. Gives up after `reads_max` lookups in the history.
+/// Counts the keys that were live at a committed `revision`. Gives up after `reads_max` lookups in the history.
 fn count_by_scan(
     reader: &Reader<'_>,
-    range: &KeyRange,
+    bounds: Bounds<'_>,
     revision: Revision,
     reads_max: u64,
 ) -> Result<Option<u64>> {
     let mut history = KeyHistory::new(reader.snapshot);
-    let mut cursor = reader.snapshot.scan(ColumnFamily::Current, range.bounds())?;
+    let mut cursor = reader.snapshot.scan(ColumnFamily::Current, bounds)?;
     let mut count = 0;
     while let Some((_, row)) = cursor.next()? {
         let row = Row::parse(row)?;
@@ -112,7 +142,8 @@ impl RangeCounter {
         let Some(first_chunk) = &self.first_chunk else {
             return Ok(None);
         };
-        let after = before_end(reader, range)?.checked_sub(first_chunk.before + first_chunk.count);
+        let after =
+            before_end(&Base::newest(reader), range)?.checked_sub(first_chunk.before + first_chunk.count);
         let after =
             after.ok_or_else(|| Error::Corrupt("key count index does not match the stored keys".into()))?;
         Ok(Some(self.passed_in_first + after))
@@ -124,42 +155,39 @@ impl RangeCounter {
     }
 }
 
-fn count_newest(reader: &Reader<'_>, range: &KeyRange) -> Result<u64> {
-    if range.is_empty() {
-        return Ok(0);
-    }
-    let first_chunk = reader.counts.chunk(range.start());
+/// Returns the number of keys in a range that is not empty, at the revision of the base.
+fn count_indexed(base: &Base<'_>, range: &KeyRange) -> Result<u64> {
+    let first_chunk = base.counts.chunk(range.start());
     if let KeyRange::Interval(_, end) = range
         && first_chunk.end.as_ref().is_none_or(|chunk_end| end <= chunk_end)
     {
         return if first_chunk.count == 0 {
             Ok(0)
         } else {
-            scan(reader, range.bounds(), reader.revision)
+            base.scan(range.bounds())
         };
     }
-    let before_start = before(reader, range.start())?;
-    before_end(reader, range)?
+    let before_start = before(base, range.start())?;
+    before_end(base, range)?
         .checked_sub(before_start)
         .ok_or_else(|| Error::Corrupt("key count index does not match the stored keys".into()))
 }
 
 /// Returns the number of live keys below the end of the range.
-fn before_end(reader: &Reader<'_>, range: &KeyRange) -> Result<u64> {
+fn before_end(base: &Base<'_>, range: &KeyRange) -> Result<u64> {
     match range {
-        KeyRange::Interval(_, end) => before(reader, end),
-        KeyRange::Single(_) | KeyRange::From(_) => Ok(reader.counts.total()),
+        KeyRange::Interval(_, end) => before(base, end),
+        KeyRange::Single(_) | KeyRange::From(_) => Ok(base.counts.total()),
     }
 }
 
 /// Returns the number of live keys below `key`.
-fn before(reader: &Reader<'_>, key: &[u8]) -> Result<u64> {
-    let chunk = reader.counts.chunk(key);
+fn before(base: &Base<'_>, key: &[u8]) -> Result<u64> {
+    let chunk = base.counts.chunk(key);
     if chunk.count == 0 || chunk.fence == key {
         return Ok(chunk.before);
     }
-    let bounds = (Bound::Included(&chunk.fence[..]), Bound::Excluded(key));
-    Ok(chunk.before + scan(reader, bounds, reader.revision)?)
+    Ok(chunk.before + base.scan((Bound::Included(&chunk.fence[..]), Bound::Excluded(key)))?)
 }
 
 fn scan(reader: &Reader<'_>, bounds: Bounds<'_>, revision: Revision) -> Result<u64> {
@@ -171,23 +199,20 @@ fn scan(reader: &Reader<'_>, bounds: Bounds<'_>, revision: Revision) -> Result<u
     Ok(count)
 }
 
-/// Counts by undoing the changes since `revision`: keys created since did not exist, keys deleted since did. Gives up
-/// after `changes_max` changes.
+/// Counts by undoing the changes between `revision` and the base: keys that they created did not exist, keys that they
+/// deleted did. Gives up after `changes_max` changes.
 fn count_by_rollback(
-    reader: &Reader<'_>,
+    base: &Base<'_>,
     range: &KeyRange,
     revision: Revision,
-    newest: u64,
     changes_max: u64,
 ) -> Result<Option<u64>> {
-    let from = RevisionKey {
-        main: revision.next(),
-        sub: 0,
-    }
-    .encode();
-    let mut cursor = reader
-        .snapshot
-        .scan(ColumnFamily::Log, (Bound::Included(&from), Bound::Unbounded))?;
+    let [from, end] = [revision, base.revision].map(|revision| {
+        let main = revision.next();
+        RevisionKey { main, sub: 0 }.encode()
+    });
+    let bounds = (Bound::Included(&from[..]), Bound::Excluded(&end[..]));
+    let mut cursor = base.reader.snapshot.scan(ColumnFamily::Log, bounds)?;
     // Cannot overflow: bounded by the number of rows.
     let (mut delta, mut changes) = (0i64, 0);
     while let Some((_, value)) = cursor.next()? {
@@ -205,7 +230,7 @@ fn count_by_rollback(
             }
         }
     }
-    newest
+    count_indexed(base, range)?
         .checked_add_signed(delta)
         .map(Some)
         .ok_or_else(|| Error::Corrupt("key count index does not match the log".into()))

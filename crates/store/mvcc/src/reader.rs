@@ -1,9 +1,11 @@
 //! Finds versions among the uncommitted changes, in `current`, or in the history.
 
+use crate::count_history::CountHistory;
 use crate::count_index::KeyCountIndex;
 use crate::format::{LogRow, Row};
 use crate::key_history::KeyHistory;
 use crate::kv::Fields;
+use crate::old_versions::OldVersions;
 use crate::overlay::{Overlay, Versions};
 use crate::page_count_cache::PageCountCache;
 use crate::read_memory::ReadMemory;
@@ -11,7 +13,7 @@ use crate::{Error, Kv, Result};
 use bytes::{Bytes, BytesMut};
 use model::{KeyRange, Rejection, Revision, RevisionKey};
 use std::ops::{Bound, ControlFlow, Deref};
-use storage::{ColumnFamily, Snapshot};
+use storage::{ColumnFamily, Cursor, Snapshot};
 
 pub(crate) type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
@@ -23,6 +25,7 @@ pub(crate) struct Reader<'a> {
     pub snapshot: &'a dyn Snapshot,
     pub overlay: Option<&'a Overlay>,
     pub counts: &'a KeyCountIndex,
+    pub count_history: &'a CountHistory,
     /// Set only if the reader has no uncommitted changes.
     pub page_counts: Option<&'a PageCountCache>,
     pub revision: Revision,
@@ -36,6 +39,16 @@ pub(crate) struct Reader<'a> {
 pub(crate) enum Order {
     Ascending,
     Descending,
+}
+
+impl Order {
+    /// Returns the next row of a cursor in this order.
+    pub fn advance<'c>(self, cursor: &'c mut dyn Cursor) -> storage::Result<Option<(&'c [u8], &'c [u8])>> {
+        match self {
+            Order::Ascending => cursor.next(),
+            Order::Descending => cursor.prev(),
+        }
+    }
 }
 
 /// A live version that a read has found.
@@ -198,7 +211,9 @@ impl<'a> Reader<'a> {
         };
         let parsed = Row::parse(&row)?;
         if revision < self.revision && parsed.modified()? > revision {
-            return earlier_version(&mut KeyHistory::new(self.snapshot), &parsed, revision);
+            let at = KeyHistory::new(self.snapshot).locate(&parsed, revision)?;
+            let version = |at: RevisionKey| Ok(VersionRef::shared(read_from_log(self.snapshot, at)?, at.sub));
+            return at.map(version).transpose();
         }
         Ok(parsed.is_live().then(|| VersionRef {
             bytes: VersionBytes::Shared(row.slice_ref(parsed.kv)),
@@ -216,14 +231,11 @@ impl<'a> Reader<'a> {
         revision: Revision,
         mut visit: impl FnMut(&[u8], VersionRef<'_>) -> Result<ControlFlow<()>>,
     ) -> Result<bool> {
-        let mut resolver = VersionResolver::new(self, revision);
+        let mut resolver = VersionResolver::new(self, bounds, order, revision);
         let mut cursor = self.snapshot.scan(ColumnFamily::Current, bounds)?;
         let mut uncommitted = OverlayIter::new(self.overlay, bounds, order);
         loop {
-            let row = match order {
-                Order::Ascending => cursor.next()?,
-                Order::Descending => cursor.prev()?,
-            };
+            let row = order.advance(&mut *cursor)?;
             while let Some((key, versions)) = uncommitted.next_before(row.map(|(key, _)| key)) {
                 if resolver.visit(key, Some(versions), None, &mut visit)?.is_break() {
                     return Ok(false);
@@ -312,15 +324,17 @@ impl<'a> OverlayIter<'a> {
 struct VersionResolver<'a> {
     revision: Revision,
     newest: bool,
-    history: KeyHistory<'a>,
+    snapshot: &'a dyn Snapshot,
+    old: OldVersions<'a>,
 }
 
 impl<'a> VersionResolver<'a> {
-    fn new(reader: &Reader<'a>, revision: Revision) -> VersionResolver<'a> {
+    fn new(reader: &Reader<'a>, bounds: Bounds<'a>, order: Order, revision: Revision) -> VersionResolver<'a> {
         VersionResolver {
             revision,
             newest: revision >= reader.revision,
-            history: KeyHistory::new(reader.snapshot),
+            snapshot: reader.snapshot,
+            old: OldVersions::new(reader.snapshot, bounds, order, revision),
         }
     }
 
@@ -336,11 +350,12 @@ impl<'a> VersionResolver<'a> {
         } else if let Some(row) = row {
             let row = Row::parse(row)?;
             if !self.newest && row.modified()? > self.revision {
-                earlier_version(&mut self.history, &row, self.revision)?
+                self.old.version(key, &row)?
             } else {
+                self.old.pass();
                 row.is_live().then_some(VersionRef {
                     bytes: VersionBytes::Borrowed(row.kv),
-                    separated: row.separated_kv_len.map(|len| (self.history.snapshot, len)),
+                    separated: row.separated_kv_len.map(|len| (self.snapshot, len)),
                     sub: row.sub,
                 })
             }
@@ -352,21 +367,6 @@ impl<'a> VersionResolver<'a> {
             None => Ok(ControlFlow::Continue(())),
         }
     }
-}
-
-/// Returns the version that a key had at `revision`. `newest` is its row of `current`, and is newer than that.
-fn earlier_version(
-    history: &mut KeyHistory<'_>,
-    newest: &Row<'_>,
-    revision: Revision,
-) -> Result<Option<VersionRef<'static>>> {
-    let Some(at) = history.locate(newest, revision)? else {
-        return Ok(None);
-    };
-    Ok(Some(VersionRef::shared(
-        read_from_log(history.snapshot, at)?,
-        at.sub,
-    )))
 }
 
 /// Reads a version that must be in the log.

@@ -9,21 +9,7 @@ impl View {
     /// Returns an upper bound of the number of keys in `range`, from memory. It exceeds the number by fewer than 2,048
     /// keys: those of the two chunks of the count index at the ends of the range.
     pub fn count_max(&self, range: &KeyRange) -> u64 {
-        if range.is_empty() {
-            return 0;
-        }
-        let end = match range {
-            KeyRange::Single(_) => return 1,
-            KeyRange::From(_) => self.counts.total(),
-            KeyRange::Interval(_, end) => {
-                let chunk = self.counts.chunk(end);
-                match chunk.fence == end {
-                    true => chunk.before,
-                    false => chunk.before + chunk.count,
-                }
-            }
-        };
-        end.saturating_sub(self.counts.chunk(range.start()).before)
+        self.counts.count_max(range)
     }
 
     /// Returns the number of rows that a scan of `range` reads to find `keys_max` keys. Deleted keys have rows until

@@ -1,6 +1,7 @@
 //! Handle to the store, shared by readers and background work.
 
 use crate::compaction::Waiters;
+use crate::count_history::CountHistory;
 use crate::count_index::KeyCountIndex;
 use crate::hash::HashCache;
 use crate::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
@@ -239,6 +240,7 @@ impl WriterState {
         let pin = Arc::new(());
         let view = View {
             counts,
+            count_history: CountHistory::default(),
             snapshot: backend.snapshot()?,
             revision: meta.revision,
             compacted: meta.compacted,

@@ -1,5 +1,6 @@
 //! Immutable state of the store after one commit.
 
+use crate::count_history::CountHistory;
 use crate::count_index::KeyCountIndex;
 use crate::format::{LogRow, Row};
 use crate::history::{self, ChangesLimit};
@@ -24,6 +25,7 @@ pub type VersionVisitor<'a> = dyn FnMut(usize, Result<Option<&[u8]>>) + 'a;
 pub struct View {
     pub(crate) snapshot: Arc<dyn Snapshot>,
     pub(crate) counts: KeyCountIndex,
+    pub(crate) count_history: CountHistory,
     pub(crate) revision: Revision,
     pub(crate) compacted: Revision,
     pub(crate) page_counts: Arc<PageCountCache>,
@@ -154,6 +156,7 @@ impl View {
             snapshot: &*self.snapshot,
             overlay: None,
             counts: &self.counts,
+            count_history: &self.count_history,
             page_counts: Some(&self.page_counts),
             revision: self.revision,
             compacted: self.compacted,

@@ -1,13 +1,14 @@
 //! The single writer, which commits the changes of many requests as one batch.
 
 use crate::change::{KeyChange, RevisionChanges};
+use crate::count_history::CountHistory;
 use crate::count_index::KeyCountIndex;
 use crate::format::{EncodedChange, ReplacedRow, version_kind};
 use crate::meta::{STORE_META_KEY, StoreMeta};
 use crate::overlay::{Overlay, Version};
 use crate::reader::Reader;
 use crate::store::{Shared, WriterState};
-use crate::{Error, Result, Sizes, Tx, UsageChanges, View, count_index_rows, version_key};
+use crate::{Error, MvccBug, Result, Sizes, Tx, UsageChanges, View, count_index_rows, version_key};
 use bytes::Bytes;
 use model::{EventKind, Rejection, Revision, RevisionKey};
 use std::collections::BTreeSet;
@@ -28,6 +29,7 @@ pub struct Writer {
     meta: StoreMeta,
     /// Including uncommitted changes, before chunks are split or merged.
     counts: KeyCountIndex,
+    count_history: CountHistory,
     /// Fences of the chunks with uncommitted changes.
     touched: BTreeSet<Bytes>,
     overlay: Overlay,
@@ -56,6 +58,7 @@ impl Writer {
             committed: meta,
             meta,
             counts,
+            count_history: CountHistory::default(),
             touched: BTreeSet::new(),
             overlay: Overlay::default(),
             batch: Batch::new(),
@@ -157,6 +160,7 @@ impl Writer {
                 &mut batch,
             )?;
         }
+        self.record_counts();
 
         failpoint::point!("beforeStartDBTxn");
         let mut state = self.shared.state.lock();
@@ -195,6 +199,7 @@ impl Writer {
         let view = Arc::new(View {
             snapshot: state.backend.snapshot()?,
             counts: self.counts.clone(),
+            count_history: self.count_history.clone(),
             revision: meta.revision,
             compacted: meta.compacted,
             page_counts: base.page_counts.clone(),
@@ -239,6 +244,21 @@ impl Writer {
         self.shared.load_small_store()
     }
 
+    /// Only for requests: an import may commit in the middle of a revision.
+    fn record_counts(&mut self) {
+        self.count_history.compact(self.meta.compacted);
+        let Some(last) = self.changes.last() else { return };
+        let revision = match MvccBug::CountsBackdated.is_on() {
+            true => self.committed.revision,
+            false => last.revision,
+        };
+        let changes: usize = self.changes.iter().map(|request| request.changes.len()).sum();
+        // Undoing this many changes costs about as much as the scans at the ends of a range.
+        let interval = 4 * self.chunk_keys();
+        self.count_history
+            .record(revision, &self.counts, changes as u64, interval);
+    }
+
     fn chunk_keys(&self) -> u64 {
         let chosen = self.shared.options.chunk_keys.map(|keys| u64::from(keys.max(1)));
         chosen.unwrap_or_else(|| (self.counts.total().isqrt() / 8).clamp(32, 512))
@@ -257,6 +277,7 @@ impl Writer {
             snapshot: &*base.snapshot,
             overlay: Some(&self.overlay),
             counts: &self.counts,
+            count_history: &self.count_history,
             page_counts: None,
             revision,
             compacted: self.meta.compacted,
@@ -331,6 +352,7 @@ impl Writer {
     /// Records an imported version.
     pub(crate) fn record_import(&mut self, at: RevisionKey, is_orphan_delete: bool) {
         self.last_import = at;
+        self.count_history = CountHistory::default();
         if is_orphan_delete {
             self.orphan_delete = Some(at);
         }
