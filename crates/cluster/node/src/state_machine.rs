@@ -179,7 +179,7 @@ impl NodeStateMachine {
                 CommittedEntry::Command { data, .. } => Some(data),
                 CommittedEntry::Empty { .. } | CommittedEntry::ConfChange { .. } => None,
             });
-            apply::prefetch(&self.node.state.store.view(), commands);
+            self.machine.prefetch(commands);
         }
         let mut conf_change_result = ConfChangeResult::Accepted;
         for entry in group {

@@ -25,6 +25,5 @@ pub use applied_state::{AppliedState, LeaseKeys};
 pub use entry::decode_entry;
 pub use error::Error;
 pub use meta::ConsistentIndex;
-pub use prefetch::prefetch;
 pub use state_machine::{ApplyResult, Options, StateMachine, load_cluster};
 pub use write::{ApplyStats, Client};

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use model::pb::etcdserverpb::TxnRequest;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Command, Request};
-use mvcc::View;
+use mvcc::Writer;
 
-/// Keys beyond these might push the first ones out of the engine's cache.
+/// Limits the memory for their rows.
 const KEYS_MAX: usize = 1024;
 
-/// Fills the engine's cache with the rows that `entries` will read. Does nothing while the store is in memory.
-pub fn prefetch<'a>(view: &View, entries: impl Iterator<Item = &'a Bytes>) {
-    if !view.snapshot().waits_for_disk() {
+/// Reads the rows that `entries` will need. Does nothing while the store is in memory.
+pub(crate) fn prefetch<'a>(writer: &mut Writer, entries: impl Iterator<Item = &'a Bytes>) {
+    if !writer.view().snapshot().waits_for_disk() {
         return;
     }
     let mut keys = Vec::new();
@@ -27,9 +27,7 @@ pub fn prefetch<'a>(view: &View, entries: impl Iterator<Item = &'a Bytes>) {
         }
     }
     keys.dedup();
-    let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
-    // The entry that needs a row reports its error.
-    view.newest_versions(&keys, &mut |_, _| {});
+    writer.prefetch(&keys);
 }
 
 /// Most transactions succeed, and the other branch mostly reads the compared keys.

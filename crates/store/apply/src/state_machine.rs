@@ -156,6 +156,11 @@ impl StateMachine {
         &self.cluster
     }
 
+    /// Reads the keys of the next entries together, if the store has to wait for the disk. A commit must follow.
+    pub fn prefetch<'a>(&mut self, entries: impl Iterator<Item = &'a Bytes>) {
+        crate::prefetch::prefetch(&mut self.writer, entries);
+    }
+
     /// Applies a command. The changes do not depend on the client.
     pub fn apply(
         &mut self,

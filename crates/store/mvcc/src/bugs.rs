@@ -29,5 +29,7 @@ seeded_bugs::declare! {
         CountsBackdated,
         /// Chains of versions that are followed together end after one step.
         ChainsCutShort,
+        /// Rows that were read ahead for the writer outlive a commit.
+        PrefetchedRowsKept,
     }
 }

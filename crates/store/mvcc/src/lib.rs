@@ -99,6 +99,7 @@ mod key_history;
 mod meta;
 mod old_versions;
 mod overlay;
+mod prefetched;
 mod range;
 mod reader;
 mod row_cache;

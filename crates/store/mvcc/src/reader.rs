@@ -8,6 +8,7 @@ use crate::kv::Fields;
 use crate::old_versions::OldVersions;
 use crate::overlay::{Overlay, Versions};
 use crate::page_count_cache::PageCountCache;
+use crate::prefetched::PrefetchedRows;
 use crate::read_memory::ReadMemory;
 use crate::{Error, Kv, Result};
 use bytes::{Bytes, BytesMut};
@@ -24,6 +25,7 @@ pub(crate) type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 pub(crate) struct Reader<'a> {
     pub snapshot: &'a dyn Snapshot,
     pub overlay: Option<&'a Overlay>,
+    pub prefetched: Option<&'a PrefetchedRows>,
     pub counts: &'a KeyCountIndex,
     pub count_history: &'a CountHistory,
     /// Set only if the reader has no uncommitted changes.
@@ -43,7 +45,7 @@ pub(crate) enum Order {
 
 impl Order {
     /// Returns the next row of a cursor in this order.
-    pub fn advance<'c>(self, cursor: &'c mut dyn Cursor) -> storage::Result<Option<(&'c [u8], &'c [u8])>> {
+    pub fn advance(self, cursor: &mut dyn Cursor) -> storage::Result<Option<(&[u8], &[u8])>> {
         match self {
             Order::Ascending => cursor.next(),
             Order::Descending => cursor.prev(),
@@ -175,8 +177,11 @@ impl<'a> Reader<'a> {
 
     /// Returns the row of `current`, including uncommitted changes.
     pub fn row(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        match self.uncommitted(key) {
-            Some(versions) => Ok(Some(versions.newest().row.clone())),
+        if let Some(versions) = self.uncommitted(key) {
+            return Ok(Some(versions.newest().row.clone()));
+        }
+        match self.prefetched.and_then(|rows| rows.get(key)) {
+            Some(row) => Ok(row),
             None => Ok(self.snapshot.get(ColumnFamily::Current, key)?),
         }
     }

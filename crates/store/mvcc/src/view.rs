@@ -15,7 +15,7 @@ use std::sync::Arc;
 use storage::{ColumnFamily, Snapshot};
 
 /// Large values that are looked up together. The engine holds all of them in memory.
-const LOG_LOOKUPS_MAX: usize = 16;
+pub(crate) const LOG_LOOKUPS_MAX: usize = 16;
 
 /// Receives the position of a key among those that were asked for, and its newest version as an encoded KeyValue.
 pub type VersionVisitor<'a> = dyn FnMut(usize, Result<Option<&[u8]>>) + 'a;
@@ -155,6 +155,7 @@ impl View {
         Reader {
             snapshot: &*self.snapshot,
             overlay: None,
+            prefetched: None,
             counts: &self.counts,
             count_history: &self.count_history,
             page_counts: Some(&self.page_counts),

@@ -6,6 +6,7 @@ use crate::count_index::KeyCountIndex;
 use crate::format::{EncodedChange, ReplacedRow, version_kind};
 use crate::meta::{STORE_META_KEY, StoreMeta};
 use crate::overlay::{Overlay, Version};
+use crate::prefetched::PrefetchedRows;
 use crate::reader::Reader;
 use crate::store::{Shared, WriterState};
 use crate::{Error, MvccBug, Result, Sizes, Tx, UsageChanges, View, count_index_rows, version_key};
@@ -33,6 +34,8 @@ pub struct Writer {
     /// Fences of the chunks with uncommitted changes.
     touched: BTreeSet<Bytes>,
     overlay: Overlay,
+    /// From `base`.
+    prefetched: PrefetchedRows,
     batch: Batch,
     /// Keys of the rows for puts that the uncommitted changes add to `versions`.
     entry_points: Vec<Bytes>,
@@ -61,6 +64,7 @@ impl Writer {
             count_history: CountHistory::default(),
             touched: BTreeSet::new(),
             overlay: Overlay::default(),
+            prefetched: PrefetchedRows::default(),
             batch: Batch::new(),
             entry_points: Vec::new(),
             replaced_tombstones: Vec::new(),
@@ -76,6 +80,12 @@ impl Writer {
     pub fn begin(&mut self) -> Tx<'_> {
         let base = self.base();
         Tx::new(self, base)
+    }
+
+    /// Reads the newest versions of `keys` together, for the requests up to the next commit. Their disk reads then overlap.
+    pub fn prefetch(&mut self, keys: &[Bytes]) {
+        let base = self.base();
+        self.prefetched.read(&*base.snapshot, keys);
     }
 
     /// Returns the open batch, for rows of other crates (leases, users, members, applied index).
@@ -132,6 +142,9 @@ impl Writer {
     pub fn commit(&mut self) -> Result<Vec<Arc<RevisionChanges>>> {
         if self.failed {
             return Err(Error::Failed);
+        }
+        if !MvccBug::PrefetchedRowsKept.is_on() {
+            self.prefetched.clear();
         }
         let result = self.write_batch();
         self.failed = result.is_err();
@@ -276,6 +289,7 @@ impl Writer {
         Reader {
             snapshot: &*base.snapshot,
             overlay: Some(&self.overlay),
+            prefetched: Some(&self.prefetched),
             counts: &self.counts,
             count_history: &self.count_history,
             page_counts: None,

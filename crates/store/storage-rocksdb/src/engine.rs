@@ -186,7 +186,8 @@ impl Backend for Engine {
     }
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
-        Ok(Arc::new(OwnedSnapshot::new(self.db.clone())))
+        let snapshot = Arc::new(OwnedSnapshot::new(self.db.clone()));
+        Ok(Arc::new(SharedSnapshot(snapshot)))
     }
 
     fn write(&self, batch: Batch) -> Result<()> {
@@ -326,20 +327,23 @@ impl Backend for Engine {
     }
 }
 
-impl Snapshot for OwnedSnapshot {
+/// A snapshot that other threads can read for the caller.
+struct SharedSnapshot(Arc<OwnedSnapshot>);
+
+impl Snapshot for SharedSnapshot {
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
-        self.db().get(family, key, self.read())
+        self.0.db().get(family, key, self.0.read())
     }
 
     fn get_many(&self, family: ColumnFamily, keys: &[&[u8]], visit: &mut ValueVisitor<'_>) {
         if keys.len() >= prefetch::KEYS_MIN && prefetch::waits_for_disk() {
-            prefetch::read(self.db(), family, keys);
+            return prefetch::read(&self.0, family, keys, visit);
         }
-        let (db, family) = (self.db(), self.db().family(family));
+        let (db, family) = (self.0.db(), self.0.db().family(family));
         // RocksDB sorts the keys itself.
         let values = db
             .rocks()
-            .batched_multi_get_cf_opt(family, keys.iter().copied(), false, self.read());
+            .batched_multi_get_cf_opt(family, keys.iter().copied(), false, self.0.read());
         for (position, value) in values.into_iter().enumerate() {
             match value {
                 Ok(value) => visit(position, Ok(value.as_deref())),
@@ -357,7 +361,7 @@ impl Snapshot for OwnedSnapshot {
         family: ColumnFamily,
         bounds: (Bound<&[u8]>, Bound<&[u8]>),
     ) -> Result<Box<dyn Cursor + '_>> {
-        Ok(Box::new(RangeCursor::new(self, family, bounds)))
+        Ok(Box::new(RangeCursor::new(&self.0, family, bounds)))
     }
 }
 

@@ -1,16 +1,16 @@
-//! Reads the blocks of many keys at the same time, if they have to come from the disk.
+//! Reads many keys at the same time, if their blocks have to come from the disk.
 //!
 //! RocksDB reads one block after the other, but a disk serves many reads at once. Blocks in the page cache are cheaper to
 //! read without other threads, so the kernel's count of a thread's disk reads decides.
 
-use crate::db::Db;
+use crate::db::OwnedSnapshot;
+use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
-use rocksdb::ReadOptions;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Once};
-use storage::ColumnFamily;
+use storage::{ColumnFamily, Error, Result, ValueVisitor};
 
 /// Threads of the process, which mostly wait.
 const THREADS: usize = 16;
@@ -30,11 +30,19 @@ thread_local! {
 
 /// Keys for one thread.
 struct Lookup {
-    db: Arc<Db>,
+    snapshot: Arc<OwnedSnapshot>,
     family: ColumnFamily,
+    /// Position of the first key among all that were asked for.
+    first: usize,
     keys: Vec<Vec<u8>>,
-    /// Receives whether the disk was read.
-    done: SyncSender<bool>,
+    done: SyncSender<Found>,
+}
+
+/// Result of a [`Lookup`].
+struct Found {
+    first: usize,
+    values: Vec<Result<Option<Bytes>>>,
+    has_read_disk: bool,
 }
 
 /// Returns whether this thread has lately read from the disk, itself or through [`read`].
@@ -48,8 +56,13 @@ pub fn waits_for_disk() -> bool {
     left > 0
 }
 
-/// Brings the blocks of `keys` into the cache. Errors are left to the lookups that follow.
-pub fn read(db: &Arc<Db>, family: ColumnFamily, keys: &[&[u8]]) {
+/// Passes the value of each key to `visit`, with the position of the key.
+pub fn read(
+    snapshot: &Arc<OwnedSnapshot>,
+    family: ColumnFamily,
+    keys: &[&[u8]],
+    visit: &mut ValueVisitor<'_>,
+) {
     static START: Once = Once::new();
     START.call_once(|| {
         for _ in 0..THREADS {
@@ -60,26 +73,36 @@ pub fn read(db: &Arc<Db>, family: ColumnFamily, keys: &[&[u8]]) {
         }
     });
     let (done, results) = sync_channel(THREADS);
-    for part in keys.chunks(keys.len().div_ceil(THREADS).max(1)) {
-        let (db, keys, done) = (
-            db.clone(),
-            part.iter().map(|key| key.to_vec()).collect(),
-            done.clone(),
-        );
-        QUEUE.lock().push_back(Lookup {
-            db,
+    let part_len = keys.len().div_ceil(THREADS).max(1);
+    for (number, part) in keys.chunks(part_len).enumerate() {
+        let lookup = Lookup {
+            snapshot: snapshot.clone(),
             family,
-            keys,
-            done,
-        });
+            first: number * part_len,
+            keys: part.iter().map(|key| key.to_vec()).collect(),
+            done: done.clone(),
+        };
+        QUEUE.lock().push_back(lookup);
         QUEUED.notify_one();
     }
     drop(done);
     let take = || QUEUE.lock().pop_front();
     // Limited, because other callers may keep the queue full.
     std::iter::from_fn(take).take(THREADS).for_each(Lookup::run);
-    if results.iter().filter(|has_read| *has_read).count() > 0 {
-        CHECKS_LEFT.set(CHECKS_AFTER_READ);
+    let mut values: Vec<_> = keys.iter().map(|_| None).collect();
+    for found in results {
+        if found.has_read_disk {
+            CHECKS_LEFT.set(CHECKS_AFTER_READ);
+        }
+        for (slot, value) in values[found.first..].iter_mut().zip(found.values) {
+            *slot = Some(value);
+        }
+    }
+    for (position, value) in values.into_iter().enumerate() {
+        match value.unwrap_or_else(|| Err(Error::Engine("a thread for reads has ended".to_owned()))) {
+            Ok(value) => visit(position, Ok(value.as_deref())),
+            Err(error) => visit(position, Err(error)),
+        }
     }
 }
 
@@ -95,19 +118,19 @@ fn serve() {
 
 impl Lookup {
     fn run(self) {
-        let Lookup {
-            db,
-            family,
-            keys,
-            done,
-        } = self;
-        let options = ReadOptions::default();
-        for key in keys {
-            let _ = db.rocks().get_pinned_cf_opt(db.family(family), key, &options);
-        }
+        let (db, options) = (self.snapshot.db(), self.snapshot.read());
+        let values = self
+            .keys
+            .iter()
+            .map(|key| db.get(self.family, key, options))
+            .collect();
         // The store must be closed when its last user drops it.
-        drop(db);
-        let _ = done.send(has_read_disk());
+        drop(self.snapshot);
+        let _ = self.done.send(Found {
+            first: self.first,
+            values,
+            has_read_disk: has_read_disk(),
+        });
     }
 }
 

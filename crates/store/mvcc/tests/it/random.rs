@@ -147,6 +147,10 @@ impl<E: Engine> Run<E> {
     }
 
     fn request(&mut self) {
+        if self.random.percent(20) {
+            let keys = [(); 6].map(|()| Bytes::from_static(self.random.pick(KEYS)));
+            self.fixture.writer.prefetch(&keys);
+        }
         let mut tx = self.fixture.writer.begin();
         for _ in 0..1 + self.random.below(4) {
             self.compared += 1;
