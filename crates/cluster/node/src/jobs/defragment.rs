@@ -88,7 +88,7 @@ fn purge(node: &Shared) -> mvcc::Result<()> {
     let mut waits = 0;
     while waits < WAITS_MAX && !node.is_stopping() {
         match node.state.store.purge_step()? {
-            PurgeProgress::Idle => break,
+            PurgeProgress::Idle => return Ok(()),
             PurgeProgress::More => continue,
             PurgeProgress::NeedsFlush { .. } => node.store.flush(node.applied_index.get())?,
             _ => {}
@@ -96,5 +96,8 @@ fn purge(node: &Shared) -> mvcc::Result<()> {
         waits += 1;
         std::thread::sleep(WAIT);
     }
+    tracing::warn!(
+        "defragmentation leaves compacted history that is still being read; it is removed afterwards"
+    );
     Ok(())
 }

@@ -4,6 +4,8 @@ use crate::cluster::{Cluster, eventually, get_local, put, within};
 use model::pb::etcdserverpb as pb;
 use model::{MemberId, Revision};
 use node::{Caller, Handle, Options};
+use std::ops::Bound::Unbounded;
+use std::time::Duration;
 use storage::ColumnFamily;
 
 /// Returns 0 for a store that has not committed anything yet.
@@ -80,4 +82,38 @@ async fn the_format_changes_only_when_all_members_can_read_it() {
     cluster.net.earlier_versions.lock().clear();
     eventually("the format of member 1", async || has_changed(1).await).await;
     assert!(!has_changed(3).await);
+}
+
+/// No entry follows the compaction, so no regular flush makes it durable.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_idle_member_frees_compacted_history() {
+    let cluster = Cluster::start_with(1, |options| {
+        options.flush_age = Duration::from_secs(3600);
+    })
+    .await;
+    let node = cluster.node(1);
+    eventually("the newest format", async || {
+        put(node, "key", "first").await.is_ok() && format(node) == 3
+    })
+    .await;
+    let mut revision = 0;
+    for _ in 0..20 {
+        revision = put(node, "key", &"v".repeat(1 << 20)).await.unwrap();
+    }
+    let compaction = pb::CompactionRequest {
+        revision,
+        physical: true,
+    };
+    within(node.compact(compaction, &Caller::anonymous()))
+        .await
+        .unwrap();
+    eventually("the purge", async || {
+        let view = node.view();
+        let mut log = view
+            .snapshot()
+            .scan(ColumnFamily::Log, (Unbounded, Unbounded))
+            .unwrap();
+        std::iter::from_fn(|| log.next().unwrap().map(drop)).count() == 1
+    })
+    .await;
 }
