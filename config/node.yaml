@@ -202,7 +202,8 @@ audit:
 # revisions. 0 keeps all history until a client compacts it.
 auto-compaction-mode: periodic
 auto-compaction-retention: "0"
-# Revisions to delete before each pause, and the length of the pause. 0 means 1000 revisions and 10 ms.
+# Revisions to delete before each pause, and the length of the pause. 0 means 1000 revisions and 10 ms. A step grows
+# with the writes since the last one, up to 16 times.
 compaction-batch-limit: 0
 compaction-sleep-interval: 0s
 # Defragment after the start if that can free this many megabytes. 0: never.

@@ -262,7 +262,7 @@ crate::flags! {
         "auto-compaction-mode" Word(&["periodic", "revision"]), "", "periodic" => Full,
             "Keep a time, or a number of revisions";
         "compaction-batch-limit" Signed, "N", "0" => Full,
-            "Revisions to delete between pauses [1000]";
+            "Revisions to delete between pauses, up to 16 times as many during writes [1000]";
         "compaction-sleep-interval" Duration, "TIME", "0s" => Full,
             "Length of a pause [10ms]";
         "bootstrap-defrag-threshold-megabytes" Unsigned, "MB", "0" => Full,
