@@ -81,6 +81,9 @@ pub struct Options {
     /// IDs of server processes on this machine, to report their resource usage.
     #[arg(long, value_delimiter = ',')]
     pub server_pid: Vec<u32>,
+    /// Data directory of the first endpoint, for the workload space.
+    #[arg(long)]
+    pub data_dir: Option<PathBuf>,
     /// File to write the result to.
     #[arg(long)]
     pub json: Option<PathBuf>,

@@ -81,6 +81,9 @@ pub struct CpuCost {
     /// Resident memory at the end and its maximum, in megabytes.
     pub rss_mb: f64,
     pub peak_rss_mb: f64,
+    /// Resident memory at the end without mapped files, in megabytes.
+    #[serde(default)]
+    pub anonymous_mb: f64,
     /// Bytes written to disk per operation.
     pub written: f64,
     /// Fsyncs of the WAL per operation.
@@ -143,6 +146,7 @@ impl Phase {
                 cores: round((after.cpu - before.cpu) as f64 / 1e9 / self.seconds),
                 rss_mb: round(after.rss as f64 / 1e6),
                 peak_rss_mb: round(after.peak_rss as f64 / 1e6),
+                anonymous_mb: round(after.anonymous as f64 / 1e6),
                 written: each(before.written, after.written),
                 fsyncs: each(before.fsyncs, after.fsyncs),
             });

@@ -24,6 +24,8 @@ pub struct ServerStats {
     pub own_cpu: u64,
     /// Resident memory now, bytes.
     pub rss: u64,
+    /// The part of it that is no mapped file, bytes.
+    pub anonymous: u64,
     /// Largest resident memory so far, bytes.
     pub peak_rss: u64,
     /// Bytes sent to disks.
@@ -63,6 +65,7 @@ impl Server {
             let pid = pid.to_string();
             stats.cpu += cpu(&pid).unwrap_or_default();
             stats.rss += named(&pid, "status", "VmRSS:").unwrap_or_default() * 1024;
+            stats.anonymous += named(&pid, "status", "RssAnon:").unwrap_or_default() * 1024;
             stats.peak_rss += named(&pid, "status", "VmHWM:").unwrap_or_default() * 1024;
             stats.written += named(&pid, "io", "write_bytes:").unwrap_or_default();
         }

@@ -5,7 +5,7 @@ use crate::caller::Caller;
 use crate::grpc::method::{RANGE, TXN};
 use crate::keys::{END, Keys};
 use crate::load_runner::{Job, LoadRunner, measure};
-use crate::options::Options;
+use crate::options::{Options, Pattern};
 use crate::outcome::Outcome;
 use crate::unary::{Plan, ResponseSummary};
 use crate::{Error, Result};
@@ -14,6 +14,8 @@ use model::pb::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, RequestOp
 use prost::Message;
 
 const KEYS_PER_TXN: u64 = 100;
+/// Steps of this length reach every key once, because it is larger than their number.
+const PRIME: u64 = 2_654_435_761;
 
 /// Writes all keys, even if they exist.
 pub fn run(options: &Options) -> Result<Outcome> {
@@ -45,6 +47,12 @@ pub fn filled(options: &Options) -> Result<()> {
 
 /// Writes all keys again.
 pub fn again(options: &Options) -> Result<()> {
+    again_in(options, Pattern::Sequential)
+}
+
+/// Writes all keys again, scattered if the pattern is random.
+pub fn again_in(options: &Options, pattern: Pattern) -> Result<()> {
+    let stride = if pattern == Pattern::Random { PRIME } else { 1 };
     let options = Options {
         limit: None,
         ..options.clone()
@@ -54,7 +62,12 @@ pub fn again(options: &Options) -> Result<()> {
         clients: 16,
         rate: None,
         total: Some(options.keys.div_ceil(KEYS_PER_TXN)),
-        plan: &|_| Box::new(Fill::new(&options)),
+        plan: &|_| {
+            Box::new(Fill {
+                stride,
+                ..Fill::new(&options)
+            })
+        },
     };
     let mut runner = LoadRunner::start(&options, &job)?;
     runner.phase("fill", 0.0)?;
@@ -77,6 +90,8 @@ fn count(options: &Options) -> Result<i64> {
 pub struct Fill {
     keys: Keys,
     per_txn: u64,
+    /// Distance from each key to the next.
+    stride: u64,
 }
 
 impl Fill {
@@ -84,6 +99,7 @@ impl Fill {
         Fill {
             keys: Keys::new(options),
             per_txn: per_txn(options),
+            stride: 1,
         }
     }
 }
@@ -92,7 +108,8 @@ impl Plan for Fill {
     fn request(&mut self, number: u64, _: usize, body: &mut Vec<u8>) -> &'static str {
         let first = number * self.per_txn;
         let last = (first + self.per_txn).min(self.keys.count());
-        let puts = (first..last).map(|index| RequestOp {
+        let indexes = (first..last).map(|place| place * self.stride % self.keys.count());
+        let puts = indexes.map(|index| RequestOp {
             request: Some(Request::RequestPut(PutRequest {
                 key: self.keys.key(index).into(),
                 value: self.keys.value(index).to_vec().into(),

@@ -51,11 +51,12 @@ pub fn behind_deleted(options: &Options, is_compacted: bool) -> Result<Outcome> 
     )
 }
 
-/// Counts all keys, or reads the first `--limit`, at a revision after which every key was written again.
+/// Counts all keys, or reads the first `--limit`, at a revision after which every key was written again, in the order
+/// of `--pattern`.
 pub fn at_old_revision(options: &Options, count_only: bool) -> Result<Outcome> {
     fill::filled(options)?;
     let revision = compactor::revision(&mut Caller::connect(&options.endpoints[0])?)?;
-    fill::again(options)?;
+    fill::again_in(options, options.pattern)?;
     let keys = Keys::new(options);
     let range_end = match count_only {
         true => END.into(),
@@ -80,7 +81,8 @@ fn all(keys: &Keys) -> RangeRequest {
     }
 }
 
-fn repeat(options: &Options, request: &RangeRequest) -> Result<Outcome> {
+/// Measures one request, which is sent again and again.
+pub fn repeat(options: &Options, request: &RangeRequest) -> Result<Outcome> {
     // A compaction would remove the history that is measured.
     let options = Options {
         compact_every: 0.0,

@@ -14,6 +14,7 @@ mod maintenance;
 mod mixed;
 mod put;
 mod range;
+mod space;
 mod txn;
 mod update;
 mod watch;
@@ -181,6 +182,11 @@ pub const ALL: &[Workload] = &[
         "compaction",
         "puts before and while all old revisions are compacted",
         maintenance::compaction,
+    ),
+    workload(
+        "space",
+        "compact, stay idle for --seconds, and measure --data-dir",
+        space::run,
     ),
     workload(
         "defragment",
