@@ -1,7 +1,7 @@
 //! Finds the versions that a scan at an old revision needs for the keys that have changed since.
 //!
 //! Where such keys are close together, it looks ahead of the scan and follows their chains together. One lookup of many
-//! records costs a fraction of as many single ones, and its disk reads overlap.
+//! records costs less than as many single ones, and its disk reads overlap.
 
 use crate::Result;
 use crate::format::Row;
