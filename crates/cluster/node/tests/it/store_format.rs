@@ -2,9 +2,8 @@
 
 use crate::cluster::{Cluster, eventually, get_local, put, within};
 use model::pb::etcdserverpb as pb;
-use model::{MemberId, Revision};
+use model::{MemberId, Revision, RevisionKey};
 use node::{Caller, Handle, Options};
-use std::ops::Bound::Unbounded;
 use std::time::Duration;
 use storage::ColumnFamily;
 
@@ -100,6 +99,18 @@ async fn an_idle_member_frees_compacted_history() {
     for _ in 0..20 {
         revision = put(node, "key", &"v".repeat(1 << 20)).await.unwrap();
     }
+    let stored = || {
+        let keys = (revision - 19..=revision).map(|main| {
+            RevisionKey {
+                main: Revision(main),
+                sub: 0,
+            }
+            .encode()
+        });
+        keys.filter_map(|key| node.view().snapshot().get(ColumnFamily::Log, &key).unwrap())
+            .count()
+    };
+    assert_eq!(stored(), 20);
     let compaction = pb::CompactionRequest {
         revision,
         physical: true,
@@ -107,13 +118,5 @@ async fn an_idle_member_frees_compacted_history() {
     within(node.compact(compaction, &Caller::anonymous()))
         .await
         .unwrap();
-    eventually("the purge", async || {
-        let view = node.view();
-        let mut log = view
-            .snapshot()
-            .scan(ColumnFamily::Log, (Unbounded, Unbounded))
-            .unwrap();
-        std::iter::from_fn(|| log.next().unwrap().map(drop)).count() == 1
-    })
-    .await;
+    eventually("the purge", async || stored() == 1).await;
 }
