@@ -24,7 +24,7 @@ pub struct ServerStats {
     pub own_cpu: u64,
     /// Resident memory now, bytes.
     pub rss: u64,
-    /// The part of it that is no mapped file, bytes.
+    /// The same without mapped files, bytes.
     pub anonymous: u64,
     /// Largest resident memory so far, bytes.
     pub peak_rss: u64,
