@@ -8,17 +8,23 @@ use crate::shared::Shared;
 use apply::Client;
 use bytes::Bytes;
 use membership::{Change, ChangeKind};
-use model::{LogIndex, MemberId, Rejection, Response, Term};
+use model::{Command, LogIndex, MemberId, Rejection, Response, Term};
 use raft_engine::{
     AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, EntryRange, MachineError, StateMachine,
 };
 use seeded_bugs::SeededBug;
+use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Smaller groups have too few disk reads to overlap.
 const PREFETCH_ENTRIES_MIN: usize = 4;
+/// About as many cache misses as a processor can wait for at once.
+const DECODED_ENTRIES_MAX: usize = 16;
+
+/// The command of an entry, if it has one. An error is reported when the entry is applied.
+type DecodedEntry = Result<Option<Command>, apply::Error>;
 
 /// Replicated state of this member. Owned by the engine's apply thread.
 pub(crate) struct NodeStateMachine {
@@ -50,10 +56,27 @@ impl NodeStateMachine {
         state_machine
     }
 
-    fn apply_command(&mut self, index: u64, term: u64, data: Bytes) -> Result<(), apply::Error> {
+    /// Decodes the first few commands of `entries`, and prepares their lookups.
+    fn decode_ahead(&self, entries: &[CommittedEntry], decoded: &mut VecDeque<DecodedEntry>) {
+        decoded.extend(entries.iter().take(DECODED_ENTRIES_MAX).map(|entry| match entry {
+            CommittedEntry::Command { index, data, .. } => {
+                apply::decode_entry(LogIndex(*index), data.clone())
+            }
+            CommittedEntry::Empty { .. } | CommittedEntry::ConfChange { .. } => Ok(None),
+        }));
+        self.machine.warm(decoded.iter().flatten().flatten());
+    }
+
+    /// `bytes` is the size of the entry.
+    fn apply_command(
+        &mut self,
+        index: u64,
+        term: u64,
+        command: Option<Command>,
+        bytes: u64,
+    ) -> Result<(), apply::Error> {
         let (index, term) = (LogIndex(index), Term(term));
-        let bytes = data.len() as u64;
-        let Some(command) = apply::decode_entry(index, data)? else {
+        let Some(command) = command else {
             return self.machine.skip(index, term);
         };
         // Readers load permissions and keys separately, and one of the two is published first. Committing a permission
@@ -182,7 +205,14 @@ impl NodeStateMachine {
             self.machine.prefetch(commands);
         }
         let mut conf_change_result = ConfChangeResult::Accepted;
-        for entry in group {
+        let (mut entries, mut decoded) = (group.into_iter(), VecDeque::new());
+        loop {
+            if decoded.is_empty() {
+                self.decode_ahead(entries.as_slice(), &mut decoded);
+            }
+            let Some((entry, command)) = entries.next().zip(decoded.pop_front()) else {
+                break;
+            };
             let archived = self
                 .node
                 .options
@@ -190,7 +220,9 @@ impl NodeStateMachine {
                 .is_some()
                 .then(|| to_applied_entry(&entry));
             match entry {
-                CommittedEntry::Command { index, term, data } => self.apply_command(index, term, data)?,
+                CommittedEntry::Command { index, term, data } => {
+                    self.apply_command(index, term, command?, data.len() as u64)?;
+                }
                 CommittedEntry::Empty { index, term } => self.machine.skip(LogIndex(index), Term(term))?,
                 CommittedEntry::ConfChange {
                     index,

@@ -1,7 +1,7 @@
-//! Looks up the keys of many entries together before they are applied, so that their disk reads overlap.
+//! Looks up the keys of many entries together before they are applied, so that their waits for the disk or for memory
+//! overlap.
 
 use bytes::Bytes;
-use model::pb::etcdserverpb::TxnRequest;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Command, Request};
 use mvcc::Writer;
@@ -16,12 +16,7 @@ pub(crate) fn prefetch<'a>(writer: &mut Writer, entries: impl Iterator<Item = &'
     }
     let mut keys = Vec::new();
     for command in entries.filter_map(|data| Command::decode(data.clone()).ok()) {
-        match command.request {
-            Request::Put(put) => keys.push(put.key),
-            Request::DeleteRange(delete) => keys.push(delete.key),
-            Request::Txn(txn) => add_keys(txn, &mut keys),
-            _ => {}
-        }
+        visit_keys(&command, |key| keys.push(key.clone()));
         if keys.len() >= KEYS_MAX {
             break;
         }
@@ -30,12 +25,32 @@ pub(crate) fn prefetch<'a>(writer: &mut Writer, entries: impl Iterator<Item = &'
     writer.prefetch(&keys);
 }
 
-/// Most transactions succeed, and the other branch mostly reads the compared keys.
-fn add_keys(txn: TxnRequest, keys: &mut Vec<Bytes>) {
-    keys.extend(txn.compare.into_iter().map(|compare| compare.key));
-    keys.extend(txn.success.into_iter().filter_map(|op| match op.request? {
-        Op::RequestPut(put) => Some(put.key),
-        Op::RequestDeleteRange(delete) => Some(delete.key),
-        Op::RequestRange(_) | Op::RequestTxn(_) => None,
-    }));
+/// Brings the cached rows that `commands` will need into the processor's cache.
+pub(crate) fn warm<'a>(writer: &Writer, commands: impl Iterator<Item = &'a Command>) {
+    let mut keys: Vec<&[u8]> = Vec::with_capacity(commands.size_hint().1.unwrap_or(0));
+    commands.for_each(|command| visit_keys(command, |key| keys.push(key)));
+    keys.truncate(KEYS_MAX);
+    keys.dedup();
+    if keys.len() > 1 {
+        writer.warm(&keys);
+    }
+}
+
+fn visit_keys<'a>(command: &'a Command, mut visit: impl FnMut(&'a Bytes)) {
+    match &command.request {
+        Request::Put(put) => visit(&put.key),
+        Request::DeleteRange(delete) => visit(&delete.key),
+        // Most transactions succeed, and the other branch mostly reads the compared keys.
+        Request::Txn(txn) => {
+            txn.compare.iter().for_each(|compare| visit(&compare.key));
+            for op in txn.success.iter().filter_map(|op| op.request.as_ref()) {
+                match op {
+                    Op::RequestPut(put) => visit(&put.key),
+                    Op::RequestDeleteRange(delete) => visit(&delete.key),
+                    Op::RequestRange(_) | Op::RequestTxn(_) => {}
+                }
+            }
+        }
+        _ => {}
+    }
 }

@@ -161,6 +161,11 @@ impl StateMachine {
         crate::prefetch::prefetch(&mut self.writer, entries);
     }
 
+    /// Prepares the lookups in memory of the next few commands. Changes no result.
+    pub fn warm<'a>(&self, commands: impl Iterator<Item = &'a Command>) {
+        crate::prefetch::warm(&self.writer, commands);
+    }
+
     /// Applies a command. The changes do not depend on the client.
     pub fn apply(
         &mut self,

@@ -125,7 +125,7 @@ impl View {
         if before.main <= self.compacted {
             return Ok(part);
         }
-        let mut history = KeyHistory::new(&*self.snapshot);
+        let mut history = KeyHistory::new(&self.reader());
         let mut next = history.change_before(key, before)?;
         while let Some(at) = next {
             if part.changes.len() >= max || bytes >= bytes_max {

@@ -31,5 +31,11 @@ seeded_bugs::declare! {
         ChainsCutShort,
         /// Rows that were read ahead for the writer outlive a commit.
         PrefetchedRowsKept,
+        /// A link in memory leads to the first change of the right revision.
+        LinkLosesSub,
+        /// A step that loads the history index ends within a revision.
+        RevisionLoadedInPart,
+        /// A chain in memory that ends with a creation counts as proof that the key did not exist before.
+        CreationEndsSearch,
     }
 }

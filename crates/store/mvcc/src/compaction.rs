@@ -172,6 +172,7 @@ impl Store {
             snapshot: state.backend.snapshot()?,
             counts: view.counts.clone(),
             count_history: view.count_history.clone(),
+            history_index: view.history_index.clone(),
             page_counts: view.page_counts.clone(),
             usage,
             _pin: state.next_pin(),

@@ -17,7 +17,7 @@ pub(crate) struct CountsAt {
     changes: u64,
 }
 
-/// Copies that are spread over the readable revisions since the store was opened. A clone shares them.
+/// Copies that are spread over a range of readable revisions. A clone shares them.
 #[derive(Clone, Default)]
 pub(crate) struct CountHistory {
     /// Oldest first.
@@ -45,13 +45,27 @@ impl CountHistory {
             counts: counts.clone(),
             changes: std::mem::take(&mut self.changes),
         });
-        // Drops the copy that leaves the smallest gap, so that the others are spread evenly.
-        if copies.len() > COPIES_MAX
-            && let Some(at) = (0..COPIES_MAX).min_by_key(|at| copies[*at].changes + copies[at + 1].changes)
-        {
-            let dropped = copies.remove(at);
-            copies[at].changes += dropped.changes;
+        thin_out(copies);
+    }
+
+    /// Adds a copy before all others. `changes` lead from it to the one that was first.
+    pub fn record_earlier(&mut self, revision: Revision, counts: &KeyCountIndex, changes: u64) {
+        let copies = Arc::make_mut(&mut self.copies);
+        if let Some(next) = copies.first_mut() {
+            next.changes = changes;
         }
+        let counts = counts.clone();
+        // Nothing is known about the changes before it, and the next copy needs this one to measure its gap.
+        let changes = u64::MAX / 2;
+        copies.insert(
+            0,
+            CountsAt {
+                revision,
+                counts,
+                changes,
+            },
+        );
+        thin_out(copies);
     }
 
     /// Drops the copies that no read can use.
@@ -59,6 +73,16 @@ impl CountHistory {
         if self.copies.first().is_some_and(|copy| copy.revision < compacted) {
             Arc::make_mut(&mut self.copies).retain(|copy| copy.revision >= compacted);
         }
+    }
+}
+
+/// Drops the copy that leaves the smallest gap, so that the others are spread evenly.
+fn thin_out(copies: &mut Vec<CountsAt>) {
+    if copies.len() > COPIES_MAX
+        && let Some(at) = (0..COPIES_MAX).min_by_key(|at| copies[*at].changes + copies[at + 1].changes)
+    {
+        let dropped = copies.remove(at);
+        copies[at].changes += dropped.changes;
     }
 }
 
@@ -79,5 +103,18 @@ mod tests {
         }
         history.compact(Revision(100_000));
         assert_eq!(history.copies.len(), 1);
+    }
+
+    #[test]
+    fn copies_that_are_recorded_backward_are_spread_evenly() {
+        let mut history = CountHistory::default();
+        for revision in (0..10_000).rev().map(|step| step * 10) {
+            history.record_earlier(Revision(revision), &KeyCountIndex::default(), 10);
+        }
+        assert_eq!(history.copies.len(), COPIES_MAX);
+        for revision in 0..99_990 {
+            let distance = history.at_or_after(Revision(revision)).unwrap().revision.0 - revision;
+            assert!((0..100_000 / 14).contains(&distance), "{distance} at {revision}");
+        }
     }
 }

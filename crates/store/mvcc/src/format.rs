@@ -49,6 +49,15 @@ pub(crate) enum ReplacedRow {
     Tombstone(RevisionKey),
 }
 
+impl ReplacedRow {
+    pub fn version(self) -> Option<PreviousVersion> {
+        match self {
+            ReplacedRow::Version(version) => Some(version),
+            ReplacedRow::Tombstone(_) => None,
+        }
+    }
+}
+
 /// A live version that a change made obsolete.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct PreviousVersion {
@@ -86,10 +95,7 @@ impl EncodedChange {
             value,
             lease,
         } = *fields;
-        let replaced = match superseded {
-            Some(ReplacedRow::Version(replaced)) => Some(replaced),
-            Some(ReplacedRow::Tombstone(_)) | None => None,
-        };
+        let replaced = superseded.and_then(ReplacedRow::version);
         let kv_len = key_value_len(key, create, modified, version, value, lease);
         let replaced_len = match replaced {
             None => 1,

@@ -8,10 +8,12 @@
 //! - for revisions that were written in format 2, every replaced version.
 //!
 //! A lookup enters at the oldest of these after the wanted revision, or at the newest version, and walks back from there.
+//! Short chains whose links are all in memory (`history_index.rs`) need neither `versions` nor `log`.
 
 use crate::format::{LogRow, PreviousVersion, Row};
+use crate::history_index::HistoryIndex;
 use crate::kv::Fields;
-use crate::reader::missing_in_log;
+use crate::reader::{Reader, missing_in_log};
 use crate::{Error, MvccBug, Result, version_key};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
@@ -25,6 +27,9 @@ const LANDMARK_BYTES: usize = 2 << 10;
 /// Rows of one key that a lookup passes before it opens a cursor at the wanted revision instead.
 const PASSED_ROWS_MAX: usize = 8;
 
+/// Links in memory that cost about as much as a search for an entry point.
+const LINKS_FOLLOWED_MAX: usize = 24;
+
 /// Returns whether a change is a landmark. `kv_len` is the length of its KeyValue.
 pub(crate) fn is_landmark(kind: EventKind, version: i64, kv_len: usize) -> bool {
     kind == EventKind::Put && (version % LANDMARK_INTERVAL == 0 || kv_len >= LANDMARK_BYTES)
@@ -33,6 +38,7 @@ pub(crate) fn is_landmark(kind: EventKind, version: i64, kv_len: usize) -> bool 
 /// Lookups in one snapshot. They are cheapest in ascending order of keys.
 pub(crate) struct KeyHistory<'a> {
     pub snapshot: &'a dyn Snapshot,
+    index: &'a HistoryIndex,
     /// Reused, because a seek in an open cursor is cheaper than a new one.
     versions: Option<Box<dyn Cursor + 'a>>,
     /// `versions` has no rows from the first key up to the second one, or up to its end.
@@ -42,9 +48,10 @@ pub(crate) struct KeyHistory<'a> {
 }
 
 impl<'a> KeyHistory<'a> {
-    pub fn new(snapshot: &'a dyn Snapshot) -> KeyHistory<'a> {
+    pub fn new(reader: &Reader<'a>) -> KeyHistory<'a> {
         KeyHistory {
-            snapshot,
+            snapshot: reader.snapshot,
+            index: reader.history_index,
             versions: None,
             gap: None,
             reads: 0,
@@ -66,7 +73,8 @@ impl<'a> KeyHistory<'a> {
         }
     }
 
-    /// Follows the chains from several entry points together. Returns the version of each key at `revision`.
+    /// Follows the chains from several entry points together. Returns the version of each key at `revision`. Lengths from
+    /// 65,535 on may be too small.
     pub fn locate_many(
         &self,
         entry_points: &[Option<RevisionKey>],
@@ -77,14 +85,19 @@ impl<'a> KeyHistory<'a> {
         let mut walking: Vec<(usize, RevisionKey)> =
             numbered.filter_map(|(chain, at)| Some((chain, (*at)?))).collect();
         while !walking.is_empty() {
-            let step = std::mem::take(&mut walking);
-            read_records(self.snapshot, &step, |chain, at, record| {
-                match replaced_in(at, record)? {
-                    Some(earlier) if earlier.at.main > revision && !MvccBug::ChainsCutShort.is_on() => {
-                        walking.push((chain, earlier.at));
-                    }
-                    version => found[chain] = version,
+            let mut step = std::mem::take(&mut walking);
+            let mut follow = |chain: usize, replaced: Option<PreviousVersion>| match replaced {
+                Some(earlier) if earlier.at.main > revision && !MvccBug::ChainsCutShort.is_on() => {
+                    walking.push((chain, earlier.at));
                 }
+                version => found[chain] = version,
+            };
+            step.retain(|(chain, at)| {
+                let replaced = self.index.replaced_by(*at);
+                replaced.map(|replaced| follow(*chain, replaced)).is_none()
+            });
+            read_records(self.snapshot, &step, |chain, at, record| {
+                follow(chain, replaced_in(at, record)?);
                 Ok(())
             })?;
         }
@@ -95,19 +108,37 @@ impl<'a> KeyHistory<'a> {
     pub fn entry_point(&mut self, newest: &Row<'_>, revision: Revision) -> Result<Option<RevisionKey>> {
         let fields = Fields::parse(newest.kv)?;
         let existed = newest.is_live() && fields.create <= revision.0;
+        let last = RevisionKey {
+            main: Revision(fields.modified),
+            sub: newest.sub,
+        };
+        if existed && fields.version <= LANDMARK_INTERVAL {
+            return Ok(Some(last));
+        }
+        if let Some(first) = self.first_change_after(last, revision) {
+            return Ok(Some(first));
+        }
         let after = RevisionKey {
             main: revision.next(),
             sub: 0,
         };
-        let entry =
-            match existed && fields.version <= LANDMARK_INTERVAL || MvccBug::DeletionsNotSearched.is_on() {
-                true => None,
-                false => self.oldest_from(fields.key, after)?,
-            };
-        if entry.is_none() && newest.is_live() && !existed {
-            return Ok(None);
+        let entry = match MvccBug::DeletionsNotSearched.is_on() {
+            true => None,
+            false => self.oldest_from(fields.key, after)?,
+        };
+        Ok(entry.or((existed || !newest.is_live()).then_some(last)))
+    }
+
+    /// Returns the change that replaced the version at `revision`, if a few links in memory lead there from `at`.
+    fn first_change_after(&self, mut at: RevisionKey, revision: Revision) -> Option<RevisionKey> {
+        for _ in 0..LINKS_FOLLOWED_MAX {
+            match self.index.replaced_by(at)? {
+                Some(earlier) if earlier.at.main > revision => at = earlier.at,
+                Some(_) => return Some(at),
+                None => return MvccBug::CreationEndsSearch.is_on().then_some(at),
+            }
         }
-        entry.map_or_else(|| newest.at(), Ok).map(Some)
+        None
     }
 
     /// Returns the position of the last change of a key before `before`, which is above the compacted revision.
@@ -146,6 +177,9 @@ impl<'a> KeyHistory<'a> {
     }
 
     fn replaced_by(&mut self, at: RevisionKey) -> Result<Option<RevisionKey>> {
+        if let Some(replaced) = self.index.replaced_by(at) {
+            return Ok(replaced.map(|replaced| replaced.at));
+        }
         self.reads += 1;
         let record = self.snapshot.get(ColumnFamily::Log, &at.encode())?;
         let record = record.ok_or_else(|| missing_in_log(at))?;
@@ -209,6 +243,9 @@ pub(crate) fn read_records(
     wanted: &[(usize, RevisionKey)],
     mut visit: impl FnMut(usize, RevisionKey, &LogRow<'_>) -> Result<()>,
 ) -> Result<()> {
+    if wanted.is_empty() {
+        return Ok(());
+    }
     let keys: Vec<[u8; RevisionKey::LEN]> = wanted.iter().map(|(_, at)| at.encode()).collect();
     let keys: Vec<&[u8]> = keys.iter().map(|key| &key[..]).collect();
     let mut result = Ok(());

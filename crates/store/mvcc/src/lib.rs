@@ -68,9 +68,10 @@
 //! etcd, the store needs no index of all keys in memory, and a start does not have to build one. `format.rs` has the
 //! bytes of each row.
 //!
-//! Two structures in memory make reads faster without changing their results. `row_cache.rs` keeps the rows of
+//! Three structures in memory make reads faster without changing their results. `row_cache.rs` keeps the rows of
 //! `current`. `count_index.rs` keeps the number of keys in each chunk of the key space, because every page of a list
 //! reports how many keys the whole range has. `count_history.rs` keeps copies of these numbers for old revisions.
+//! `history_index.rs` keeps the links of the chains.
 //!
 //! # Compaction
 //!
@@ -118,6 +119,7 @@ mod downgrade;
 mod export;
 mod hash;
 mod history;
+mod history_index;
 mod history_size;
 mod import;
 mod purge;

@@ -6,14 +6,16 @@
 use crate::Result;
 use crate::format::Row;
 use crate::key_history::{KeyHistory, read_records};
-use crate::reader::{Arena, Bounds, Order, VersionRef, read_from_log};
+use crate::reader::{Arena, Bounds, Order, Reader, VersionRef, read_from_log};
 use bytes::Bytes;
 use model::{Revision, RevisionKey};
 use std::collections::VecDeque;
 use std::ops::Bound;
-use storage::{ColumnFamily, Snapshot};
+use storage::ColumnFamily;
 
-const BATCH_KEYS_MAX: usize = 128;
+const BATCH_KEYS_MAX: usize = 512;
+/// Keys that are looked up ahead for each one that the scan has passed. Limits the waste if the scan stops.
+const AHEAD_FACTOR: usize = 3;
 /// Changed keys with more unchanged ones between them are looked up singly.
 const GAP_ROWS_MAX: usize = 8;
 /// Larger versions are read when the scan needs them, because it may stop before.
@@ -27,7 +29,7 @@ pub(crate) struct OldVersions<'a> {
     order: Order,
     /// In the order of the scan.
     ahead: VecDeque<Ahead>,
-    /// Changed keys in the current run of close ones. Looking no further ahead at most doubles the work of a scan that stops.
+    /// Changed keys in the current run of close ones.
     run_keys: usize,
     /// Unchanged rows since the last changed one.
     gap_rows: usize,
@@ -43,14 +45,9 @@ struct Ahead {
 }
 
 impl<'a> OldVersions<'a> {
-    pub fn new(
-        snapshot: &'a dyn Snapshot,
-        bounds: Bounds<'a>,
-        order: Order,
-        revision: Revision,
-    ) -> OldVersions<'a> {
+    pub fn new(reader: &Reader<'a>, bounds: Bounds<'a>, order: Order, revision: Revision) -> OldVersions<'a> {
         OldVersions {
-            history: KeyHistory::new(snapshot),
+            history: KeyHistory::new(reader),
             revision,
             bounds,
             order,
@@ -94,7 +91,7 @@ impl<'a> OldVersions<'a> {
         };
         let mut cursor = snapshot.scan(ColumnFamily::Current, bounds)?;
         let (mut keys, mut entry_points, mut gap_rows) = (Vec::new(), Vec::new(), 0);
-        while keys.len() < self.run_keys.min(BATCH_KEYS_MAX)
+        while keys.len() < (AHEAD_FACTOR * self.run_keys).min(BATCH_KEYS_MAX)
             && gap_rows <= GAP_ROWS_MAX
             && let Some((key, row)) = self.order.advance(&mut *cursor)?
         {
@@ -118,6 +115,8 @@ impl<'a> OldVersions<'a> {
             let at = version.map(|version| version.at);
             self.ahead.push_back(Ahead { key, at, kv: None });
         }
+        // Neighbours share the search for their file.
+        small.sort_unstable_by_key(|(_, at)| *at);
         read_records(snapshot, &small, |position, _, record| {
             self.ahead[position].kv = Some(self.arena.copy(record.row.kv));
             Ok(())

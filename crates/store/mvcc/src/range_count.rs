@@ -21,7 +21,9 @@ pub(crate) fn count(reader: &Reader<'_>, range: &KeyRange, revision: Revision) -
     if revision >= reader.revision {
         return count_indexed(&Base::newest(reader), range);
     }
-    let base = match reader.count_history.at_or_after(revision) {
+    let loaded = reader.history_index.counts_at_or_after(revision);
+    let recorded = reader.count_history.at_or_after(revision);
+    let base = match loaded.as_ref().or(recorded) {
         Some(copy) => Base {
             reader,
             counts: &copy.counts,
@@ -84,7 +86,7 @@ fn count_by_scan(
     revision: Revision,
     reads_max: u64,
 ) -> Result<Option<u64>> {
-    let mut history = KeyHistory::new(reader.snapshot);
+    let mut history = KeyHistory::new(reader);
     let mut cursor = reader.snapshot.scan(ColumnFamily::Current, bounds)?;
     let mut count = 0;
     while let Some((_, row)) = cursor.next()? {

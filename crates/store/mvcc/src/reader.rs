@@ -3,6 +3,7 @@
 use crate::count_history::CountHistory;
 use crate::count_index::KeyCountIndex;
 use crate::format::{LogRow, Row};
+use crate::history_index::HistoryIndex;
 use crate::key_history::KeyHistory;
 use crate::kv::Fields;
 use crate::old_versions::OldVersions;
@@ -28,6 +29,7 @@ pub(crate) struct Reader<'a> {
     pub prefetched: Option<&'a PrefetchedRows>,
     pub counts: &'a KeyCountIndex,
     pub count_history: &'a CountHistory,
+    pub history_index: &'a HistoryIndex,
     /// Set only if the reader has no uncommitted changes.
     pub page_counts: Option<&'a PageCountCache>,
     pub revision: Revision,
@@ -171,7 +173,10 @@ impl<'a> Reader<'a> {
             asked if asked > self.revision => Err(Rejection::FutureRevision.into()),
             Revision(..=0) => Ok(self.revision),
             asked if asked < self.compacted => Err(Rejection::Compacted.into()),
-            asked => Ok(asked),
+            asked => {
+                self.history_index.want(asked);
+                Ok(asked)
+            }
         }
     }
 
@@ -216,7 +221,7 @@ impl<'a> Reader<'a> {
         };
         let parsed = Row::parse(&row)?;
         if revision < self.revision && parsed.modified()? > revision {
-            let at = KeyHistory::new(self.snapshot).locate(&parsed, revision)?;
+            let at = KeyHistory::new(self).locate(&parsed, revision)?;
             let version = |at: RevisionKey| Ok(VersionRef::shared(read_from_log(self.snapshot, at)?, at.sub));
             return at.map(version).transpose();
         }
@@ -339,7 +344,7 @@ impl<'a> VersionResolver<'a> {
             revision,
             newest: revision >= reader.revision,
             snapshot: reader.snapshot,
-            old: OldVersions::new(reader.snapshot, bounds, order, revision),
+            old: OldVersions::new(reader, bounds, order, revision),
         }
     }
 

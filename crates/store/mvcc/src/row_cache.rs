@@ -17,6 +17,7 @@ use bytes::Bytes;
 pub(crate) use load::CacheLoader;
 use parking_lot::RwLock;
 use snapshot::CachedSnapshot;
+use std::borrow::Cow;
 use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily, Op, Snapshot};
 use table::{End, Entry, Table};
@@ -31,7 +32,7 @@ const INLINE_FROM_KEY: &[u8] = b"mvcc/inline";
 /// bytes, and a lookup at each start.
 const TINY_VALUE_DIVISOR: usize = 32;
 
-/// Rows that the writer inserts without releasing the table's lock.
+/// Rows that are inserted or warmed without releasing the table's lock.
 const ROWS_PER_LOCK: usize = 16;
 
 /// The engine is told about the memory of the cache in steps of this size.
@@ -50,6 +51,18 @@ pub(crate) struct CachedBackend {
     batch: u64,
     reserved_bytes: usize,
     options: Options,
+}
+
+/// Lets the writer prepare lookups without the lock of the [`CachedBackend`].
+pub(crate) struct CacheWarmer(Option<Arc<RwLock<Table>>>);
+
+impl CacheWarmer {
+    pub fn warm(&self, keys: &[&[u8]]) {
+        if let Some(table) = &self.0 {
+            keys.chunks(ROWS_PER_LOCK)
+                .for_each(|keys| table.read().warm(keys));
+        }
+    }
 }
 
 impl CachedBackend {
@@ -75,6 +88,10 @@ impl CachedBackend {
 
     pub fn engine(&self) -> Arc<dyn Backend> {
         self.engine.clone()
+    }
+
+    pub fn warmer(&self) -> CacheWarmer {
+        CacheWarmer(self.table.clone())
     }
 
     /// Returns the rows as they are stored.
@@ -135,8 +152,16 @@ impl CachedBackend {
         for (key, row) in rows {
             let mut stored = current_row(row, large)?;
             if end.is_after(key) {
-                entries.push(Entry::new(key, &stored, self.batch + 1)?);
-                if stored.len() == row.len() {
+                let is_whole = stored.len() == row.len();
+                entries.push((
+                    key,
+                    if is_whole {
+                        Cow::Borrowed(row)
+                    } else {
+                        Cow::Owned(stored.clone())
+                    },
+                ));
+                if is_whole {
                     stored = current_row(row, large / TINY_VALUE_DIVISOR)?;
                 }
             }
@@ -155,13 +180,12 @@ impl CachedBackend {
         self.batch += 1;
         if let Some(table) = &self.table {
             // Locked for a few rows at a time, so that readers never wait for a whole batch.
-            let mut entries = entries.into_iter();
-            while entries.len() > 0 {
+            for part in entries.chunks(ROWS_PER_LOCK) {
                 let mut table = table.write();
-                entries
-                    .by_ref()
-                    .take(ROWS_PER_LOCK)
-                    .for_each(|entry| table.insert(entry));
+                // Copied only now, so that each row gets the memory that the one before has freed.
+                for (key, row) in part {
+                    table.insert(Entry::new(key, row, self.batch)?);
+                }
             }
         }
         self.account();

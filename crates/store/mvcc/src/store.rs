@@ -4,6 +4,7 @@ use crate::compaction::Waiters;
 use crate::count_history::CountHistory;
 use crate::count_index::KeyCountIndex;
 use crate::hash::HashCache;
+use crate::history_index::HistoryIndex;
 use crate::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
 use crate::page_count_cache::PageCountCache;
 use crate::purge::Purger;
@@ -33,11 +34,17 @@ pub struct Options {
     /// Whether each compaction computes etcd's compaction hash, which costs a pass over all live keys.
     pub compaction_hash: bool,
     /// Memory for the newest version of every key, without large values. A store that needs more caches its lowest keys.
-    /// See [`Store::cache_step`]. May change each time the store is opened.
+    /// The index of the history may take an eighth more. See [`Store::cache_step`]. May change each time the store is opened.
     pub row_cache_bytes: usize,
 }
 
 impl Options {
+    /// Returns the keys per chunk of the count index.
+    pub(crate) fn keys_per_chunk(&self, counts: &KeyCountIndex) -> u64 {
+        let chosen = self.chunk_keys.map(|keys| u64::from(keys.max(1)));
+        chosen.unwrap_or_else(|| (counts.total().isqrt() / 8).clamp(32, 512))
+    }
+
     pub(crate) fn large_value(&self) -> usize {
         self.large_value_bytes.unwrap_or(LARGE_VALUE_BYTES) as usize
     }
@@ -239,6 +246,7 @@ impl WriterState {
         let backend = CachedBackend::open(backend, options)?;
         let pin = Arc::new(());
         let view = View {
+            history_index: Arc::new(HistoryIndex::new(meta.revision, &counts, options.row_cache_bytes)),
             counts,
             count_history: CountHistory::default(),
             snapshot: backend.snapshot()?,

@@ -11,6 +11,9 @@ use model::{EventKind, KeyRange, Revision, RevisionKey};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+/// Larger previous versions are shared with watchers instead of copied.
+const COPIED_BYTES_MAX: usize = 1 << 10;
+
 /// A request that is being executed. All its changes get one revision, the current one plus 1. Reads see its own
 /// changes. There is no rollback, so validate before writing. Dropping it ends the request as [`Tx::finish`] does.
 pub struct Tx<'a> {
@@ -149,13 +152,17 @@ impl<'a> Tx<'a> {
             sub: self.changes.len() as i64,
         };
         let superseded = previous.superseded();
-        let encoded = EncodedChange::encode(kind, at, superseded, fields);
         let prev_kv = match previous {
             _ if fields.is_creation(kind) => Bytes::new(),
             _ if self.changed_before(fields.key) => earlier_prev_kv(&self.changes, fields.key),
+            // Watchers keep it for a while. A cached row is cheaper to free at the commit, while the processor has it.
+            PreviousState::Version(previous) if previous.kv.encoded.len() <= COPIED_BYTES_MAX => {
+                self.writer.arena.copy(&previous.kv.encoded)
+            }
             PreviousState::Version(previous) => previous.kv.encoded.clone(),
             PreviousState::Tombstone(_) | PreviousState::Nothing => Bytes::new(),
         };
+        let encoded = EncodedChange::encode(kind, at, superseded, fields);
         let change = self.writer.add(kind, at, superseded, encoded, prev_kv)?;
         if self.changes.is_empty() {
             // Most requests change one key, and the watch hub keeps this list for a while. By default, the first push

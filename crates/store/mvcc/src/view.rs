@@ -4,6 +4,7 @@ use crate::count_history::CountHistory;
 use crate::count_index::KeyCountIndex;
 use crate::format::{LogRow, Row};
 use crate::history::{self, ChangesLimit};
+use crate::history_index::HistoryIndex;
 use crate::page_count_cache::PageCountCache;
 use crate::reader::{Arena, Order, Reader, missing_in_log};
 use crate::{EncodedRange, Error, Kv, Read, Result, RevisionChanges, UsageChanges, range_count};
@@ -26,6 +27,7 @@ pub struct View {
     pub(crate) snapshot: Arc<dyn Snapshot>,
     pub(crate) counts: KeyCountIndex,
     pub(crate) count_history: CountHistory,
+    pub(crate) history_index: Arc<HistoryIndex>,
     pub(crate) revision: Revision,
     pub(crate) compacted: Revision,
     pub(crate) page_counts: Arc<PageCountCache>,
@@ -158,6 +160,7 @@ impl View {
             prefetched: None,
             counts: &self.counts,
             count_history: &self.count_history,
+            history_index: &self.history_index,
             page_counts: Some(&self.page_counts),
             revision: self.revision,
             compacted: self.compacted,

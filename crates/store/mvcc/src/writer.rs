@@ -4,10 +4,12 @@ use crate::change::{KeyChange, RevisionChanges};
 use crate::count_history::CountHistory;
 use crate::count_index::KeyCountIndex;
 use crate::format::{EncodedChange, ReplacedRow, version_kind};
+use crate::history_index::{HistoryIndex, Link};
 use crate::meta::{STORE_META_KEY, StoreMeta};
 use crate::overlay::{Overlay, Version};
 use crate::prefetched::PrefetchedRows;
-use crate::reader::Reader;
+use crate::reader::{Arena, Reader};
+use crate::row_cache::CacheWarmer;
 use crate::store::{Shared, WriterState};
 use crate::{Error, MvccBug, Result, Sizes, Tx, UsageChanges, View, count_index_rows, version_key};
 use bytes::Bytes;
@@ -36,7 +38,14 @@ pub struct Writer {
     overlay: Overlay,
     /// From `base`.
     prefetched: PrefetchedRows,
+    warmer: CacheWarmer,
+    /// For the previous versions of changes.
+    pub(crate) arena: Arena,
     batch: Batch,
+    /// Of the uncommitted changes.
+    links: Vec<(RevisionKey, Link)>,
+    /// Whether the uncommitted changes include an import, which may skip revisions or stop within one.
+    has_import: bool,
     /// Keys of the rows for puts that the uncommitted changes add to `versions`.
     entry_points: Vec<Bytes>,
     /// Tombstones that uncommitted puts replace, with their keys in `versions`. The commit moves them there, unless
@@ -53,7 +62,9 @@ pub struct Writer {
 
 impl Writer {
     pub(crate) fn new(shared: Arc<Shared>) -> Writer {
-        let meta = shared.state.lock().meta;
+        let state = shared.state.lock();
+        let (meta, warmer) = (state.meta, state.backend.warmer());
+        drop(state);
         let counts = shared.view.load().counts.clone();
         Writer {
             shared,
@@ -65,7 +76,11 @@ impl Writer {
             touched: BTreeSet::new(),
             overlay: Overlay::default(),
             prefetched: PrefetchedRows::default(),
+            warmer,
+            arena: Arena::default(),
             batch: Batch::new(),
+            links: Vec::new(),
+            has_import: false,
             entry_points: Vec::new(),
             replaced_tombstones: Vec::new(),
             changes: Vec::new(),
@@ -86,6 +101,12 @@ impl Writer {
     pub fn prefetch(&mut self, keys: &[Bytes]) {
         let base = self.base();
         self.prefetched.read(&*base.snapshot, keys);
+    }
+
+    /// Brings the cached rows of a few keys into the processor's cache, for the next requests. It then waits for the
+    /// memory of all of them at once.
+    pub fn warm(&self, keys: &[&[u8]]) {
+        self.warmer.warm(keys);
     }
 
     /// Returns the open batch, for rows of other crates (leases, users, members, applied index).
@@ -209,7 +230,16 @@ impl Writer {
         {
             usage.history_removed.clone_from(&published.history_removed);
         }
+        let links = std::mem::take(&mut self.links);
+        let history_index = if std::mem::take(&mut self.has_import) {
+            let bytes = self.shared.options.row_cache_bytes;
+            Arc::new(HistoryIndex::new(meta.revision, &self.counts, bytes))
+        } else {
+            base.history_index.append(links.into_iter(), meta.compacted);
+            base.history_index.clone()
+        };
         let view = Arc::new(View {
+            history_index,
             snapshot: state.backend.snapshot()?,
             counts: self.counts.clone(),
             count_history: self.count_history.clone(),
@@ -273,8 +303,7 @@ impl Writer {
     }
 
     fn chunk_keys(&self) -> u64 {
-        let chosen = self.shared.options.chunk_keys.map(|keys| u64::from(keys.max(1)));
-        chosen.unwrap_or_else(|| (self.counts.total().isqrt() / 8).clamp(32, 512))
+        self.shared.options.keys_per_chunk(&self.counts)
     }
 
     /// Returns the committed state that the uncommitted changes build on.
@@ -292,6 +321,7 @@ impl Writer {
             prefetched: Some(&self.prefetched),
             counts: &self.counts,
             count_history: &self.count_history,
+            history_index: &base.history_index,
             page_counts: None,
             revision,
             compacted: self.meta.compacted,
@@ -313,7 +343,9 @@ impl Writer {
         encoded: EncodedChange,
         prev_kv: Bytes,
     ) -> Result<KeyChange> {
-        let was_live = matches!(superseded, Some(ReplacedRow::Version(_)));
+        let replaced = superseded.and_then(ReplacedRow::version);
+        self.links.push((at, Link::new(at, replaced)));
+        let was_live = replaced.is_some();
         let is_live = kind == EventKind::Put;
         if was_live != is_live {
             let fence = self
@@ -323,10 +355,7 @@ impl Writer {
         }
         self.meta.written += Sizes::of_version(encoded.kv.len() as u64);
         if let Some((usage, _)) = &mut self.usage {
-            let before = match superseded {
-                Some(ReplacedRow::Version(version)) => Some(version.kv_len),
-                _ => None,
-            };
+            let before = replaced.map(|version| version.kv_len);
             usage.record(&encoded.key, before, encoded.kv.len() as u64, is_live);
         }
         self.batch.put(ColumnFamily::Log, encoded.log_key, encoded.log);
@@ -366,6 +395,7 @@ impl Writer {
     /// Records an imported version.
     pub(crate) fn record_import(&mut self, at: RevisionKey, is_orphan_delete: bool) {
         self.last_import = at;
+        self.has_import = true;
         self.count_history = CountHistory::default();
         if is_orphan_delete {
             self.orphan_delete = Some(at);
@@ -374,6 +404,7 @@ impl Writer {
     }
 
     pub(crate) fn set_position(&mut self, revision: Revision, compacted: Revision) {
+        self.has_import = true;
         self.meta.revision = revision;
         if compacted > self.meta.compacted {
             self.meta.previous = self.meta.compacted;

@@ -167,11 +167,11 @@ impl<V> Node<V> {
 fn head(rest: &[u8]) -> u64 {
     match rest.first_chunk() {
         Some(bytes) => u64::from_be_bytes(*bytes),
-        None => rest
-            .iter()
-            .zip((0..8).rev())
-            .map(|(byte, place)| u64::from(*byte) << (8 * place))
-            .sum(),
+        None => {
+            let mut bytes = [0; 8];
+            bytes[..rest.len()].copy_from_slice(rest);
+            u64::from_be_bytes(bytes)
+        }
     }
 }
 

@@ -43,8 +43,8 @@ pub(crate) struct CacheLoader {
 }
 
 impl Store {
-    /// Loads a part of the row cache. Returns whether more remains. A housekeeping thread calls this repeatedly: there is
-    /// work after a large store was opened or restored, and after it has shrunk.
+    /// Loads a part of the row cache, or of the index of the history. Returns whether more remains. A housekeeping thread
+    /// calls this repeatedly: there is work after a store was opened or restored, and after it has shrunk.
     pub fn cache_step(&self) -> Result<bool> {
         self.shared.cache_step()
     }
@@ -66,6 +66,11 @@ impl Shared {
     fn cache_step(&self) -> Result<bool> {
         let loader = &mut *self.loader.lock();
         if self.load_step(loader)? {
+            return Ok(true);
+        }
+        let view = self.view.load_full();
+        let chunk_keys = self.options.keys_per_chunk(&view.counts);
+        if view.history_index.load_step(&view, chunk_keys)? {
             return Ok(true);
         }
         let mut state = self.state.lock();

@@ -1,5 +1,6 @@
 //! Reads of one state of the store. Rows that have not changed since come from the cache, all others from the engine.
 
+use super::ROWS_PER_LOCK;
 use super::table::{End, Entry, Page, Table};
 use crate::reader::Bounds;
 use bytes::Bytes;
@@ -93,6 +94,11 @@ impl Snapshot for CachedSnapshot {
         }
         let mut unknown = Vec::new();
         for (position, key) in keys.iter().enumerate() {
+            if position % ROWS_PER_LOCK == 0 && position + 1 < keys.len() {
+                self.table
+                    .read()
+                    .warm(&keys[position..keys.len().min(position + ROWS_PER_LOCK)]);
+            }
             match self.lookup(key) {
                 Lookup::Found(row) => visit(position, Ok(Some(&row))),
                 Lookup::Absent => visit(position, Ok(None)),

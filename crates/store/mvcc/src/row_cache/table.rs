@@ -3,9 +3,11 @@
 //! It has only the newest row of each key. Rows and pages carry the number of the batch that changed them, so that a
 //! reader of an older state knows what to ask the engine for.
 
+use super::ROWS_PER_LOCK;
 use super::fences::FenceMap;
 use bytes::Bytes;
 use prost::encoding::encoded_len_varint;
+use std::hint::black_box;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -15,6 +17,10 @@ const PAGE_ROWS_MAX: usize = if cfg!(test) { 4 } else { 64 };
 const ROW_OVERHEAD_BYTES: usize = 96;
 /// Memory of a page besides its fence and entries.
 const PAGE_OVERHEAD_BYTES: usize = 256;
+
+const CACHE_LINE_BYTES: usize = 64;
+/// The processor reads ahead by itself in longer rows.
+const WARMED_LINES_MAX: usize = 8;
 
 /// The upper end of a range of keys.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -204,6 +210,47 @@ impl Table {
     pub fn page(&self, high: Bound<&[u8]>) -> (Option<&Bytes>, &Arc<Page>) {
         let last = self.pages.floor(high);
         last.map_or((None, &self.first), |(fence, page)| (Some(fence), page))
+    }
+
+    /// Touches the memory that lookups of `keys` will need. Each lookup is a chain of cache misses. In these short loops,
+    /// the processor waits for one link of all chains at once.
+    pub fn warm(&self, keys: &[&[u8]]) {
+        let mut pages = [&self.first; ROWS_PER_LOCK];
+        let mut entries: [Option<&Entry>; ROWS_PER_LOCK] = [None; ROWS_PER_LOCK];
+        for (page, key) in pages.iter_mut().zip(keys) {
+            *page = self.page(Bound::Included(key)).1;
+        }
+        for page in pages.iter().take(keys.len()) {
+            black_box((
+                Arc::strong_count(page),
+                page.tags[0],
+                page.tags[PAGE_ROWS_MAX - 1],
+                page.entries.len(),
+            ));
+        }
+        for ((entry, page), key) in entries.iter_mut().zip(pages).zip(keys) {
+            let wanted = tag(key);
+            *entry = page
+                .tags
+                .iter()
+                .position(|tag| *tag == wanted)
+                .and_then(|at| page.entries.get(at));
+        }
+        for entry in entries.iter().flatten() {
+            black_box(entry.row.len());
+        }
+        for entry in entries.iter().flatten() {
+            black_box(Arc::strong_count(&entry.row));
+        }
+        for entry in entries.iter().flatten() {
+            let lines = entry
+                .row
+                .iter()
+                .rev()
+                .step_by(CACHE_LINE_BYTES)
+                .take(WARMED_LINES_MAX);
+            black_box(lines.fold(0, |all, byte| all ^ byte));
+        }
     }
 
     fn page_mut(&mut self, key: &[u8]) -> &mut Page {
