@@ -6,7 +6,7 @@ use bytes::Bytes;
 use rocksdb::{DB, ReadOptions, SnapshotWithThreadMode};
 use std::mem::transmute;
 use std::sync::Arc;
-use storage::{ColumnFamily, Error, Result};
+use storage::{ColumnFamily, Error, Result, ValueVisitor};
 
 /// An open database with the handles of its column families. Otherwise RocksDB would look them up by name for every
 /// row.
@@ -64,6 +64,26 @@ impl Db {
             .get_pinned_cf_opt(self.family(family), key, read)
             .map_err(|e| self.error(e))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+    }
+
+    /// Looks up `keys` together, and passes their values to `visit` in the same order.
+    pub fn get_many<K: AsRef<[u8]>>(
+        &self,
+        family: ColumnFamily,
+        keys: &[K],
+        read: &ReadOptions,
+        visit: &mut ValueVisitor<'_>,
+    ) {
+        // RocksDB sorts the keys itself.
+        let values = self
+            .rocks
+            .batched_multi_get_cf_opt(self.family(family), keys, false, read);
+        for (position, value) in values.into_iter().enumerate() {
+            match value {
+                Ok(value) => visit(position, Ok(value.as_deref())),
+                Err(error) => visit(position, Err(self.error(error))),
+            }
+        }
     }
 }
 

@@ -191,6 +191,7 @@ impl Backend for Engine {
     }
 
     fn write(&self, batch: Batch) -> Result<()> {
+        self.memory.add_written(batch.bytes());
         let mut out = WriteBatch::with_capacity_bytes(batch.bytes() + batch.ops().len() * ROW_OVERHEAD_BYTES);
         for op in batch.ops() {
             match op {
@@ -274,7 +275,7 @@ impl Backend for Engine {
 
     fn maintain(&self) -> Result<()> {
         self.memory
-            .set_files_bytes(self.sum(TOTAL_SST_FILES_SIZE.as_c_str())?);
+            .end_interval(self.sum(TOTAL_SST_FILES_SIZE.as_c_str())?);
         tables::merge_small_files(&self.db)
     }
 
@@ -337,19 +338,15 @@ impl Snapshot for SharedSnapshot {
 
     fn get_many(&self, family: ColumnFamily, keys: &[&[u8]], visit: &mut ValueVisitor<'_>) {
         if keys.len() >= prefetch::KEYS_MIN && prefetch::waits_for_disk() {
-            return prefetch::read(&self.0, family, keys, visit);
+            return prefetch::read(&self.0, family, keys, prefetch::THREADS, visit);
         }
-        let (db, family) = (self.0.db(), self.0.db().family(family));
-        // RocksDB sorts the keys itself.
-        let values = db
-            .rocks()
-            .batched_multi_get_cf_opt(family, keys.iter().copied(), false, self.0.read());
-        for (position, value) in values.into_iter().enumerate() {
-            match value {
-                Ok(value) => visit(position, Ok(value.as_deref())),
-                Err(error) => visit(position, Err(db.error(error))),
-            }
+        // Only scans look up so many records. Lookups in `current` come from many clients, which keep the cores busy.
+        if family == ColumnFamily::Log
+            && let parts @ 2.. = prefetch::parts_in_memory(keys.len())
+        {
+            return prefetch::read(&self.0, family, keys, parts, visit);
         }
+        self.0.db().get_many(family, keys, self.0.read(), visit);
     }
 
     fn waits_for_disk(&self) -> bool {

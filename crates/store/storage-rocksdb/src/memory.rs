@@ -1,4 +1,4 @@
-//! The memory of the engine, which grows with its files up to a limit.
+//! The memory of the engine, which grows with its files and the rate of writes, up to a limit.
 
 use rocksdb::{Cache, WriteBufferManager};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -8,6 +8,12 @@ const MIB: usize = 1 << 20;
 /// Memory of an empty store, and the share of the size of its files that is added.
 const BASE_BYTES: usize = 32 * MIB;
 const FILES_DIVISOR: usize = 8;
+
+/// The memtables hold at least this fraction of what was written between two calls of [`Memory::end_interval`]. A flush
+/// creates and syncs several files whatever its size, so there should be only a few in a second.
+const WRITTEN_DIVISOR: usize = 8;
+/// Share of the memory for memtables.
+const WRITE_BUFFERS_DIVISOR: usize = 3;
 
 /// Larger memtables make inserts slower, and a restart longer.
 const WRITE_BUFFERS_BYTES_MAX: usize = 96 * MIB;
@@ -19,6 +25,9 @@ pub struct Memory {
     limit: usize,
     files_bytes: AtomicUsize,
     reserved: AtomicUsize,
+    /// Bytes written in this interval, and in the one before.
+    written: AtomicUsize,
+    written_before: AtomicUsize,
 }
 
 impl Memory {
@@ -38,6 +47,8 @@ impl Memory {
             limit,
             files_bytes: AtomicUsize::new(0),
             reserved: AtomicUsize::new(0),
+            written: AtomicUsize::new(0),
+            written_before: AtomicUsize::new(0),
         };
         memory.set_files_bytes(files_bytes);
         memory
@@ -52,10 +63,24 @@ impl Memory {
         write_buffers_bytes(self.limit)
     }
 
-    pub fn set_files_bytes(&self, bytes: u64) {
+    fn set_files_bytes(&self, bytes: u64) {
         self.files_bytes
             .store(usize::try_from(bytes).unwrap_or(usize::MAX), Relaxed);
         self.resize();
+    }
+
+    pub fn add_written(&self, bytes: usize) {
+        let before = self.written.fetch_add(bytes, Relaxed);
+        // Follows a burst before its interval ends.
+        if before / BASE_BYTES != before.wrapping_add(bytes) / BASE_BYTES {
+            self.resize();
+        }
+    }
+
+    /// Called every few seconds.
+    pub fn end_interval(&self, files_bytes: u64) {
+        self.written_before.store(self.written.swap(0, Relaxed), Relaxed);
+        self.set_files_bytes(files_bytes);
     }
 
     /// Leaves a part of the limit to the caller's cache.
@@ -65,7 +90,10 @@ impl Memory {
     }
 
     fn resize(&self) {
-        let wanted = (BASE_BYTES + self.files_bytes.load(Relaxed) / FILES_DIVISOR).min(self.limit);
+        let written = self.written.load(Relaxed).max(self.written_before.load(Relaxed));
+        let for_writes = (written / WRITTEN_DIVISOR).min(WRITE_BUFFERS_BYTES_MAX) * WRITE_BUFFERS_DIVISOR;
+        let for_files = BASE_BYTES + self.files_bytes.load(Relaxed) / FILES_DIVISOR;
+        let wanted = for_files.max(for_writes).min(self.limit);
         let left = self.limit - self.reserved.load(Relaxed).min(reservable_bytes(self.limit));
         // Clones refer to the same cache.
         self.cache.clone().set_capacity(wanted.min(left));
@@ -75,7 +103,7 @@ impl Memory {
 }
 
 fn write_buffers_bytes(memory: usize) -> usize {
-    (memory / 3).min(WRITE_BUFFERS_BYTES_MAX)
+    (memory / WRITE_BUFFERS_DIVISOR).min(WRITE_BUFFERS_BYTES_MAX)
 }
 
 /// Returns how much of [`Options::memory_bytes`](crate::Options::memory_bytes) the engine gives up for a cache of the
@@ -96,5 +124,16 @@ mod tests {
         assert_eq!(memory.write_buffers.get_buffer_size(), 256 * MIB / 3);
         memory.reserve(usize::MAX);
         assert_eq!(memory.write_buffers.get_buffer_size(), 128 * MIB / 3 * 2);
+    }
+
+    #[test]
+    fn memtables_follow_a_burst_of_writes_and_shrink_after_it() {
+        let memory = Memory::new(1024 * MIB, 0);
+        (0..320).for_each(|_| memory.add_written(MIB));
+        assert_eq!(memory.write_buffers.get_buffer_size(), 40 * MIB);
+        memory.end_interval(0);
+        assert_eq!(memory.write_buffers.get_buffer_size(), 40 * MIB);
+        memory.end_interval(0);
+        assert_eq!(memory.write_buffers.get_buffer_size(), 32 * MIB / 3);
     }
 }

@@ -11,7 +11,8 @@ const MIB: usize = 1 << 20;
 /// Options of the store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Options {
-    /// Limit of the memory in bytes, at least 16 MiB. The store takes 32 MiB and an eighth of the size of its files. A
+    /// Limit of the memory in bytes, at least 16 MiB. The store takes 32 MiB and an eighth of the size of its files, or
+    /// more during fast writes. A
     /// third of that, at most 96 MiB, is for unflushed writes (half as much again while a flush is slow). This also
     /// limits how much log a restart replays. The rest caches blocks, indexes and filters.
     pub memory_bytes: usize,
@@ -189,6 +190,10 @@ impl Settings {
             // These are read in sequence, or by keys that are known to exist, so a filter would only cost.
             ColumnFamily::Log | ColumnFamily::Versions => b.set_block_size(8 * KIB),
             _ => {}
+        }
+        if family == ColumnFamily::Log {
+            // A lookup steps through the rows after a restart point, and each is a cache miss. The default is 16.
+            b.set_block_restart_interval(4);
         }
         b
     }

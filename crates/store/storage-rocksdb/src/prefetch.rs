@@ -1,7 +1,7 @@
 //! Reads many keys at the same time, if their blocks have to come from the disk.
 //!
 //! RocksDB reads one block after the other, but a disk serves many reads at once. Blocks in the page cache are cheaper to
-//! read without other threads, so the kernel's count of a thread's disk reads decides.
+//! read without other threads, unless there are many, so the kernel's count of a thread's disk reads decides.
 
 use crate::db::OwnedSnapshot;
 use bytes::Bytes;
@@ -9,13 +9,15 @@ use parking_lot::{Condvar, Mutex};
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Arc, Once};
+use std::sync::{Arc, LazyLock, Once};
 use storage::{ColumnFamily, Error, Result, ValueVisitor};
 
 /// Threads of the process, which mostly wait.
-const THREADS: usize = 16;
+pub const THREADS: usize = 16;
 /// Fewer keys are not worth waking them.
 pub const KEYS_MIN: usize = 4;
+/// The same for the share of one thread, if the blocks are in memory.
+const PART_KEYS_MIN: usize = 32;
 /// Checks after the last disk read for which a thread still expects more.
 const CHECKS_AFTER_READ: u32 = 4;
 
@@ -56,11 +58,19 @@ pub fn waits_for_disk() -> bool {
     left > 0
 }
 
-/// Passes the value of each key to `visit`, with the position of the key.
+/// Returns how many threads should share the lookups of this many keys that are in memory.
+pub fn parts_in_memory(keys: usize) -> usize {
+    static CORES: LazyLock<usize> =
+        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    (keys / PART_KEYS_MIN).min(*CORES).min(THREADS)
+}
+
+/// Passes the value of each key to `visit`, with the position of the key. Uses up to `parts` threads.
 pub fn read(
     snapshot: &Arc<OwnedSnapshot>,
     family: ColumnFamily,
     keys: &[&[u8]],
+    parts: usize,
     visit: &mut ValueVisitor<'_>,
 ) {
     static START: Once = Once::new();
@@ -73,7 +83,7 @@ pub fn read(
         }
     });
     let (done, results) = sync_channel(THREADS);
-    let part_len = keys.len().div_ceil(THREADS).max(1);
+    let part_len = keys.len().div_ceil(parts).max(1);
     for (number, part) in keys.chunks(part_len).enumerate() {
         let lookup = Lookup {
             snapshot: snapshot.clone(),
@@ -83,7 +93,10 @@ pub fn read(
             done: done.clone(),
         };
         QUEUE.lock().push_back(lookup);
-        QUEUED.notify_one();
+        // The caller takes a part itself.
+        if number > 0 {
+            QUEUED.notify_one();
+        }
     }
     drop(done);
     let take = || QUEUE.lock().pop_front();
@@ -119,11 +132,16 @@ fn serve() {
 impl Lookup {
     fn run(self) {
         let (db, options) = (self.snapshot.db(), self.snapshot.read());
-        let values = self
-            .keys
-            .iter()
-            .map(|key| db.get(self.family, key, options))
-            .collect();
+        let values = if self.keys.len() < PART_KEYS_MIN {
+            let keys = self.keys.iter();
+            keys.map(|key| db.get(self.family, key, options)).collect()
+        } else {
+            let mut values = Vec::with_capacity(self.keys.len());
+            db.get_many(self.family, &self.keys, options, &mut |_, value| {
+                values.push(value.map(|value| value.map(Bytes::copy_from_slice)));
+            });
+            values
+        };
         // The store must be closed when its last user drops it.
         drop(self.snapshot);
         let _ = self.done.send(Found {
