@@ -222,6 +222,7 @@ wal-dir: ""
 # The member releases old Raft log entries each time this many entries have been applied.
 snapshot-count: 10000
 # Log entries to keep for slow members. A member that is further behind gets a snapshot.
+# They take at most 32 MiB, or 2 MiB in a cluster of one member.
 snapshot-catchup-entries: 5000
 
 # --- Continuous backup ------------------------------------------------------------------------------------------------

@@ -20,14 +20,18 @@ use crate::{
 /// Limits of one group, which the state machine writes as one batch.
 const GROUP_ENTRIES_MAX: usize = 4096;
 const GROUP_BYTES_MAX: usize = 8 << 20;
+/// More entries than this are applied in up to [`GROUPS_PER_TURN`] groups. The clients of the first group then send their
+/// next requests while the others are applied. With one group, all threads would take turns instead of working together.
+const SPLIT_ENTRIES: usize = 128;
+const GROUPS_PER_TURN: usize = 4;
 
 /// Applied entries, or their size, between two checks of what the state machine has made durable.
 const DURABLE_SAMPLE_INTERVAL: u64 = 500;
-const DURABLE_SAMPLE_BYTES: u64 = 4 << 20;
+const DURABLE_SAMPLE_BYTES: u64 = 1 << 20;
 
-/// Size of the durable entries above which the log is released before `snapshot_count` is reached. With large entries,
-/// the log would otherwise release more segments at once than it can keep for reuse.
-const RELEASE_BYTES: u64 = 32 << 20;
+/// Size of the durable entries above which the log is released before `snapshot_count` is reached: about one short
+/// segment. The sooner the log can reuse its files, the fewer new ones it fills with zeros.
+const RELEASE_BYTES: u64 = 4 << 20;
 
 /// Size of the log that a restart would replay, above which the state machine is asked to flush. Bounds the restart
 /// time and the log's disk space. Large enough to be reached rarely if the store flushes by itself.
@@ -166,7 +170,9 @@ impl Applier {
 
     /// Applies entries in groups.
     fn apply(&mut self, entries: Vec<Entry>) -> Result<(), Fault> {
-        let mut group = Vec::with_capacity(entries.len().min(GROUP_ENTRIES_MAX));
+        let share = entries.len().div_ceil(GROUPS_PER_TURN);
+        let entries_max = share.max(SPLIT_ENTRIES).min(self.group_entries_max);
+        let mut group = Vec::with_capacity(entries.len().min(entries_max));
         let mut bytes = 0;
         for entry in entries {
             // The core never returns an entry twice. Applying one again would corrupt the state, so check.
@@ -180,7 +186,7 @@ impl Applier {
             self.applied_bytes += entry.data.len() as u64;
             let (committed, change) = self.decode_entry(entry);
             group.push(committed);
-            if change.is_some() || group.len() >= self.group_entries_max || bytes >= GROUP_BYTES_MAX {
+            if change.is_some() || group.len() >= entries_max || bytes >= GROUP_BYTES_MAX {
                 self.apply_group(std::mem::take(&mut group), change)?;
                 bytes = 0;
             }

@@ -27,7 +27,8 @@ pub struct Options {
     /// Applied entries kept for slow followers (etcd's `--snapshot-catchup-entries`). A follower that is further behind
     /// gets a snapshot.
     pub log_retain_entries: u64,
-    /// Maximum size in bytes of the applied entries kept. Takes precedence over `log_retain_entries`.
+    /// Maximum size in bytes of the applied entries kept. Takes precedence over `log_retain_entries`. The only member of a
+    /// cluster keeps at most 2 MiB.
     pub log_retain_bytes: u64,
     /// Maximum number of queued proposals; more are rejected.
     pub proposals_waiting_max: usize,

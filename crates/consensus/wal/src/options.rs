@@ -5,7 +5,7 @@ use crate::segment_header::PAGE;
 /// Options of a log.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Size of a full segment in bytes, from 4 KiB to 2 GiB. The first segments of a log are smaller.
+    /// Size of a full segment in bytes, from 4 KiB to 2 GiB. A short log has smaller ones.
     pub segment_bytes: u64,
     /// Preallocate and recycle segments in a background thread. Otherwise this happens within the calls, in an order
     /// that tests can rely on.

@@ -12,8 +12,6 @@ use std::time::Duration;
 /// Maximum size of the pool, in full segments. One is enough while another is in use. But a store with much memory releases
 /// several segments with each flush, and needs as many until the next one.
 const POOL_SEGMENTS_MAX: u64 = 8;
-/// Short segments are recycled if at least this many segments are released together.
-const BURST_SEGMENTS: usize = 3;
 /// Bytes to preallocate per step. Each step is synced. The log's own syncs on the same disk therefore wait at most for
 /// one step, which takes about as long as one of them.
 const FILL_STEP_BYTES: u64 = 256 << 10;
@@ -264,13 +262,7 @@ impl Shared {
         let mut recycled_files = Vec::new();
         let pooled: u64 = self.work.lock().ready.iter().map(|file| file.bytes).sum();
         let mut room = (POOL_SEGMENTS_MAX * self.full_bytes).saturating_sub(pooled);
-        // A log that outruns the preallocation gets only short segments, and releases many at once. Unless they are reused,
-        // it writes every byte twice. A slower log has time to replace them with full ones.
-        let shortest = if segments.len() >= BURST_SEGMENTS {
-            SHORT_BYTES.min(self.full_bytes)
-        } else {
-            self.full_bytes
-        };
+        let shortest = SHORT_BYTES.min(self.full_bytes);
         for segment in segments {
             let bytes = segment
                 .file

@@ -19,6 +19,10 @@ use std::sync::Arc;
 /// Upper bound for the size of the frame around an entry.
 const FRAME_BYTES_MAX: u64 = 96;
 
+/// A log of fewer segments gets short ones, so that it fills little space with zeros before it reuses its files. From then
+/// on, each new segment is twice as long as the previous one, up to the full size.
+const SHORT_SEGMENTS: usize = 8;
+
 /// A log that is open for writing. On disk, its directory is locked against other processes until it is dropped.
 ///
 /// A group commit is one [`Wal::append`] and one [`Wal::sync`]. After any error except [`Error::OutOfOrder`], it is
@@ -103,7 +107,6 @@ impl Wal {
         remove(&*dir, names.iter().filter(|name| is_spare(name)))?;
         let segment_bytes = options.segment_bytes();
         let segment_pool = SegmentPool::start(dir.clone(), segment_bytes, options.background)?;
-        // Each segment is twice as long as the previous one, up to the full size, so a small log uses little space.
         let preallocated = segment_pool.take(SHORT_BYTES.min(segment_bytes))?;
         let header = SegmentHeader {
             sequence: 0,
@@ -462,7 +465,11 @@ impl Wal {
     }
 
     fn next_bytes(&self) -> u64 {
-        (self.tail_bytes * 2).min(self.segment_bytes)
+        let bytes = match self.index.read().segments() < SHORT_SEGMENTS {
+            true => SHORT_BYTES,
+            false => self.tail_bytes * 2,
+        };
+        bytes.min(self.segment_bytes)
     }
 
     /// Syncs the tail and continues in a new segment, if possible with space for `bytes`.

@@ -233,6 +233,16 @@ mod tests {
 
     /// Returns a single voter that is sending a snapshot of `bytes` to the learner 2.
     fn leader(bytes: u64) -> RaftCore {
+        let mut core = voter(vec![2], 0);
+        core.set_checkpoint_bytes(bytes);
+        write(&mut core, &Bytes::from_static(b"a"));
+        let index = core.committed();
+        core.raw.raft.mut_prs().get_mut(2).unwrap().become_snapshot(index);
+        core
+    }
+
+    /// Returns a single voter that retains up to this many entries, and bytes.
+    fn voter(learners: Vec<u64>, retained: u64) -> RaftCore {
         let options = CoreOptions {
             id: 1,
             election_ticks: 10,
@@ -240,14 +250,14 @@ mod tests {
             advance_initial_election: true,
             read_retry_ticks: 5,
             request_ticks: 70,
-            log_retain_entries: 0,
-            log_retain_bytes: 0,
+            log_retain_entries: retained,
+            log_retain_bytes: retained,
             seed: 1,
         };
         let (entries, hard_state) = bootstrap_entries(&[(1, Bytes::new())]);
         let configuration = Configuration {
             voters: vec![1],
-            learners: vec![2],
+            learners,
             ..Configuration::default()
         };
         let applied = AppliedPosition {
@@ -263,10 +273,6 @@ mod tests {
         };
         let mut core = RaftCore::new(options, recovered).unwrap();
         core.keep_backlog_on_disk();
-        core.set_checkpoint_bytes(bytes);
-        write(&mut core, &Bytes::from_static(b"a"));
-        let index = core.committed();
-        core.raw.raft.mut_prs().get_mut(2).unwrap().become_snapshot(index);
         core
     }
 
@@ -279,6 +285,17 @@ mod tests {
         }
         let (index, changes) = (core.committed(), Vec::new());
         core.handle(Event::Applied { index, changes }).unwrap();
+    }
+
+    #[test]
+    fn only_a_member_with_followers_retains_many_bytes() {
+        let data = Bytes::from(vec![0; 1 << 20]);
+        for (learners, kept) in [(vec![], 1..=2), (vec![2], 9..=10)] {
+            let mut core = voter(learners, 10 << 20);
+            (0..20).for_each(|_| write(&mut core, &data));
+            let entries = core.committed() - core.log().backlog().base();
+            assert!(kept.contains(&entries), "{entries}");
+        }
     }
 
     #[test]

@@ -10,6 +10,10 @@ use crate::AppliedPosition;
 /// configured bytes in memory.
 const CATCH_UP_RETAIN_FACTOR: u64 = 4;
 
+/// The only member of a cluster has no follower that could lag. This much lets the first one join a new cluster without a
+/// snapshot.
+const ALONE_RETAIN_BYTES: u64 = 2 << 20;
+
 /// Ticks for which a checkpoint is kept for further followers after no follower is being sent one.
 const SNAPSHOT_TICKS_MAX: u64 = 100;
 
@@ -33,7 +37,11 @@ impl RaftCore {
 
     /// Returns the index after which applied entries are kept for followers that lag.
     fn retained_after(&self, applied: u64) -> u64 {
-        let by_size = self.log().retained_from(applied, self.options.log_retain_bytes);
+        let bytes = match self.raw.raft.prs().iter().len() {
+            1 => self.options.log_retain_bytes.min(ALONE_RETAIN_BYTES),
+            _ => self.options.log_retain_bytes,
+        };
+        let by_size = self.log().retained_from(applied, bytes);
         applied
             .saturating_sub(self.options.log_retain_entries)
             .max(by_size)

@@ -227,13 +227,13 @@ fn short_segments_of_a_burst_are_reused() {
             .filter(|name| name.starts_with("spare-"))
             .count()
     };
-    // Segments of 4, 8 and 16 MB, and the beginning of the next.
+    // Eight short segments with three entries each, and a longer one with room for one more.
     (1..=30).for_each(|index| commit(&mut wal, &[large(index)], b"").expect("commit"));
     wal.save_snapshot_marker(marker(30, 1)).expect("marker");
     wal.release(30).expect("release");
-    assert_eq!(spares(), 3);
+    assert_eq!(spares(), 8);
     (31..=45).for_each(|index| commit(&mut wal, &[large(index)], b"").expect("commit"));
-    assert_eq!(spares(), 1);
+    assert_eq!(spares(), 3);
     drop(wal);
     assert!(recover(&dir).entries.into_iter().eq((31..=45).map(large)));
 }
@@ -252,6 +252,34 @@ fn only_eight_released_files_are_kept() {
     let names = dir.list().expect("list");
     let (spares, segments): (Vec<_>, Vec<_>) = names.iter().partition(|name| name.starts_with("spare-"));
     assert_eq!((spares.len(), segments.len()), (8, 1), "{names:?}");
+}
+
+/// Catches a short log that fills large files with zeros, or keeps creating new ones.
+#[test]
+fn segments_grow_only_in_a_long_log() {
+    for (kept_entries, largest_file, created_max) in [(10, 4_000_000, 3), (200, 16_000_000, 14)] {
+        let dir = MemoryDir::new();
+        let options = Options {
+            background: false,
+            ..Options::default()
+        };
+        let mut wal = Wal::create_in(Arc::new(dir.clone()), METADATA, options).expect("create");
+        for index in 1..=400 {
+            commit(&mut wal, &[entry(index, 1, &[7; 300_000])], b"").expect("commit");
+            if index > kept_entries && index % 10 == 0 {
+                wal.save_snapshot_marker(marker(index - kept_entries, 1))
+                    .expect("marker");
+                wal.release(index).expect("release");
+            }
+        }
+        let size = |name: &String| dir.open(name).and_then(|file| file.size()).expect("size");
+        assert_eq!(
+            dir.list().expect("list").iter().map(size).max(),
+            Some(largest_file)
+        );
+        let stats = wal.stats();
+        assert!(1 + stats.rotations - stats.recycled <= created_max, "{stats:?}");
+    }
 }
 
 #[test]
