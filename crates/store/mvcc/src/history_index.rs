@@ -1,4 +1,4 @@
-//! What reads at old revisions need to know about the history, in memory.
+//! An index of the history in memory, for reads at old revisions.
 //!
 //! It has the link of each change to the version that it replaced, so that following a chain reads no log record. All of
 //! this is in `log` too, so whatever is missing here costs only time. The writer adds its changes. Those from before the
@@ -20,7 +20,7 @@ const BLOCK_LINKS: usize = 4096;
 /// The index takes at most the memory of the row cache, divided by this.
 const ROW_CACHE_DIVISOR: usize = 8;
 
-/// Shared by all views of one backend. What it says about a revision never changes, so old views can use it too.
+/// Shared by all views of one backend. The links of a revision never change, so old views can use it too.
 pub(crate) struct HistoryIndex {
     state: RwLock<State>,
     /// The oldest revision at which a client has read.
