@@ -18,6 +18,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("api", &["model"]),
     // Constants in the product. Only the simulator changes them.
     ("seeded-bugs", &[]),
+    ("lineage", &["seeded-bugs"]),
     ("wal", &["failpoint", "seeded-bugs", "support"]),
     ("storage", &["support"]),
     ("storage-rocksdb", &["storage", "support"]),
