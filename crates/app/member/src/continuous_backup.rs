@@ -148,6 +148,11 @@ impl archive::Member for Member {
     fn applied(&self) -> u64 {
         self.0.applied().0
     }
+
+    fn members(&self) -> Option<Vec<u8>> {
+        let members = self.0.cluster().members().map(membership::Member::to_pb).collect();
+        Some(peer::members_to_json(members))
+    }
 }
 
 fn snapshot(source: SnapshotSource) -> Snapshot {

@@ -2,11 +2,12 @@
 
 use crate::claim::Claim;
 use crate::destination::Created;
+use crate::download::collect;
 use crate::inventory::Verdict;
 use crate::item::{Item, Kind};
 use crate::machine::{Lane, Operation, Outcome};
 use crate::metrics::Metrics;
-use crate::snapshot_parts::read_snapshot;
+use crate::snapshot_parts::{read_snapshot, read_snapshot_inline};
 use crate::{Destination, DestinationOpener, Error, Key, Member, Object, Opener, Result, Sealer, Snapshot};
 use bytes::{Buf, Bytes};
 use futures::TryStreamExt;
@@ -16,8 +17,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::sync::{mpsc, oneshot};
 
+/// The way to the destination.
+pub(crate) enum Access {
+    /// Work that can block runs on other threads.
+    Threads(DestinationOpener),
+    /// All work runs in the task of the uploader.
+    Inline(Destination),
+}
+
 pub(crate) struct Executor {
-    open: DestinationOpener,
+    access: Access,
     member: Arc<dyn Member>,
     key: Option<Key>,
     metrics: Metrics,
@@ -51,14 +60,9 @@ impl Progress {
 }
 
 impl Executor {
-    pub fn new(
-        open: DestinationOpener,
-        member: Arc<dyn Member>,
-        key: Option<Key>,
-        metrics: Metrics,
-    ) -> Executor {
+    pub fn new(access: Access, member: Arc<dyn Member>, key: Option<Key>, metrics: Metrics) -> Executor {
         Executor {
-            open,
+            access,
             member,
             key,
             metrics,
@@ -122,7 +126,10 @@ impl Executor {
                 let snapshot = snapshot.ok_or_else(|| io::Error::other("no snapshot was taken"))?;
                 destination.prepare(timeline).await?;
                 let object = Object::Snapshot(timeline, name);
-                let read = || read_snapshot(snapshot, object.path(), self.key.clone());
+                let read = || match self.access {
+                    Access::Threads(_) => read_snapshot(snapshot, object.path(), self.key.clone()),
+                    Access::Inline(_) => read_snapshot_inline(snapshot, &object.path(), self.key.as_ref()),
+                };
                 let bytes = destination.upload(&object, read, progress).await?;
                 self.metrics.snapshot_bytes.inc_by(bytes);
                 self.metrics.snapshot_time.set((name.time_ms / 1000) as i64);
@@ -145,7 +152,10 @@ impl Executor {
         if let Some(destination) = self.destination.lock().clone() {
             return Ok(destination);
         }
-        let open = self.open.clone();
+        let open = match &self.access {
+            Access::Threads(open) => open.clone(),
+            Access::Inline(destination) => return Ok(destination.clone()),
+        };
         let opened = tokio::task::spawn_blocking(move || open()).await;
         let destination = opened.map_err(io::Error::from)??;
         *self.destination.lock() = Some(destination.clone());
@@ -197,11 +207,13 @@ impl Executor {
             _ => return Ok(Verdict::Unreadable),
         };
         let (_, mut content) = destination.stream(&object).await?;
-        let ((parts, received), (result, checked)) = (mpsc::channel(1), oneshot::channel());
         let keys: Vec<Key> = self.key.iter().cloned().collect();
+        if matches!(self.access, Access::Inline(_)) {
+            return Ok(judge(&collect(content).await?[..], &object.path(), &keys));
+        }
+        let ((parts, received), (result, checked)) = (mpsc::channel(1), oneshot::channel());
         let check = move || {
-            let opener = Opener::new(PartReader(received, Bytes::new()), &object.path(), &keys);
-            drop(result.send(opener.and_then(|mut opener| io::copy(&mut opener, &mut io::sink()))));
+            let _ = result.send(judge(PartReader(received, Bytes::new()), &object.path(), &keys));
         };
         std::thread::Builder::new()
             .name("backup".to_owned())
@@ -212,17 +224,19 @@ impl Executor {
             }
         }
         drop(parts);
-        Ok(match progress.locally(checked).await.map_err(io::Error::other)? {
-            Ok(_) => Verdict::Intact,
-            Err(error)
-                if ["it is encrypted", "it has format"]
-                    .iter()
-                    .any(|text| error.to_string().starts_with(text)) =>
-            {
-                Verdict::Unreadable
-            }
-            Err(_) => Verdict::Damaged,
-        })
+        Ok(progress.locally(checked).await.map_err(io::Error::other)?)
+    }
+}
+
+/// Reads a sealed object to its end.
+fn judge(sealed: impl Read, path: &str, keys: &[Key]) -> Verdict {
+    let read = Opener::new(sealed, path, keys).and_then(|mut opener| io::copy(&mut opener, &mut io::sink()));
+    match read.map_err(|error| error.to_string()) {
+        Ok(_) => Verdict::Intact,
+        Err(text) if text.starts_with("it is encrypted") || text.starts_with("it has format") => {
+            Verdict::Unreadable
+        }
+        Err(_) => Verdict::Damaged,
     }
 }
 

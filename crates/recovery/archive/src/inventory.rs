@@ -2,7 +2,7 @@
 
 use crate::bugs::UploadBug;
 use crate::clock::SKEW_MAX_MS;
-use crate::item::{Item, Kind, Listed};
+use crate::item::{Item, Kind, Listed, MembersName};
 use crate::{RestorableRange, SegmentName, SnapshotName, Timeline, TimelineObjects};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,6 +41,8 @@ pub(crate) struct Contents {
     /// Newest unbroken range.
     pub range: Option<RestorableRange>,
     pub foundings: Vec<u128>,
+    /// Newest list of the members.
+    pub members: Option<MembersName>,
     /// Highest index of a claim; 0 if there is none.
     pub claimed: u64,
     /// Newest base snapshot, even a damaged one.
@@ -138,6 +140,7 @@ impl Inventory {
             match item.kind {
                 Kind::Claim(index) => contents.claimed = index,
                 Kind::Founding(id) => contents.foundings.push(id),
+                Kind::Members(name) => contents.members = Some(name),
                 Kind::Segment(name) => {
                     if name.last > contents.last() {
                         contents.tail = Some(name);

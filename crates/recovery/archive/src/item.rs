@@ -1,8 +1,9 @@
-//! All that an uploader stores: the objects of a restore, and three kinds that only members read.
+//! All that an uploader stores: the objects of a restore, and those that describe a timeline.
 //!
 //! ```text
 //! TIMELINE/claim/INDEX           see `claim`
 //! TIMELINE/founding/ID           names the founding that the timeline belongs to
+//! TIMELINE/members/NAME          the members of the cluster
 //! TIMELINE/request/SNAPSHOT      asks for a base snapshot after this one
 //! ```
 
@@ -21,8 +22,20 @@ pub(crate) enum Kind {
     Claim(u64),
     Founding(u128),
     Segment(SegmentName),
+    Members(MembersName),
     Request(SnapshotName),
     Snapshot(SnapshotName),
+}
+
+/// Name of a list of the members. The greatest one is valid.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct MembersName {
+    /// Applied index of the uploader.
+    pub index: u64,
+    /// Orders the lists of one index.
+    pub serial: u32,
+    /// Checksum of the key's ID and the content.
+    pub sum: u32,
 }
 
 /// A row of a listing.
@@ -57,6 +70,9 @@ impl Item {
             Kind::Claim(index) => format!("{timeline}/claim/{index:016x}"),
             Kind::Founding(id) => format!("{timeline}/founding/{id:032x}"),
             Kind::Segment(name) => Object::Segment(timeline, name).path(),
+            Kind::Members(MembersName { index, serial, sum }) => {
+                format!("{timeline}/members/{index:016x}-{serial:08x}-{sum:08x}")
+            }
             Kind::Request(name) => format!("{timeline}/request/{name}"),
             Kind::Snapshot(name) => Object::Snapshot(timeline, name).path(),
         }
@@ -71,11 +87,21 @@ impl Item {
         let kind = match rest.split_once('/')? {
             ("claim", index) => Kind::Claim(u64::from_str_radix(index, 16).ok()?),
             ("founding", id) => Kind::Founding(u128::from_str_radix(id, 16).ok()?),
+            ("members", name) => {
+                let [index, serial, sum] = hex_fields(name)?;
+                let (serial, sum) = (serial as u32, sum as u32);
+                Kind::Members(MembersName { index, serial, sum })
+            }
             ("request", name) => Kind::Request(name.parse().ok()?),
             _ => return None,
         };
         Some(kind.of(timeline.parse().ok()?)).filter(|item| item.path() == path)
     }
+}
+
+fn hex_fields<const N: usize>(name: &str) -> Option<[u64; N]> {
+    let fields = name.split('-').map(|field| u64::from_str_radix(field, 16).ok());
+    fields.collect::<Option<Vec<u64>>>()?.try_into().ok()
 }
 
 #[cfg(test)]
@@ -88,6 +114,7 @@ mod tests {
             "claim/000000000000001f",
             "founding/000000000000000000000000000000ab",
             "log/00000000000000ff-000000000000022b-12-1797611000123-00000abc-8e9e",
+            "members/00000000000000ff-00000002-00000abc",
             "request/00000000000000ff-12-1797611000123-8e9e",
             "snapshot/00000000000000ff-12-1797611000123-8e9e",
         ]

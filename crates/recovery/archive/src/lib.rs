@@ -42,6 +42,7 @@ mod error;
 mod executor;
 #[cfg(feature = "cloud")]
 mod https;
+mod memory;
 mod metrics;
 mod pieces;
 mod reload;
@@ -60,6 +61,8 @@ pub use error::{Error, Result};
 pub use expiry::{Expiry, SnapshotEvidence, expired_objects};
 pub use key::Key;
 pub use log_buffer::{LogBuffer, Segment};
+#[doc(hidden)]
+pub use memory::MemoryDestination;
 pub use names::{SegmentName, SnapshotName, Timeline};
 pub use point::{Point, format_time};
 pub use reader::Reader;

@@ -1,6 +1,7 @@
 //! Reads objects for a restore. Blocks, because restores run in tools without a runtime.
 
 use crate::download::{PARALLEL_REQUESTS, Task};
+use crate::item::{Item, Kind};
 use crate::snapshot::read_hash;
 use crate::{
     Catalog, Destination, Entry, Error, Key, KvHash, Object, Opener, Result, SegmentName, SnapshotName,
@@ -64,6 +65,26 @@ impl Reader {
     /// Returns the paths and sizes of all objects.
     pub fn listing(&self) -> Result<Vec<(String, u64)>> {
         self.runtime.block_on(self.destination.list())
+    }
+
+    /// Returns the newest result of [`crate::Member::members`] in a timeline, or `None` if its uploaders stored none.
+    pub fn members(&self, timeline: Timeline) -> Result<Option<Vec<u8>>> {
+        let listing = self.listing()?;
+        let items = listing.iter().filter_map(|(path, _)| Item::parse(path));
+        let lists = items.filter(|item| item.timeline == timeline && matches!(item.kind, Kind::Members(_)));
+        let read = |item: Item| {
+            let sealed = self.runtime.block_on(self.destination.get_item(item))?;
+            self.unseal(&item.path(), &sealed)
+        };
+        lists.max().map(read).transpose()
+    }
+
+    fn unseal(&self, path: &str, sealed: &[u8]) -> Result<Vec<u8>> {
+        let mut bytes = Vec::with_capacity(sealed.len());
+        Opener::new(sealed, path, &self.keys)
+            .and_then(|mut opener| opener.read_to_end(&mut bytes))
+            .map_err(|error| Error::object(path, error))?;
+        Ok(bytes)
     }
 
     /// Returns whether the path of the destination exists. A path in a bucket without any objects does.
@@ -132,11 +153,7 @@ impl Reader {
             Err(error) if is_missing(&error) => return Ok(None),
             sealed => sealed?,
         };
-        let mut bytes = Vec::with_capacity(sealed.len());
-        Opener::new(&sealed[..], &path, &self.keys)
-            .and_then(|mut opener| opener.read_to_end(&mut bytes))
-            .map_err(|error| Error::object(&path, error))?;
-        let entries = decode_entries(&path, &bytes.into())?;
+        let entries = decode_entries(&path, &self.unseal(&path, &sealed)?.into())?;
         let range = (
             entries.first().map(|entry| entry.index),
             entries.last().map(|entry| entry.index),

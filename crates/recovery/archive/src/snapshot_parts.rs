@@ -22,7 +22,10 @@ pub(crate) fn read_snapshot(snapshot: Snapshot, path: String, key: Option<Key>) 
         // use this crate only to restore.
         #[cfg(target_os = "linux")]
         let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), BACKGROUND_PRIORITY);
-        let result = write_parts(snapshot, &path, key.as_ref(), &parts);
+        let result = write_parts(snapshot, &path, key.as_ref(), &mut |part| {
+            let sent = parts.blocking_send(Ok(part));
+            sent.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the upload was aborted"))
+        });
         let _ = parts.blocking_send(result.map(|()| Bytes::new()));
     };
     let thread = std::thread::Builder::new().name("backup".to_owned()).spawn(write);
@@ -33,15 +36,32 @@ pub(crate) fn read_snapshot(snapshot: Snapshot, path: String, key: Option<Key>) 
     receiver
 }
 
+/// Reads the whole snapshot in the calling thread.
+pub(crate) fn read_snapshot_inline(
+    snapshot: Snapshot,
+    path: &str,
+    key: Option<&Key>,
+) -> mpsc::Receiver<Part> {
+    let mut parts = Vec::new();
+    let result = write_parts(snapshot, path, key, &mut |part| {
+        parts.push(Ok(part));
+        Ok(())
+    });
+    parts.push(result.map(|()| Bytes::new()));
+    let (sender, receiver) = mpsc::channel(parts.len());
+    parts.into_iter().for_each(|part| drop(sender.try_send(part)));
+    receiver
+}
+
 fn write_parts(
     snapshot: Snapshot,
     path: &str,
     key: Option<&Key>,
-    parts: &mpsc::Sender<Part>,
+    send: &mut dyn FnMut(Bytes) -> io::Result<()>,
 ) -> io::Result<()> {
     let writer = PartWriter {
-        part: Vec::with_capacity(PART_BYTES),
-        parts,
+        part: Vec::new(),
+        send,
     };
     let mut sealer = Sealer::new(writer, path, key)?;
     write_hash(&mut sealer, (snapshot.hash)())?;
@@ -52,7 +72,7 @@ fn write_parts(
 /// Collects parts of equal size, as some kinds of storage require. Blocks while the destination is slow.
 struct PartWriter<'a> {
     part: Vec<u8>,
-    parts: &'a mpsc::Sender<Part>,
+    send: &'a mut dyn FnMut(Bytes) -> io::Result<()>,
 }
 
 impl PartWriter<'_> {
@@ -60,9 +80,7 @@ impl PartWriter<'_> {
         if self.part.is_empty() {
             return Ok(());
         }
-        let part = std::mem::replace(&mut self.part, Vec::with_capacity(PART_BYTES));
-        let sent = self.parts.blocking_send(Ok(part.into()));
-        sent.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the upload was aborted"))
+        (self.send)(std::mem::take(&mut self.part).into())
     }
 }
 

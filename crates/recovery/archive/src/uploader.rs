@@ -1,10 +1,10 @@
 //! Runs the state machine of the uploader with a real clock and a real destination.
 
-use crate::executor::Executor;
+use crate::executor::{Access, Executor};
 use crate::machine::{Action, Lane, Machine, Outcome, View};
 use crate::metrics::Metrics;
 use crate::state::State;
-use crate::{Destination, Key, RestorablePoint, Result, Role, Snapshot};
+use crate::{Destination, Key, MemoryDestination, RestorablePoint, Result, Role, Snapshot};
 use futures::future::BoxFuture;
 use prometheus::Registry;
 use std::sync::Arc;
@@ -52,6 +52,10 @@ pub trait Member: Send + Sync + 'static {
     /// Returns the index of the last applied entry, including an installed snapshot; 0 if it is unknown.
     fn applied(&self) -> u64 {
         0
+    }
+    /// Returns the current members of the cluster, in any encoding. [`crate::Reader::members`] returns these bytes.
+    fn members(&self) -> Option<Vec<u8>> {
+        None
     }
 }
 
@@ -116,7 +120,32 @@ impl Uploader {
         archive: Arc<Archive>,
         member: Arc<dyn Member>,
     ) -> Uploader {
-        let executor = Executor::new(open, member.clone(), options.key.clone(), archive.metrics.clone());
+        Uploader::with_access(options, Access::Threads(open), archive, member)
+    }
+
+    /// Creates an uploader whose [`Uploader::run`] is deterministic: it uses no thread, and only the clock of its runtime.
+    #[doc(hidden)]
+    pub fn in_memory(
+        options: Options,
+        destination: &MemoryDestination,
+        archive: Arc<Archive>,
+        member: Arc<dyn Member>,
+    ) -> Uploader {
+        Uploader::with_access(options, Access::Inline(destination.open()), archive, member)
+    }
+
+    fn with_access(
+        options: Options,
+        access: Access,
+        archive: Arc<Archive>,
+        member: Arc<dyn Member>,
+    ) -> Uploader {
+        let executor = Executor::new(
+            access,
+            member.clone(),
+            options.key.clone(),
+            archive.metrics.clone(),
+        );
         Uploader {
             tick: (options.interval / 4).clamp(TICK.0, TICK.1),
             machine: Machine::new(member.ids(), options, archive.state.clone()),
@@ -133,6 +162,7 @@ impl Uploader {
         loop {
             self.poll();
             tokio::select! {
+                biased;
                 () = &mut stop => break,
                 () = self.wait() => {}
             }
@@ -188,6 +218,7 @@ impl Uploader {
             applied: self.member.applied(),
             time_ms: self.member.time_ms(),
         };
+        self.machine.set_members(self.member.members().map(Into::into));
         let now = self.archive.started.elapsed();
         for lane in Lane::ALL
             .into_iter()

@@ -163,9 +163,12 @@ impl Machine {
                     index
                 }
                 Kind::Request(name) if Some(name) < found.newest => name.index,
-                Kind::Claim(_) | Kind::Request(_) if is_over => 0,
+                Kind::Members(name) if self.is_replaced(*item, found.members.map(Kind::Members)) => {
+                    name.index
+                }
+                Kind::Claim(_) | Kind::Members(_) | Kind::Request(_) if is_over => 0,
                 // The ID goes last, because it permits the other deletions.
-                Kind::Founding(_) if is_over && found.claimed == 0 => 0,
+                Kind::Founding(_) if is_over && found.claimed == 0 && found.members.is_none() => 0,
                 _ => continue,
             };
             doomed.push((index, *item));
@@ -178,6 +181,15 @@ impl Machine {
             .map(|(_, item)| item)
             .collect();
         (!items.is_empty()).then_some(Operation::Delete(items))
+    }
+
+    /// Returns whether listings have shown the newest object of the kind of `item` for long enough to delete `item`.
+    fn is_replaced(&self, item: Item, newest: Option<Kind>) -> bool {
+        let newest = newest
+            .map(|kind| kind.of(item.timeline))
+            .filter(|newest| *newest != item);
+        let known = newest.and_then(|newest| self.inventory.items.get(&newest));
+        known.is_some_and(|known| known.listed.is_some() && self.now >= known.seen + GRACE)
     }
 
     pub(super) fn verified(&mut self, item: Item, verdict: Verdict) {

@@ -55,6 +55,9 @@ impl Machine {
         if let Some(kind) = self.missing_founding() {
             return self.start(Lane::Log, Operation::Put(kind.of(position.timeline), Vec::new()));
         }
+        if let Some(operation) = self.store_members(position.timeline) {
+            return self.start(Lane::Log, operation);
+        }
         let is_due = self.now >= self.log.due || self.stopped.is_some() || self.snapshots.taken.is_some();
         if is_due
             && self.now < position.checked + POSITION_VALID * 3 / 4
@@ -198,7 +201,7 @@ impl Machine {
         self.position = Some(position);
     }
 
-    /// Records a stored segment, or the stored ID of the founding.
+    /// Records a stored object.
     pub(super) fn put(&mut self, lane: Lane, item: Item) {
         self.inventory.stored(self.now, item);
         if lane == Lane::Merge {

@@ -4,6 +4,7 @@
 mod cleanup;
 mod listing;
 mod log;
+mod members;
 mod operation;
 mod snapshots;
 mod takeover;
@@ -16,6 +17,7 @@ use crate::inventory::{Contents, Inventory};
 use crate::item::Kind;
 use crate::state::{Health, INCOMPLETE, RestorablePoint, State};
 use crate::{Options, Role, Timeline};
+use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +38,8 @@ pub(crate) struct Machine {
     /// Steady time of day at `now`.
     now_ms: u64,
     view: View,
+    /// The encoded members of the cluster.
+    members: Option<Bytes>,
     lanes: [LaneState; Lane::ALL.len()],
     actions: Vec<Action>,
     inventory: Inventory,
@@ -95,6 +99,7 @@ impl Machine {
                 applied: 0,
                 time_ms: 0,
             },
+            members: None,
             lanes: Default::default(),
             actions: Vec::new(),
             inventory: Inventory::default(),

@@ -142,7 +142,7 @@ impl World {
                 Outcome::Listed(self.store.list(then, |item| match item.kind {
                     _ if item.timeline != *timeline => false,
                     Kind::Segment(name) => name.first >= *index,
-                    kind => matches!(kind, Kind::Request(_) | Kind::Snapshot(_)),
+                    kind => matches!(kind, Kind::Members(_) | Kind::Request(_) | Kind::Snapshot(_)),
                 }))
             }
             Operation::TakeSnapshot => {

@@ -2,8 +2,8 @@
 
 use crate::faulty::{Fault, FaultyStore};
 use archive::{
-    Archive, Destination, Entry, Error, Key, KvHash, Member, Object, Options, Reader, Result, Role, Snapshot,
-    Target, Uploader,
+    Archive, Destination, Entry, Error, Key, KvHash, Member, MemoryDestination, Object, Options, Reader,
+    Result, Role, Snapshot, Target, Uploader,
 };
 use futures::future::BoxFuture;
 use object_store::path::Path;
@@ -54,6 +54,10 @@ impl Member for Candidate {
 
     fn time_ms(&self) -> u64 {
         1_000_000 + self.started.elapsed().as_millis() as u64
+    }
+
+    fn members(&self) -> Option<Vec<u8>> {
+        Some(vec![(self.applied.load(Ordering::Relaxed) / 10).min(3) as u8])
     }
 }
 
@@ -461,4 +465,54 @@ fn a_hung_mount_does_not_block_the_stop() {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(finished);
     drop(release);
+}
+
+/// Uploads 35 entries with an outage in between, on a paused runtime without other threads.
+fn simulate_in_memory(key: Option<Key>) -> MemoryDestination {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true);
+    let runtime = runtime.thread_name_fn(|| panic!("a thread is started"));
+    runtime.build().unwrap().block_on(async {
+        let member = Arc::new(Candidate {
+            id: 2,
+            started: Instant::now(),
+            applied: AtomicU64::new(0),
+            snapshot_bytes: 100,
+        });
+        let clock = member.clone();
+        let destination = MemoryDestination::new(move || clock.time_ms());
+        let archive = Arc::new(Archive::new(&prometheus::Registry::new()).unwrap());
+        let uploader = Uploader::in_memory(options(key), &destination, archive.clone(), member.clone());
+        let writes = async {
+            for index in 1..=35 {
+                destination.set_reachable(!(12..15).contains(&index));
+                member.applied.store(index, Ordering::Relaxed);
+                let entry = (index, 1, (index % 5 != 0).then_some(COMMAND));
+                archive.append([entry], index as i64, member.time_ms());
+                tokio::time::sleep(Duration::from_secs(20)).await;
+            }
+        };
+        uploader.run(writes).await;
+        destination
+    })
+}
+
+#[test]
+fn a_run_in_memory_is_deterministic_and_stores_the_newest_members() {
+    let key = Key::parse(&"7f".repeat(32));
+    let run = || {
+        Reader::new(
+            simulate_in_memory(key.clone()).open(),
+            key.iter().cloned().collect(),
+        )
+        .unwrap()
+    };
+    let (reader, again) = (run(), run());
+    let listing = reader.listing().unwrap();
+    assert_eq!(listing, again.listing().unwrap());
+    let timeline = *reader.catalog().unwrap().timelines.keys().next().unwrap();
+    assert_eq!(reader.members(timeline).unwrap(), Some(vec![3]));
+    let lists = listing.iter().filter(|(path, _)| path.contains("/members/"));
+    assert_eq!(lists.count(), 1, "earlier lists are deleted");
+    assert_eq!(restore(reader).unwrap(), (1, 35));
 }
