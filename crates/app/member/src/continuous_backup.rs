@@ -150,7 +150,12 @@ impl archive::Member for Member {
     }
 
     fn members(&self) -> Option<Vec<u8>> {
-        let members = self.0.cluster().members().map(membership::Member::to_pb).collect();
+        let members = self
+            .0
+            .cluster()
+            .members()
+            .map(membership::Member::to_pb)
+            .collect();
         Some(peer::members_to_json(members))
     }
 }

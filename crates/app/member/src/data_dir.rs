@@ -43,16 +43,6 @@ pub fn prepare(config: &Config) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Locks the data directory, and finds out whether it belongs to etcd.
-pub fn open(config: &Config, open_store: node::StoreOpener) -> anyhow::Result<::data_dir::DataDir> {
-    Ok(::data_dir::DataDir::open(::data_dir::Options {
-        data_dir: &config.data_dir,
-        wal_dir: config.wal_dir.as_deref(),
-        open_store,
-        disk: ::data_dir::Disk::default(),
-    })?)
-}
-
 fn check_writable(dir: &Path, flag: &str) -> anyhow::Result<()> {
     let dir_name = dir.display();
     match access(dir, Access::WRITE_OK | Access::EXEC_OK) {

@@ -1,7 +1,8 @@
 //! A member inside another program.
 
+use crate::host::Host;
 use crate::occupancy::Occupancy;
-use crate::run::{Host, run_hosted};
+use crate::run::run_hosted;
 use anyhow::{Context, anyhow, bail};
 use config::Config;
 use config::command_line::{CommandLineError, Request, parse};

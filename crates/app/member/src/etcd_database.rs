@@ -44,8 +44,10 @@ impl Databases for Converter {
         configuration: &[u8],
         v2_store: &[u8],
     ) -> io::Result<(u64, u64)> {
-        data_dir::import_received_snapshot(database, configuration, v2_store, || (self.open_store)(dir))
-            .map_err(io::Error::other)
+        startup::data_dir::import_received_snapshot(database, configuration, v2_store, || {
+            (self.open_store)(dir)
+        })
+        .map_err(io::Error::other)
     }
 
     fn export(&self) -> BoxFuture<'static, io::Result<Export>> {

@@ -10,19 +10,17 @@
 //!
 //! The features `rocksdb` and `fjall` add the engines that `--storage-backend` selects for [`Member::start`].
 
-mod auto_join;
-mod bootstrap;
 mod certificate_metrics;
 pub mod check;
 mod continuous_backup;
 mod data_dir;
 pub mod discover;
 mod embedded;
+mod environment;
 mod etcd_database;
 pub mod fd_budget;
-mod foundings;
 mod go_metrics;
-mod identity;
+mod host;
 pub mod listen;
 mod listeners;
 mod log_metrics;
@@ -36,8 +34,8 @@ mod peer_urls;
 mod port;
 mod repairs;
 mod replacement;
-mod restore_on_start;
 pub mod run;
+mod running;
 pub mod signal;
 mod store;
 pub mod system_memory;

@@ -22,8 +22,6 @@ pub struct Listeners {
     pub peers: Vec<BoxStream<'static, io::Result<IncomingConnection>>>,
     /// Client listeners.
     pub clients: Vec<Listener>,
-    /// Opens connections to peers.
-    pub connector: Arc<PeerConnector>,
 }
 
 impl Listeners {
@@ -69,10 +67,6 @@ impl Listeners {
             }
             _ => None,
         };
-        let connector = PeerConnector {
-            tls: tls::Client::new(peer_tls).context("peer TLS")?,
-            local: local_address(config),
-        };
         Ok(Listeners {
             peers: sockets
                 .into_iter()
@@ -94,9 +88,16 @@ impl Listeners {
                     }
                 })
                 .collect(),
-            connector: Arc::new(connector),
         })
     }
+}
+
+/// Returns the connector to peers. It needs no open port, because a member in repair has none.
+pub fn connector(config: &Config) -> anyhow::Result<Arc<dyn peer::Connector>> {
+    Ok(Arc::new(PeerConnector {
+        tls: tls::Client::new(peer_tls(config)?).context("peer TLS")?,
+        local: local_address(config),
+    }))
 }
 
 /// Checks the URLs without listening. With `is_local`, also checks that this machine has their addresses.

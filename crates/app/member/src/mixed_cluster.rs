@@ -2,11 +2,11 @@
 
 use anyhow::{Context, anyhow, bail};
 use config::Config;
-use data_dir::KnownMembers;
 use membership::Version;
 use node::{Bootstrap, Handle};
 use peer::{Connector, members_of, version_of};
 use rafthttp::{Peers, SUPPORTED_ETCD, is_supported};
+use startup::data_dir::KnownMembers;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;

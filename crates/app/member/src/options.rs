@@ -2,7 +2,7 @@
 
 use crate::etcd_database::backup_source;
 use crate::peer_bridge::PeerClient;
-use crate::{bootstrap, store, system_memory};
+use crate::{store, system_memory};
 use anyhow::Context;
 use config::address::texts;
 use config::command_line::ETCD_VERSION;
@@ -16,9 +16,32 @@ use std::time::Duration;
 /// Maximum time between flushes of the store. Bounds the part of the log that is replayed after a crash.
 const FLUSH_AGE: Duration = Duration::from_secs(60);
 
+pub fn start_settings(config: &Config) -> startup::Settings {
+    let mut settings = startup::Settings::default();
+    settings.name.clone_from(&config.name);
+    settings.peer_urls = texts(&config.advertise_peer);
+    settings.data_dir.clone_from(&config.data_dir);
+    settings.wal_dir.clone_from(&config.wal_dir);
+    if config.discovery == config::discover::Source::Flag {
+        settings.initial_cluster.clone_from(&config.initial_cluster);
+    }
+    settings.token.clone_from(&config.initial_cluster_token);
+    settings.is_existing = config.join;
+    settings.force_new_cluster = config.force_new_cluster;
+    settings.restore_on_start = config.restore_on_start && config.backup.is_some();
+    settings.target_voters = config.replacement.map(|policy| policy.target_voters);
+    settings.auto_repair = config.auto_repair;
+    settings.campaigns_early = config.election_tick_advance;
+    settings.has_random_ports = config
+        .listen_peer
+        .iter()
+        .all(|url| !url.is_unix() && url.port == 0);
+    settings
+}
+
 pub fn node_options(
     config: &Config,
-    bootstrapped: &bootstrap::BootstrapResult,
+    started: &startup::Started,
     peers: &Peers,
     open_store: node::StoreOpener,
     tokens: Arc<auth::Tokens>,
@@ -31,8 +54,8 @@ pub fn node_options(
         environment: Arc::new(node::SystemEnvironment),
         name: config.name.clone(),
         client_urls: texts(&config.advertise_client),
-        bootstrap: bootstrapped.bootstrap.clone(),
-        force_new_cluster: config.force_new_cluster,
+        bootstrap: node::Bootstrap::of(started),
+        force_new_cluster: started.is_forced,
         heartbeat: config.heartbeat,
         election_timeout: config.election_timeout,
         initial_election_tick_advance: config.election_tick_advance,
@@ -74,7 +97,7 @@ pub fn node_options(
         open_store,
         peers: Arc::new(PeerClient {
             peers: peers.clone(),
-            local_member: bootstrapped.member,
+            local_member: started.identity.member,
         }),
         transport: Arc::new(peers.clone()),
         archive: None,

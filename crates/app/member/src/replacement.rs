@@ -1,5 +1,5 @@
-//! Automatic member replacement: the requests of running members. `auto_join` has the start of a member
-//! with an empty data directory.
+//! Automatic member replacement: the requests of running members. The crate `startup` has the start of a
+//! member with an empty data directory.
 
 use config::Config;
 use model::MemberId;
@@ -119,13 +119,13 @@ pub async fn ask_leader<'a>(
 
 /// Pauses between attempts, and logs the reason whenever it changes.
 #[derive(Default)]
-pub struct Retry {
+struct Retry {
     reason: String,
 }
 
 impl Retry {
     /// Waits for about a second. The random part keeps two members from colliding at the leader again and again.
-    pub async fn wait(&mut self, reason: String) {
+    async fn wait(&mut self, reason: String) {
         if reason != self.reason {
             info!(reason, "member replacement: waiting");
             self.reason = reason;

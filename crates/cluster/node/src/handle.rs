@@ -6,6 +6,7 @@ mod leases;
 mod maintenance;
 mod members;
 mod replacement;
+mod replica;
 mod txn_limit;
 
 pub use keys::{KeyRead, NewestVersion};

@@ -12,7 +12,7 @@ use crate::Handle;
 use crate::shared::Shared;
 use metrics::IntegrityMetrics;
 use parking_lot::Mutex;
-use repair::{Damage, Part};
+use startup::repair::{Damage, Part};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};

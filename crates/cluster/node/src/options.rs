@@ -139,6 +139,24 @@ pub enum AutoCompaction {
 }
 
 impl Bootstrap {
+    /// Returns the bootstrap that a start has decided on.
+    pub fn of(started: &startup::Started) -> Bootstrap {
+        let (member, cluster) = (started.identity.member, started.identity.cluster);
+        let members = started.members.iter().map(membership::Member::to_pb).collect();
+        match started.is_joining {
+            true => Bootstrap::Join {
+                member,
+                cluster,
+                members,
+            },
+            false => Bootstrap::New {
+                member,
+                cluster,
+                members,
+            },
+        }
+    }
+
     /// Returns the id of this member.
     pub fn member(&self) -> MemberId {
         match self {

@@ -26,6 +26,8 @@ pub(crate) struct Shared {
     pub member: MemberId,
     pub cluster: ClusterId,
     pub founding: OnceLock<u128>,
+    /// Message about peers with another history.
+    pub history_problem: parking_lot::Mutex<Option<String>>,
     pub clock: Clock,
     pub state: Arc<AppliedState>,
     pub store: ActiveStore,
@@ -108,6 +110,7 @@ impl Shared {
             member,
             cluster,
             founding: OnceLock::new(),
+            history_problem: parking_lot::Mutex::default(),
             clock,
             state,
             hub,

@@ -1,32 +1,37 @@
-//! Keeps members of different foundings apart; see the crate `founding`.
+//! Keeps members with different histories apart; see the crate `startup`.
 //!
 //! ```text
-//! GET  /quorate/founding   the status of the member
-//! POST /quorate/founding   the same, after the member has handled the status of the sender
+//! GET  /quorate/founding   the profile of the member
+//! POST /quorate/founding   the same, after the member has handled the profile of the sender
 //! ```
 //!
-//! All other requests between members carry the sender's stage in a header. It is checked once for each request, and
-//! therefore not for each raft message.
+//! All other requests between members carry the sender's stage and the number of its process in headers. They are checked
+//! once for each request, and therefore not for each raft message.
 
-use crate::http::{TIMEOUT, call, json, text};
+use crate::http::{TIMEOUT, call, raw_json, text};
 use crate::identity::{CLUSTER, MEMBER};
 use crate::peers::Shared;
 use crate::{Connector, Error, Peers};
 use bytes::Bytes;
-use founding::{Stage, Status};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use model::{ClusterId, MemberId};
+use startup::founding::{Stage, Status};
+use startup::{Profile, Supervisor};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 pub(crate) const PATH: &str = "/quorate/founding";
 pub(crate) const STAGE: &str = "quorate-founding";
+pub(crate) const PROCESS: &str = "quorate-process";
+
+/// Error for a request whose sender has another history, or has not sent its profile yet.
+pub(crate) const NOT_ADMITTED: &str = "the member has not confirmed that the sender has the same history";
 
 /// Largest accepted status: one with the greatest number of directories.
-const STATUS_BYTES_MAX: usize = 256 << 10;
+const STATUS_BYTES_MAX: usize = 512 << 10;
 
 /// The founding of this member.
 #[tonic::async_trait]
@@ -39,6 +44,31 @@ pub trait Founding: Send + Sync + 'static {
 
     /// Handles the status of another member, if there is one. Returns the own status, unless it is not known yet.
     async fn exchange(&self, status: Option<Status>) -> Option<Status>;
+
+    /// Returns the supervisor that also compares the lineages of members. Without one, only their stages are compared.
+    fn supervisor(&self) -> Option<&Supervisor> {
+        None
+    }
+}
+
+#[tonic::async_trait]
+impl Founding for Supervisor {
+    fn stage(&self) -> &watch::Receiver<Stage> {
+        Supervisor::stage(self)
+    }
+
+    fn on_rejected_call(&self, member: MemberId) {
+        self.on_rejected_request(member);
+    }
+
+    async fn exchange(&self, status: Option<Status>) -> Option<Status> {
+        let own = Supervisor::exchange(self, status.map(Profile::of_status)).await?;
+        Some(own.status().clone())
+    }
+
+    fn supervisor(&self) -> Option<&Supervisor> {
+        Some(self)
+    }
 }
 
 /// Fetches the status of the member at a peer URL, and sends it `own`. Returns `None` if etcd or an earlier version
@@ -74,11 +104,24 @@ impl Shared {
         self.founding.get().map(|founding| *founding.stage().borrow())
     }
 
+    fn supervisor(&self) -> Option<&Supervisor> {
+        self.founding.get()?.supervisor()
+    }
+
+    /// Returns whether a member has turned out to have another history, perhaps after its connection was accepted.
+    pub(crate) fn is_foreign(&self, member: MemberId) -> bool {
+        self.supervisor()
+            .is_some_and(|supervisor| supervisor.denies(member))
+    }
+
     /// Adds the metadata that identifies this member, its founding and the recipient.
     pub(crate) fn add_sender_headers(&self, metadata: &mut MetadataMap, to: MemberId) {
         self.identity.add_sender_headers(metadata, to);
         if let Some(Ok(stage)) = self.stage().map(|it| MetadataValue::try_from(it.to_string())) {
             metadata.insert(STAGE, stage);
+        }
+        if let Some(supervisor) = self.supervisor() {
+            metadata.insert(PROCESS, supervisor.process().into());
         }
     }
 
@@ -105,7 +148,13 @@ impl Shared {
         let parse = |value: &http::HeaderValue| value.to_str().ok()?.parse().ok();
         let theirs = headers.get(STAGE).map(|value| parse(value).unwrap_or(Stage::New));
         if own.accepts(theirs) {
-            return Ok(());
+            let process = headers.get(PROCESS).and_then(|it| it.to_str().ok()?.parse().ok());
+            return match (founding.supervisor(), caller) {
+                (Some(supervisor), Some((_, member))) if !supervisor.admits(member, process) => {
+                    Err(NOT_ADMITTED)
+                }
+                _ => Ok(()),
+            };
         }
         if let Some((_, member)) = caller {
             founding.on_rejected_call(member);
@@ -138,13 +187,20 @@ pub(crate) async fn respond(request: Request<Incoming>, shared: &Shared) -> Resp
             .await
             .ok()
             .and_then(Result::ok);
-        theirs = body.and_then(|body| serde_json::from_slice(&body.to_bytes()).ok());
+        theirs = body.and_then(|body| Profile::from_json(&body.to_bytes()));
         if theirs.is_none() {
             return text(StatusCode::BAD_REQUEST, "invalid founding status\n");
         }
     }
-    match founding.exchange(theirs).await {
-        Some(own) => json(&own),
+    let own = match founding.supervisor() {
+        Some(supervisor) => supervisor.exchange(theirs).await,
+        None => founding
+            .exchange(theirs.map(|it| it.status().clone()))
+            .await
+            .map(Profile::of_status),
+    };
+    match own {
+        Some(own) => raw_json(own.to_json()),
         None => text(
             StatusCode::SERVICE_UNAVAILABLE,
             "the member is starting or stopping\n",

@@ -169,15 +169,17 @@ pub(crate) fn text(status: StatusCode, body: impl Into<Bytes>) -> Response<Full<
 
 pub(crate) fn json(value: &impl Serialize) -> Response<Full<Bytes>> {
     match serde_json::to_vec(value) {
-        Ok(body) => {
-            let mut response = Response::new(Full::from(body));
-            response
-                .headers_mut()
-                .insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-            response
-        }
+        Ok(body) => raw_json(body),
         Err(_) => text(StatusCode::INTERNAL_SERVER_ERROR, "Internal Server Error\n"),
     }
+}
+
+pub(crate) fn raw_json(body: Vec<u8>) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::from(body));
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    response
 }
 
 /// Sends a GET, or a POST if there is a body. Returns the cluster ID and the JSON of the response.
@@ -187,16 +189,17 @@ pub(crate) async fn call<T: DeserializeOwned>(
     path: &str,
     body: Option<Bytes>,
 ) -> Result<(Option<ClusterId>, T), Error> {
-    let response = tokio::time::timeout(TIMEOUT, exchange(connector, url, path, body)).await;
+    let response = tokio::time::timeout(TIMEOUT, exchange(connector, url, (path, &[]), body)).await;
     let (cluster, body) = response.map_err(|_| Error::TimedOut { peer: url.to_owned() })??;
     let value = serde_json::from_slice(&body).map_err(|error| unexpected(url, error.to_string()))?;
     Ok((cluster, value))
 }
 
-async fn exchange(
+/// Sends a request for a path with further headers, without a time limit.
+pub(crate) async fn exchange(
     connector: &dyn Connector,
     url: &str,
-    path: &str,
+    (path, headers): (&str, &[(&str, String)]),
     body: Option<Bytes>,
 ) -> Result<(Option<ClusterId>, Bytes), Error> {
     let unreachable = |reason: String| Error::Unreachable {
@@ -216,6 +219,9 @@ async fn exchange(
         Some(_) => Request::post(path).header(CONTENT_TYPE, "application/json"),
         None => Request::get(path),
     };
+    let request = headers
+        .iter()
+        .fold(request, |request, (name, value)| request.header(*name, value));
     let request = request.header(HOST, host).body(body.unwrap_or_default());
     let request = request.map_err(|error| unexpected(url, error.to_string()))?;
     let response = match http1::exchange(io, request, BODY_BYTES_MAX).await {

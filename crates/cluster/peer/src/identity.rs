@@ -10,10 +10,10 @@ pub(crate) const CLUSTER: &str = "quorate-cluster-id";
 pub(crate) const MEMBER: &str = "quorate-member-id";
 const TO: &str = "quorate-to";
 const VERSION: &str = "quorate-version";
-const URLS: &str = "quorate-peer-urls";
+pub(crate) const URLS: &str = "quorate-peer-urls";
 
 /// Peer URLs accepted from one member: more than any member has.
-const URLS_MAX: usize = 16;
+pub(crate) const URLS_MAX: usize = 16;
 
 /// Error for a request from a member of another cluster.
 pub(crate) const CLUSTER_MISMATCH: &str = "request cluster ID mismatch";

@@ -8,11 +8,12 @@
 
 use crate::foundings::caller_of;
 use crate::http::{TIMEOUT, call, json, text};
+use crate::identity::{URLS, URLS_MAX};
 use crate::{Connector, Error, IncomingConnection, Requests};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use http::{Request, Response, StatusCode};
+use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -20,14 +21,15 @@ use hyper_util::server::conn::auto::Builder;
 use model::ClusterId;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use startup::{Caller, Lobby};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 
 pub(crate) const JOIN_PATH: &str = "/members/join";
-const EMPTY_PATH: &str = "/members/empty";
-const HEARD_PATH: &str = "/members/heard";
+pub(crate) const EMPTY_PATH: &str = "/members/empty";
+pub(crate) const HEARD_PATH: &str = "/members/heard";
 
 /// Clusters that an empty process remembers: more than have ever used one address.
 const HEARD_MAX: usize = 64;
@@ -118,21 +120,61 @@ pub async fn serve_empty(
     nonce: u64,
     heard: &HeardClusters,
 ) {
+    let respond = |headers: &HeaderMap| {
+        if let Some((cluster, _)) = caller_of(headers) {
+            heard.add(cluster);
+        }
+        (Some(nonce), heard.0.lock().clone())
+    };
+    serve_without_member(incoming, || true, respond).await;
+}
+
+/// Serves the peer URLs of a process that is starting, until `incoming` ends or the future is dropped.
+pub async fn serve_lobby(incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>, lobby: &Lobby) {
+    let respond = |headers: &HeaderMap| {
+        if let Some((cluster, member)) = caller_of(headers) {
+            let urls = headers.get(URLS).or_else(|| headers.get("x-peerurls"));
+            let urls = urls
+                .and_then(|urls| urls.to_str().ok())
+                .unwrap_or_default()
+                .split(',');
+            lobby.on_call(Caller {
+                cluster: cluster.0,
+                member: member.0,
+                peer_urls: urls
+                    .filter(|url| !url.is_empty())
+                    .take(URLS_MAX)
+                    .map(str::to_owned)
+                    .collect(),
+            });
+        }
+        (lobby.nonce(), lobby.heard())
+    };
+    serve_without_member(incoming, || lobby.is_empty(), respond).await;
+}
+
+/// `respond` gets the headers of each request, and returns the nonce and the clusters that have called. Unless `is_open`,
+/// connections are closed at once: members that start together ask each other, and would wait for their timeouts.
+async fn serve_without_member(
+    incoming: &mut BoxStream<'static, io::Result<IncomingConnection>>,
+    is_open: impl Fn() -> bool + Sync,
+    respond: impl Fn(&HeaderMap) -> (Option<u64>, BTreeSet<u64>) + Sync,
+) {
+    let (is_open, respond) = (&is_open, &respond);
     let serve = |accepted: io::Result<IncomingConnection>| async move {
         let connection = match accepted {
-            Ok(connection) => connection,
+            Ok(connection) if is_open() => connection,
+            Ok(_) => return,
             Err(error) => return net::recover("peer", &error).await,
         };
-        let heard = heard.clone();
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-            if let Some((cluster, _)) = caller_of(request.headers()) {
-                heard.add(cluster);
-            }
-            std::future::ready(Ok::<_, Infallible>(match request.uri().path() {
-                EMPTY_PATH => json(&nonce),
-                HEARD_PATH => json(&*heard.0.lock()),
-                _ => text(StatusCode::SERVICE_UNAVAILABLE, "waiting to join a cluster\n"),
-            }))
+            std::future::ready(Ok::<_, Infallible>(
+                match (request.uri().path(), respond(request.headers())) {
+                    (EMPTY_PATH, (Some(nonce), _)) => json(&nonce),
+                    (HEARD_PATH, (_, heard)) => json(&heard),
+                    _ => text(StatusCode::SERVICE_UNAVAILABLE, "waiting to join a cluster\n"),
+                },
+            ))
         });
         let exchange = async {
             let io = TokioIo::new(connection.handshake.await.ok()?);

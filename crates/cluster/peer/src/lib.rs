@@ -24,6 +24,8 @@ mod etcd;
 mod foundings;
 mod http;
 mod join;
+mod probe;
+mod removed;
 mod serve;
 
 mod error;
@@ -39,11 +41,12 @@ pub use identity::Identity;
 pub use inbox::{Inbox, Requests, Versions};
 pub use join::{
     HeardClusters, JoinRequest, JoinResponse, clusters_heard_by, nonce_of, request_join, serve_empty,
-    serve_nonce,
+    serve_lobby, serve_nonce,
 };
 pub use net::{BoxIo, Connector, IncomingConnection, Io, Plain, accept_tcp, connect_tcp, unix_path};
 pub use outbox::Outbox;
 pub use peers::{Options, Peers};
+pub use probe::Prober;
 pub use serve::ConnectionHandle;
 pub use snapshot::fetch::{FetchError, StoreRequest, fetch_store};
 

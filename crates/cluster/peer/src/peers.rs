@@ -473,6 +473,9 @@ impl Shared {
         from: MemberId,
         batches: impl IntoIterator<Item = RaftBatch>,
     ) -> Result<(), Status> {
+        if self.is_foreign(from) {
+            return Err(Status::unavailable(crate::foundings::NOT_ADMITTED));
+        }
         let mut messages = Vec::new();
         for batch in batches {
             if batch.crc != checksum::of_batch(&batch) {

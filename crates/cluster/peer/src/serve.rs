@@ -2,9 +2,10 @@
 
 use crate::connection::{CONNECTION_WINDOW_BYTES, PROBE_INTERVAL, PROBE_TIMEOUT, STREAM_WINDOW_BYTES};
 use crate::etcd::is_etcd_path;
+use crate::identity::REMOVED;
 use crate::service::Service;
 use crate::snapshot::fetch;
-use crate::{BoxIo, IncomingConnection, Requests, direct, foundings, http, join, lease_handover};
+use crate::{BoxIo, IncomingConnection, Requests, direct, foundings, http, join, lease_handover, removed};
 use ::http::header::{CONTENT_TYPE, ORIGIN};
 use ::http::{Method, Request, Response, StatusCode, Version};
 use api::quorate::peer::lease_handover_server::LeaseHandoverServer;
@@ -157,6 +158,14 @@ struct Router {
 }
 
 impl Router {
+    fn is_from_removed(&self, request: &Request<Incoming>) -> bool {
+        removed::is_sender(
+            request.headers(),
+            &self.service.shared().identity,
+            &*self.requests,
+        )
+    }
+
     async fn route(mut self, request: Request<Incoming>) -> Response<Body> {
         let kind = request.headers().get(CONTENT_TYPE).map(|kind| kind.as_bytes());
         // Members use HTTP/2. A web page that rebinds its name to this member could send gRPC over HTTP/1.
@@ -165,7 +174,10 @@ impl Router {
         {
             // Not a rejection for good: the caller retries soon, and members that wait must hear from it.
             if let Err(reason) = self.service.shared().check_founding(request.headers()) {
-                return tonic::Status::unavailable(reason).into_http();
+                return match self.is_from_removed(&request) {
+                    true => tonic::Status::failed_precondition(REMOVED).into_http(),
+                    false => tonic::Status::unavailable(reason).into_http(),
+                };
             }
             let Ok(response) = match request.uri().path().starts_with(lease_handover::PATH) {
                 true => LeaseHandoverServer::new(self.service).call(request).await,
@@ -185,6 +197,10 @@ impl Router {
         let path = request.uri().path();
         if path == foundings::PATH {
             let response = foundings::respond(request, self.service.shared()).await;
+            return http::with_cluster_id(response, self.cluster).map(Body::new);
+        }
+        if is_etcd_path(path) && self.is_from_removed(&request) {
+            let response = removed::tell_etcd(path, &self.service.shared().identity);
             return http::with_cluster_id(response, self.cluster).map(Body::new);
         }
         if (path == direct::PATH || path == fetch::PATH || is_etcd_path(path))

@@ -3,12 +3,19 @@
 //! Each member restores the newest state into a staging directory, and then serves a digest of it at its peer URLs. A
 //! member starts only after all initial members have served the same digest. The ID of the new cluster is derived from
 //! the digest, so members with different data cannot exchange Raft messages, and neither can those of the lost cluster.
+//!
+//! `startup::start` decides when to restore, and calls [`backup_members`] and [`stage`]. The other items are released
+//! interfaces that a member no longer uses.
 
 mod decide;
+mod error;
+mod stage;
 mod start;
 
 pub use decide::{Decision, Peer, Proposal, decide};
-pub use start::{Error, Outcome, Settings, prepare, run};
+pub use error::Error;
+pub use stage::{backup_members, stage};
+pub use start::{Outcome, Settings, prepare, run};
 
 seeded_bugs::declare! {
     /// Bugs that the model in this crate's tests must find.

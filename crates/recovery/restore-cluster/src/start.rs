@@ -1,26 +1,22 @@
-//! Restores the backup, asks the other members, and carries out the decision.
+//! A restore on start for programs that do not use `startup::start`. It takes the initial members for the membership.
 
-use crate::{Decision, Peer, Proposal, decide};
-use archive::{Key, Location, Reader, Target};
-use data_dir::{Disk, NewMember, Staging, StoreOpener};
+use crate::stage::origin;
+use crate::{Decision, Error, Peer, Proposal, decide, stage};
+use archive::{Key, Location, Reader};
 use futures::future::join_all;
 use futures::stream::{BoxStream, StreamExt};
 use membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
 use peer::{Connector, IncomingConnection, members_of, nonce_of, serve_nonce};
-use restore::{Context, Event, Request};
-use std::fs::File;
+use startup::Restored;
+use startup::data_dir::{Disk, NewMember, Staging, StoreOpener};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use thiserror::Error;
 use tokio::time::{sleep, timeout};
-use tracing::{info, warn};
+use tracing::info;
 
-/// Revisions that the restored cluster skips. Clients can have seen revisions that the backup lacks. At 10,000 writes
-/// a second, this covers a day.
-const REVISION_BUMP: u64 = 1_000_000_000;
 /// Time between two rounds of questions.
 const INTERVAL: Duration = Duration::from_millis(250);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -47,14 +43,11 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Returns a hash of the settings that a restored state depends on. After their correction, it is restored again.
-    fn origin(&self) -> u64 {
-        let location = self.location.to_string();
-        let parts = location
-            .bytes()
-            .map(u64::from)
-            .chain([self.initial.id().0, self.own.0]);
-        parts.fold(0, |hash, part| support::mix(hash ^ part))
+    fn founder(&self) -> NewMember {
+        NewMember {
+            cluster: self.initial.clone(),
+            own: self.own,
+        }
     }
 }
 
@@ -67,38 +60,6 @@ pub enum Outcome {
     Join,
     /// The cluster is running, and this member has lost its data.
     Lost,
-}
-
-/// The cause of a failed start.
-#[derive(Debug, Error)]
-pub enum Error {
-    /// The destination cannot be read.
-    #[error("{0}")]
-    Archive(#[from] archive::Error),
-    /// The newest state cannot be restored without a choice or a loss.
-    #[error("{0}. Restore the members with `quorateutl restore`")]
-    Restore(#[from] restore::Error),
-    /// The members have read different backups.
-    #[error(
-        "the members have restored different states; check that all have the same backup destination and initial \
-         members, and that the old cluster has stopped, and start them again"
-    )]
-    Disagreement,
-    /// The restored state cannot be converted.
-    #[error("{0}")]
-    Database(#[from] backup::Error),
-    /// The destination has neither a backup nor the mark of a new cluster.
-    #[error(
-        "{0} has no backup; check the path, and that its disk is mounted. Only if this is a new cluster, run \
-         `quorateutl backup init --destination {0}` once, and start the members again"
-    )]
-    NoBackup(Location),
-    /// The member cannot be created.
-    #[error("{0}")]
-    DataDir(#[from] data_dir::Error),
-    /// A temporary file or a connection has failed.
-    #[error("{0}")]
-    Io(#[from] io::Error),
 }
 
 /// Completes a restore that a crash interrupted after the members had agreed. Returns whether the data directory is
@@ -119,7 +80,9 @@ pub async fn run(
         &settings.log_dir,
         Disk::default(),
     )?);
-    let mut own = staging.digest(settings.origin())?.map(Proposal::Restored);
+    let mut own = staging
+        .digest(origin(&settings.location, &settings.founder()))?
+        .map(Proposal::Restored);
     let decision = loop {
         let serve = async {
             match own {
@@ -213,62 +176,17 @@ async fn ask(other: &Member, own: MemberId, connector: &dyn Connector) -> Peer {
 
 async fn restore_in_background(settings: &Settings, staging: &Arc<Staging>) -> Result<Proposal, Error> {
     let (settings, staging) = (settings.clone(), staging.clone());
-    let task = tokio::task::spawn_blocking(move || restore_latest(&settings, &staging));
-    task.await.map_err(io::Error::from)?
-}
-
-/// Restores the newest state into the staging directory.
-fn restore_latest(settings: &Settings, staging: &Staging) -> Result<Proposal, Error> {
-    let reader = Reader::new(settings.location.open()?, settings.key.iter().cloned().collect())?;
-    if reader.catalog()?.timelines.is_empty() {
-        // A misspelled path, or a mount point without its disk, looks the same as the destination of a new cluster.
-        if !reader.is_marked_as_new()? {
-            return Err(Error::NoBackup(settings.location.clone()));
-        }
-        info!(destination = %settings.location, "the destination has no backup; the cluster starts empty");
-        return Ok(Proposal::Empty);
-    }
-    let dir = staging.reset()?;
-    let context = Context {
-        reader: &reader,
-        dir: &dir,
-        open_store: &*settings.open_store,
-        progress: data_dir::log_progress,
-        report: &|event| match event {
-            Event::Snapshot(timeline, name) => {
-                info!(%timeline, revision = name.revision, "restoring the continuous backup");
-            }
-            Event::Problem(problem) => warn!(%problem, "found a problem in the continuous backup"),
-        },
-    };
-    let replay = restore::restore(&context, &Request::new(Target::Latest))?;
-    let (timeline, hash) = (replay.timeline(), replay.hash()?);
-    let state = [
-        settings.initial.id().0,
-        timeline.cluster,
-        timeline.started_ms,
-        replay.applied(),
-        hash.revision as u64,
-        hash.hash.into(),
-        REVISION_BUMP,
-    ];
-    let digest = state.iter().fold(0, |digest, part| support::mix(digest ^ part));
-    let path = dir.join("snapshot.db");
-    replay.write(&mut File::create_new(&path)?, context.progress)?;
-    drop(replay);
-    let snapshot = backup::BboltReader::open(&path)?.with_progress(data_dir::log_progress("restoring"));
-    let id = ClusterId(Proposal::Restored(digest).digest());
-    let member = NewMember {
-        cluster: Cluster::from_members(id, settings.initial.members().cloned().collect()),
-        own: settings.own,
-    };
-    staging.fill(&member, &snapshot, &settings.open_store, REVISION_BUMP)?;
-    std::fs::remove_file(path)?;
-    staging.record(settings.origin(), digest)?;
-    info!(
-        revision = hash.revision,
-        bump = REVISION_BUMP,
-        "restored the continuous backup"
-    );
-    Ok(Proposal::Restored(digest))
+    let task = tokio::task::spawn_blocking(move || {
+        let reader = Reader::new(settings.location.open()?, settings.key.iter().cloned().collect())?;
+        stage(
+            (&reader, &settings.location),
+            &settings.open_store,
+            &staging,
+            &settings.founder(),
+        )
+    });
+    Ok(match task.await.map_err(io::Error::from)?? {
+        Restored::Nothing => Proposal::Empty,
+        Restored::Cluster(id) => Proposal::Restored(id.0),
+    })
 }

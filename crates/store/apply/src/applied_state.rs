@@ -1,6 +1,7 @@
 //! The applied state that readers see.
 
 use crate::Alarms;
+use crate::terms::StoredTerms;
 use arc_swap::ArcSwap;
 use auth::AuthSnapshot;
 use lease::Lessor;
@@ -18,6 +19,7 @@ pub struct AppliedState {
     pub(crate) auth: ArcSwap<AuthSnapshot>,
     pub(crate) cluster: ArcSwap<Cluster>,
     pub(crate) alarms: ArcSwap<Alarms>,
+    pub(crate) terms: ArcSwap<StoredTerms>,
 }
 
 impl AppliedState {
@@ -35,6 +37,11 @@ impl AppliedState {
     /// Returns members, cluster version and downgrade state.
     pub fn cluster(&self) -> Arc<Cluster> {
         self.cluster.load_full()
+    }
+
+    /// Returns the lineage of the applied log, and its last term. `applied` must have been read before this call.
+    pub fn lineage(&self, applied: model::LogIndex) -> (lineage::Lineage, u64) {
+        self.terms.load().lineage(applied.0)
     }
 
     /// Returns the active alarms.

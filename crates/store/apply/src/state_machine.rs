@@ -2,6 +2,7 @@
 
 use crate::applied_state::{AppliedState, LeaseKeys};
 use crate::error::ApplyError;
+use crate::terms::AppliedTerms;
 use crate::txn::{self, header};
 use crate::write::{ApplyStats, Client, WriteRequest};
 use crate::{Alarms, ConsistentIndex, Error, alarms, quota};
@@ -65,6 +66,7 @@ pub struct StateMachine {
     cluster: Cluster,
     alarms: Alarms,
     applied: ConsistentIndex,
+    terms: AppliedTerms,
     /// Whether the batch changes the raft configuration.
     configuration_changed: bool,
     /// Number of entries in the batch.
@@ -82,6 +84,7 @@ struct LoadedState {
     cluster: Cluster,
     alarms: Alarms,
     applied: ConsistentIndex,
+    terms: AppliedTerms,
 }
 
 impl StateMachine {
@@ -94,6 +97,7 @@ impl StateMachine {
             cluster,
             alarms,
             applied,
+            terms,
         } = load(writer.view().snapshot().as_ref(), &options)?;
         let state = AppliedState {
             store: store.clone(),
@@ -101,6 +105,7 @@ impl StateMachine {
             auth: ArcSwap::new(auth.snapshot().clone()),
             cluster: ArcSwap::from_pointee(cluster.clone()),
             alarms: ArcSwap::from_pointee(alarms.clone()),
+            terms: ArcSwap::from_pointee(terms.as_of(&applied)),
         };
         Ok(StateMachine {
             options,
@@ -110,6 +115,7 @@ impl StateMachine {
             cluster,
             alarms,
             applied,
+            terms,
             configuration_changed: false,
             entries: 0,
             stats: ApplyStats::default(),
@@ -130,6 +136,8 @@ impl StateMachine {
         self.cluster = loaded.cluster;
         self.alarms = loaded.alarms;
         self.applied = loaded.applied;
+        self.terms = loaded.terms;
+        self.state.terms.store(Arc::new(self.terms.as_of(&self.applied)));
         self.configuration_changed = false;
         self.entries = 0;
         self.publish();
@@ -175,7 +183,7 @@ impl StateMachine {
         client: Client<'_>,
     ) -> Result<ApplyResult, Error> {
         failpoint::point!("beforeApplyOneEntryNormal");
-        self.advance(index, term)?;
+        self.advance(index, term, Some(command.id))?;
         let cost = quota::cost(&command.request);
         let room = self.has_room(cost);
         let result = match self.execute(index, command, cost, client) {
@@ -200,7 +208,7 @@ impl StateMachine {
         configuration: Bytes,
     ) -> Result<Result<(), Rejection>, Error> {
         failpoint::point!("beforeApplyOneConfChange");
-        self.advance(index, term)?;
+        self.advance(index, term, None)?;
         // Members that run etcd count learners only here, so this must not be left to the proposing member.
         let rows = match self.cluster.apply(change, Some(self.options.learners_max)) {
             Ok(rows) => rows,
@@ -220,7 +228,7 @@ impl StateMachine {
         term: Term,
         configuration: Bytes,
     ) -> Result<(), Error> {
-        self.advance(index, term)?;
+        self.advance(index, term, None)?;
         self.applied.configuration = configuration;
         self.configuration_changed = true;
         Ok(())
@@ -228,7 +236,7 @@ impl StateMachine {
 
     /// Advances the applied index past an entry that changes nothing.
     pub fn skip(&mut self, index: LogIndex, term: Term) -> Result<(), Error> {
-        self.advance(index, term)
+        self.advance(index, term, None)
     }
 
     /// Writes and publishes the applied entries as one batch. Returns their changes by revision.
@@ -242,6 +250,7 @@ impl StateMachine {
             self.applied
                 .store(self.writer.batch(), self.configuration_changed);
         }
+        let terms = self.terms.store(self.writer.batch(), &self.applied);
         failpoint::point!("commitAfterPreCommitHook");
         failpoint::point!("beforeCommit");
         let changes = self.writer.commit().map_err(Error::Keys)?;
@@ -249,6 +258,9 @@ impl StateMachine {
         self.entries = 0;
         self.configuration_changed = false;
         failpoint::point!("applyBeforePublish");
+        if let Some(terms) = terms {
+            self.state.terms.store(Arc::new(terms));
+        }
         self.publish();
         Ok(changes)
     }
@@ -258,7 +270,7 @@ impl StateMachine {
         std::mem::take(&mut self.stats)
     }
 
-    fn advance(&mut self, index: LogIndex, term: Term) -> Result<(), Error> {
+    fn advance(&mut self, index: LogIndex, term: Term, request: Option<u64>) -> Result<(), Error> {
         // Skipping or repeating an entry would corrupt the state. The store determines which entry is next.
         if index.0 != self.applied.index.0 + 1 {
             return Err(Error::Gap {
@@ -266,6 +278,7 @@ impl StateMachine {
                 applied: self.applied.index.0,
             });
         }
+        self.terms.push(&self.applied, term.0, request);
         self.applied.index = index;
         self.applied.term = term;
         self.entries += 1;
@@ -530,12 +543,14 @@ fn load(rows: &dyn Snapshot, options: &Options) -> Result<LoadedState, Error> {
             return Err(Error::Meta("alarm"));
         }
     }
+    let applied = ConsistentIndex::load(rows)?;
     Ok(LoadedState {
         lessor,
         auth,
         cluster,
         alarms,
-        applied: ConsistentIndex::load(rows)?,
+        terms: AppliedTerms::load(rows, &applied)?,
+        applied,
     })
 }
 

@@ -342,7 +342,12 @@ fn is_replicated(family: ColumnFamily, key: &[u8]) -> bool {
         ColumnFamily::Lease | ColumnFamily::LeaseKeys | ColumnFamily::Auth | ColumnFamily::Members => true,
         ColumnFamily::Meta => !matches!(
             key,
-            b"mvcc/sweep" | b"mvcc/separated" | b"mvcc/inline" | b"applied_index" | b"applied_term"
+            b"mvcc/sweep"
+                | b"mvcc/separated"
+                | b"mvcc/inline"
+                | b"applied_index"
+                | b"applied_term"
+                | b"terms"
         ),
         ColumnFamily::Current | ColumnFamily::Log | ColumnFamily::Versions | ColumnFamily::Counts => false,
     }

@@ -81,7 +81,7 @@ fn check_file(path: &Path, creates_dirs: bool) -> anyhow::Result<()> {
 fn check_contents(config: &Config, has_log: bool) -> anyhow::Result<String> {
     let dir = config.data_dir.display();
     let database = std::fs::metadata(config.data_dir.join("member/snap/db")).ok();
-    let has_store = data_dir::current_store(&config.data_dir)?.is_some();
+    let has_store = startup::data_dir::current_store(&config.data_dir)?.is_some();
     match (database, has_log) {
         (_, true) if has_store => Ok(format!("data directory {dir} has a member of Quorate")),
         (Some(database), true) => {

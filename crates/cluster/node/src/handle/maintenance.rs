@@ -64,6 +64,7 @@ impl Handle {
         if let Some(archive) = &self.node.options.archive {
             errors.extend(archive.problem(self.node.clock.time_of_day()));
         }
+        errors.extend(self.node.history_problem.lock().clone());
         if let Some(damage) = self.damage() {
             errors.push(format!(
                 "the {} is corrupt: {}",

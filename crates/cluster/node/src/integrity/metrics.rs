@@ -2,7 +2,7 @@
 
 use prometheus::core::Collector;
 use prometheus::{Gauge, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, Result};
-use repair::Part;
+use startup::repair::Part;
 
 pub(super) struct IntegrityMetrics {
     pub corrupt: IntGaugeVec,

@@ -3,8 +3,8 @@
 use super::IntegrityBug;
 use crate::jobs::Job;
 use crate::shared::Shared;
-use repair::decide::{Reaction, Voters, react};
-use repair::{Damage, Part};
+use startup::repair::decide::{Reaction, Voters, react};
+use startup::repair::{Damage, Part};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::{Backend, Trouble};

@@ -173,6 +173,18 @@ impl Shared {
         self.at_full_speed(|pace| store.verify(&self.scratch("verify"), pace))
     }
 
+    /// Returns whether a received snapshot lacks entries that this member has applied.
+    fn has_diverged_from(&self, dir: &Path) -> Result<bool, apply::Error> {
+        let (own, _) = self.state.lineage(self.applied_index.get());
+        if own.head == 0 || startup::StartBug::LineageNotCompared.is_on() {
+            return Ok(false);
+        }
+        let links = Checkpoint::new(self.scratch("lineage"), 0, 0);
+        link_tree(dir, links.path()).map_err(|error| storage::Error::Engine(error.to_string()))?;
+        let received = apply::load_lineage(&*(self.options.open_store)(links.path())?.snapshot()?)?;
+        Ok(lineage::compare(&received, &own) == lineage::Relation::Diverged)
+    }
+
     fn at_full_speed(
         &self,
         verify: impl FnOnce(Pace<'_>) -> storage::Result<Verified>,
@@ -189,8 +201,8 @@ impl Shared {
 }
 
 impl Handle {
-    /// Compares all checksums of a received snapshot. Blocks. Call it before the engine gets the snapshot, because the
-    /// engine gives up the log for it.
+    /// Compares all checksums of a received snapshot, and its history with that of this member. Blocks. Call it before the
+    /// engine gets the snapshot, because the engine gives up the log for it.
     pub fn verify_received_snapshot(&self, dir: &Path) -> Result<()> {
         if IntegrityBug::DamageInstalled.is_on() {
             return Ok(());
@@ -201,7 +213,14 @@ impl Handle {
                 storage::Error::Corrupt(reason) => format!("the snapshot is corrupt: {reason}"),
                 error => format!("the snapshot cannot be verified: {error}"),
             })
-        })
+        })?;
+        match self.node.has_diverged_from(dir) {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(Error::Fault(
+                "the snapshot has another history than this member".to_owned(),
+            )),
+            Err(error) => Err(Error::Fault(format!("the snapshot cannot be verified: {error}"))),
+        }
     }
 
     /// Returns a verified copy of the store for the repair of `member`, with at least the entry `index_min`. With

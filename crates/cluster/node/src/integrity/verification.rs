@@ -3,7 +3,7 @@
 use super::IntegrityBug;
 use crate::jobs::{Job, NEVER};
 use crate::shared::Shared;
-use repair::Part;
+use startup::repair::Part;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::{Pace, Verified};

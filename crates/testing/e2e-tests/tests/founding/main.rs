@@ -42,7 +42,7 @@ async fn has(cluster: &Cluster, member: usize, key: &str) -> bool {
     e2e_tests::eventually(PATIENCE, get).await.count() == 1
 }
 
-/// Catches a directory that the empty cluster overwrites or changes, and a stray member that stops the others.
+/// Catches a directory that the empty cluster overwrites or changes, and members that continue beside a forced one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_of_the_previous_founding_is_refused_unchanged() {
     let mut cluster = Cluster::start(3).await;
@@ -69,11 +69,22 @@ async fn a_directory_of_the_previous_founding_is_refused_unchanged() {
     cluster.members[0].replace_flag("force-new-cluster", &["--force-new-cluster=true".to_owned()]);
     cluster.members[0].start();
     assert!(has(&cluster, 0, "real").await && !has(&cluster, 0, "empty").await);
-    cluster.members[1]
-        .wait_for_log("exchanging nothing with it")
-        .await;
+    for member in &mut cluster.members[1..] {
+        assert!(!member.wait(PATIENCE).await.success());
+        assert!(member.log().contains("permanently removed from the cluster"));
+    }
+
+    // They stay stopped while the forced member is down, and return with their data once the operator says so.
+    cluster.members[0].kill();
+    for member in &mut cluster.members[1..] {
+        member.start();
+        member
+            .wait_for_log("this member has yielded to another history")
+            .await;
+        fs::remove_file(member.data_dir().join("member/superseded")).unwrap();
+    }
     put(&cluster, 1, "later").await;
-    assert!(has(&cluster, 2, "later").await && !has(&cluster, 2, "real").await);
+    assert!(has(&cluster, 2, "empty").await && !has(&cluster, 2, "real").await);
 }
 
 /// Catches a cluster that gets no ID after an upgrade, or a different one on each member.

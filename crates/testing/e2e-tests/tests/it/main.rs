@@ -44,6 +44,7 @@ mod permissions;
 mod proxy;
 mod quorum_loss;
 mod quotas;
+mod recovery;
 mod repair;
 mod replacement;
 mod restore;

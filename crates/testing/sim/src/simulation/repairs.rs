@@ -11,7 +11,7 @@ use crate::rng::Rng;
 use crate::time::{MILLI, Nanos, SECOND};
 use model::MemberId;
 use raft_engine::Checkpoint;
-use repair::{Damage, Part, Repair, Site};
+use startup::repair::{self, Damage, Part, Repair, Site};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;

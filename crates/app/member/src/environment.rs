@@ -1,0 +1,231 @@
+//! Connects the crate `startup` with sockets, discovery, the backup and the service manager.
+
+use crate::listeners::{self, Listeners};
+use crate::notify::{PeriodicNotification, ServiceManager};
+use crate::peer_urls::Resolved;
+use crate::replacement::ask_leader;
+use crate::{discover, mixed_cluster};
+use anyhow::{Context, bail};
+use archive::{Key, Location, Reader};
+use config::Config;
+use config::address::texts;
+use config::command_line::ETCD_VERSION;
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use membership::{Cluster, Member, Version};
+use model::{ClusterId, MemberId};
+use node::StoreOpener;
+use peer::{Connector, FetchError, IncomingConnection, JoinRequest, Prober, StoreRequest};
+use startup::data_dir::{KnownMembers, NewMember, Staging};
+use startup::founding::Stage;
+use startup::{Activity, Environment, Fetched, Initial, Lobby, Network, Restored};
+use std::io;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+/// Connections from other members.
+pub type Incoming = BoxStream<'static, io::Result<IncomingConnection>>;
+
+/// The process of a member that is starting.
+pub struct Process<'a> {
+    config: &'a Config,
+    open_store: StoreOpener,
+    service: &'a ServiceManager,
+    pub connector: Arc<dyn Connector>,
+    ports: Option<Ports>,
+    /// Keeps the service manager from ending a long step.
+    notification: Option<PeriodicNotification>,
+}
+
+struct Ports {
+    clients: Vec<gateway::Listener>,
+    /// The task that serves the peer URLs returns their connections when this is dropped.
+    lobby: (oneshot::Sender<()>, JoinHandle<Incoming>),
+}
+
+impl<'a> Process<'a> {
+    pub fn new(
+        config: &'a Config,
+        open_store: StoreOpener,
+        service: &'a ServiceManager,
+    ) -> anyhow::Result<Process<'a>> {
+        Ok(Process {
+            connector: listeners::connector(config)?,
+            config,
+            open_store,
+            service,
+            ports: None,
+            notification: None,
+        })
+    }
+
+    /// Returns the listeners for clients and peers, after the start has opened them.
+    pub async fn into_ports(self) -> anyhow::Result<(Vec<gateway::Listener>, Incoming)> {
+        let Ports { clients, lobby } = self.ports.context("internal error: the ports are not open")?;
+        drop(lobby.0);
+        Ok((clients, lobby.1.await?))
+    }
+
+    /// Runs `read` on another thread, because a reader of the backup blocks.
+    async fn read_backup<T: Send + 'static>(
+        &mut self,
+        read: impl FnOnce(&Reader, &Location) -> Result<T, restore_cluster::Error> + Send + 'static,
+    ) -> Result<T, String> {
+        let backup = self.config.backup.clone();
+        let task = tokio::task::spawn_blocking(move || -> anyhow::Result<T> {
+            let backup = backup.context("there is no backup destination")?;
+            let key = backup.key_file.as_deref().map(Key::read).transpose()?;
+            let reader = Reader::new(backup.location.open()?, key.into_iter().collect())?;
+            read(&reader, &backup.location).map_err(|error| anyhow::anyhow!("{error}"))
+        });
+        let result = task.await.unwrap_or_else(|error| Err(error.into()));
+        result
+            .context("cannot found the cluster from its backup")
+            .map_err(text)
+    }
+}
+
+fn text(error: anyhow::Error) -> String {
+    format!("{error:#}")
+}
+
+#[peer::async_trait(?Send)]
+impl Environment for Process<'_> {
+    fn open_store(&self) -> StoreOpener {
+        self.open_store.clone()
+    }
+
+    fn random(&mut self) -> u128 {
+        rand::random()
+    }
+
+    fn network(&self) -> Arc<dyn Network> {
+        Arc::new(Prober::new(self.connector.clone()))
+    }
+
+    fn listen(&mut self, lobby: Lobby) -> Result<(), String> {
+        let Listeners { peers, clients } = Listeners::open(self.config).map_err(text)?;
+        let mut incoming = futures::stream::select_all(peers).boxed();
+        let (stop, stopped) = oneshot::channel::<()>();
+        let task = tokio::spawn(async move {
+            tokio::select! {
+                () = peer::serve_lobby(&mut incoming, &lobby) => {}
+                _ = stopped => {}
+            }
+            incoming
+        });
+        self.ports = Some(Ports {
+            clients,
+            lobby: (stop, task),
+        });
+        Ok(())
+    }
+
+    async fn discover(&mut self) -> Result<Initial, String> {
+        let found = discover::first_members(self.config)
+            .await
+            .context("bootstrap failed")
+            .map_err(text)?;
+        let founders = found
+            .cluster(&self.config.name)
+            .context("bootstrap failed")
+            .map_err(text);
+        let is_from_dns = matches!(self.config.discovery, discover::Source::Srv { .. });
+        Ok(Initial::new(found.members, found.token, is_from_dns, founders))
+    }
+
+    async fn resolve(&mut self, listed: &Cluster, own: MemberId, running: &[Member]) -> Option<Vec<String>> {
+        let running = Cluster::from_members(listed.id(), running.to_vec());
+        let urls = |cluster: &Cluster| -> Vec<String> {
+            cluster.members().flat_map(|it| it.peer_urls.clone()).collect()
+        };
+        let resolved = Resolved::differences(&urls(listed), &urls(&running)).await;
+        let matched = membership::match_member_ids(listed, &running, |url| resolved.canonical(url)).ok()?;
+        let id = matched.member_by_name(&listed.member(own)?.name)?.id;
+        Some(running.member(id)?.peer_urls.clone())
+    }
+
+    async fn check_version(&mut self, url: &str) -> Result<(), String> {
+        check_version(url, &*self.connector).await.map_err(text)
+    }
+
+    async fn check_import(&mut self, known: &KnownMembers) -> Result<(), String> {
+        mixed_cluster::check_before_import(self.config, known, &*self.connector)
+            .await
+            .map_err(text)
+    }
+
+    async fn admit(&mut self, urls: &[String], nonce: u64) -> Result<(MemberId, String), String> {
+        if let Some(url) = urls.first() {
+            self.check_version(url).await?;
+        }
+        let request = JoinRequest::Admit {
+            token: self.config.initial_cluster_token.clone(),
+            peer_urls: texts(&self.config.advertise_peer),
+            nonce,
+        };
+        let (member, leader) = ask_leader(&*self.connector, urls, &request).await?;
+        Ok((member, leader.to_owned()))
+    }
+
+    async fn backup_members(&mut self) -> Result<Vec<Member>, String> {
+        self.read_backup(|reader, _| restore_cluster::backup_members(reader))
+            .await
+    }
+
+    async fn restore(&mut self, staging: Arc<Staging>, founder: NewMember) -> Result<Restored, String> {
+        let open_store = self.open_store.clone();
+        self.read_backup(move |reader, location| {
+            restore_cluster::stage((reader, location), &open_store, &staging, &founder)
+        })
+        .await
+    }
+
+    async fn fetch_store(
+        &mut self,
+        url: &str,
+        (cluster, member, stage): (ClusterId, MemberId, Option<Stage>),
+        request: &startup::repair::Request,
+    ) -> Fetched {
+        let needed = StoreRequest {
+            member,
+            index_min: request.index_min,
+            needs_new_entry: request.needs_new_entry,
+        };
+        match peer::fetch_store(&*self.connector, url, (cluster, stage), needed, &request.dir).await {
+            Ok(bytes) => Fetched::Bytes(bytes),
+            Err(FetchError::Removed) => Fetched::Removed,
+            Err(error) => Fetched::Failed(error.to_string()),
+        }
+    }
+
+    fn report(&mut self, activity: Activity) {
+        // Repairing, restoring or importing gigabytes takes longer than systemd's start timeout.
+        let (status, notification) = match activity {
+            Activity::Repairing => ("repairing corrupt files", Some(self.service.keep_alive())),
+            Activity::Reading => ("reading the data directory", Some(self.service.extend_start())),
+            Activity::Restoring => (
+                "restoring the continuous backup",
+                Some(self.service.extend_start()),
+            ),
+            Activity::Asking => ("contacting the other members", None),
+        };
+        self.service.status(status);
+        self.notification = notification;
+    }
+}
+
+/// Checks that this server may join the cluster of the member at `url`.
+async fn check_version(url: &str, connector: &dyn Connector) -> anyhow::Result<()> {
+    let versions = peer::version_of(connector, url).await?;
+    let ours: Version = ETCD_VERSION.parse()?;
+    // An undecided cluster version is compatible with every server.
+    let Ok(cluster) = versions.cluster.parse::<Version>() else {
+        return Ok(());
+    };
+    if !membership::may_join(ours, cluster, membership::Downgrade::Off) {
+        bail!("incompatible with current running cluster: cluster version {cluster}, server version {ours}");
+    }
+    Ok(())
+}

@@ -1,0 +1,14 @@
+//! The program around a member.
+
+use crate::occupancy::Occupancy;
+
+/// The program around a member.
+pub(crate) struct Host {
+    pub process: Occupancy,
+    /// Replaces the storage engine of the settings.
+    pub open_store: Option<node::StoreOpener>,
+    /// Gets a message when the member serves clients.
+    pub ready: Option<std::sync::mpsc::Sender<()>>,
+    /// The stop neither drains connections nor transfers the leadership.
+    pub stops_abruptly: bool,
+}

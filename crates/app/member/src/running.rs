@@ -1,0 +1,398 @@
+//! The parts of a running member: the node, its peers, the client gateway and the backup.
+
+use crate::continuous_backup::{ContinuousBackup, RunningBackup};
+use crate::environment::Process;
+use crate::etcd_database::Converter;
+use crate::fd_budget::FdBudget;
+use crate::host::Host;
+use crate::notify::{PeriodicNotification, ServiceManager};
+use crate::occupancy::Occupancy;
+use crate::options::{gateway_options, node_options, read_descriptors, start_settings};
+use crate::peer_bridge::{PeerRequestHandler, StatusBridge};
+use crate::repairs::{self, Corrupt};
+use crate::replacement::JoinHandler;
+use crate::traces::TraceExport;
+use crate::{metrics, mixed_cluster, signal, system_memory};
+use anyhow::Context;
+use config::Config;
+use config::address::texts;
+use config::command_line::ETCD_VERSION;
+use node::{Bootstrap, Handle, StoreOpener, WeakHandle};
+use peer::{Connector, Identity};
+use prometheus::Registry;
+use rafthttp::{MixedOptions, Peers};
+use startup::{Started, Supervisor};
+use std::pin::pin;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tracing::{info, warn};
+
+/// Time for remaining connections and tasks to end when the process stops.
+pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The end of a member: the signal that it has received, `None` for any other orderly end, or an error.
+type Ended = anyhow::Result<Option<i32>>;
+
+/// The parts that depend only on the settings.
+pub struct Prepared {
+    open_store: StoreOpener,
+    fd_budget: FdBudget,
+    descriptors: Option<gateway::Descriptors>,
+    tokens: Arc<auth::Tokens>,
+    registry: Registry,
+    backup: Option<ContinuousBackup>,
+}
+
+impl Prepared {
+    /// Reads the files that the settings name.
+    pub fn new(config: &Config, open_store: StoreOpener, fd_budget: FdBudget) -> anyhow::Result<Prepared> {
+        let registry = metrics::registry(config)?;
+        let backup = config
+            .backup
+            .as_ref()
+            .map(|settings| ContinuousBackup::new(settings, &registry));
+        Ok(Prepared {
+            open_store,
+            fd_budget,
+            descriptors: read_descriptors(config)?,
+            tokens: Arc::new(auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?),
+            backup: backup.transpose()?,
+            registry,
+        })
+    }
+
+    fn peers(
+        &self,
+        config: &Config,
+        started: &Started,
+        connector: Arc<dyn Connector>,
+        node: Arc<OnceLock<WeakHandle>>,
+    ) -> anyhow::Result<Peers> {
+        let mixed = config
+            .features
+            .is_enabled(mixed_cluster::GATE)
+            .then(|| MixedOptions {
+                databases: Arc::new(Converter::new(self.open_store.clone(), node)),
+                snapshot_dir: config.data_dir.join("member/received-etcd"),
+            });
+        let options = peer::Options {
+            identity: Identity {
+                cluster: started.identity.cluster,
+                member: started.identity.member,
+                version: ETCD_VERSION.to_owned(),
+                peer_urls: texts(&config.advertise_peer),
+            },
+            connector,
+            snapshot_dir: config.data_dir.join("member/received"),
+            connect_timeout: Duration::from_secs(1) + config.election_timeout,
+            request_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
+            message_bytes_max: (config.request_bytes_max * 4).max(16 << 20),
+            connections_max: self.fd_budget.peers,
+            snapshot_rate: 0,
+            registry: self.registry.clone(),
+        };
+        Peers::new(options, mixed).context("cannot prepare the directory for received snapshots")
+    }
+}
+
+/// A member whose node runs.
+pub struct Running {
+    node: Handle,
+    peers: Peers,
+    started: Started,
+    connector: Arc<dyn Connector>,
+    prepared: Prepared,
+    status: Arc<StatusBridge>,
+    traces: Option<TraceExport>,
+    backup: Option<RunningBackup>,
+    /// The listeners for clients, until the gateway serves them.
+    clients: Vec<gateway::Listener>,
+    gateway: Option<Server<Result<(), gateway::Error>>>,
+    peer_server: Server<()>,
+}
+
+/// A task that ends when its sender is dropped.
+type Server<T> = (oneshot::Sender<()>, JoinHandle<T>);
+
+impl Running {
+    /// Starts the node, and serves the other members.
+    pub async fn start(
+        config: &Config,
+        prepared: Prepared,
+        process: Process<'_>,
+        mut started: Started,
+        occupancy: &Occupancy,
+    ) -> anyhow::Result<Running> {
+        let (connector, registry) = (process.connector.clone(), &prepared.registry);
+        repairs::register_metrics(config, registry)?;
+        let traces = config.tracing.as_ref();
+        let traces = traces
+            .map(|settings| TraceExport::start(settings, started.identity.member, registry))
+            .transpose()?;
+        let weak_node = Arc::new(OnceLock::new());
+        let peers = prepared.peers(config, &started, connector.clone(), weak_node.clone())?;
+        peers.attach_founding(started.supervisor.clone());
+        let (open_store, tokens) = (prepared.open_store.clone(), prepared.tokens.clone());
+        let mut options = node_options(config, &started, &peers, open_store, tokens, registry.clone());
+        occupancy.adapt_log(&mut options.wal);
+        options.archive = prepared.backup.as_ref().map(ContinuousBackup::log_archive);
+        options.tracer = traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
+        let (clients, incoming) = process.into_ports().await?;
+        let node = Handle::start(options)?;
+        node.raft().set_leader_priority(config.leader_priority);
+        if let Err(error) = started.directory.record_log() {
+            node.halt().await;
+            return Err(error.into());
+        }
+        started.supervisor.spawn(Arc::new(node.weak()));
+        let _ = weak_node.set(node.weak());
+        peers.attach(Arc::new(node.raft().clone()));
+        let status = StatusBridge::new(peers.clone());
+        let handler = Arc::new(PeerRequestHandler {
+            node: node.weak(),
+            status: Arc::clone(&status),
+            joins: JoinHandler::start(config, &node, connector.clone()),
+        });
+        let (server, (stop, stopped)) = (peers.clone(), oneshot::channel());
+        let serving = async move {
+            server
+                .serve(incoming, handler, async { drop(stopped.await) })
+                .await
+        };
+        if !config.verify_files_interval.is_zero() {
+            node.start_verification(config.verify_files_interval);
+        }
+        Ok(Running {
+            peer_server: (stop, tokio::spawn(serving)),
+            node,
+            peers,
+            started,
+            connector,
+            prepared,
+            status,
+            traces,
+            backup: None,
+            clients,
+            gateway: None,
+        })
+    }
+
+    /// Serves clients as soon as the member is part of its cluster, and completes when it must stop. `starting` is dropped
+    /// when it serves.
+    pub async fn wait(
+        &mut self,
+        config: &Config,
+        host: &mut Host,
+        service: &ServiceManager,
+        starting: Option<PeriodicNotification>,
+    ) -> Ended {
+        let (node, peers, connector) = (self.node.clone(), self.peers.clone(), self.connector.clone());
+        let (supervisor, bootstrap) = (self.started.supervisor.clone(), Bootstrap::of(&self.started));
+        let mut ended = pin!(ended(config, &node, &peers, &supervisor));
+        let mut unsupported = pin!(unsupported(config, &node, &peers, &bootstrap, &*connector));
+        // Until the member is part of the cluster, it cannot serve clients, and signals keep their default action.
+        tokio::select! {
+            biased;
+            ended = &mut ended => return ended,
+            error = &mut unsupported => return Err(error),
+            () = host.process.stopped_early() => return Ok(None),
+            ready = self.become_ready(config) => ready?,
+        }
+        let stop = host.process.stop_request().context("cannot catch signals")?;
+        self.serve_clients(config, host.stops_abruptly);
+        service.ready(&format!(
+            "serving clients on {}",
+            texts(&config.listen_client).join(", ")
+        ));
+        if let Some(ready) = &host.ready {
+            let _ = ready.send(());
+        }
+        drop(starting);
+        let _watchdog = service.watch(node.clone());
+        tokio::select! {
+            signal = stop => {
+                if let Some(signal) = signal {
+                    info!(signal = signal::name(signal), "received signal; shutting down");
+                }
+                Ok(signal)
+            }
+            ended = ended => ended,
+            // Without the gate, this member has found a quorum of members that run Quorate.
+            error = unsupported, if config.features.is_enabled(mixed_cluster::GATE) => Err(error),
+        }
+    }
+
+    async fn become_ready(&mut self, config: &Config) -> anyhow::Result<()> {
+        let node = &self.node;
+        self.started.supervisor.cleared().await;
+        self.backup = self
+            .prepared
+            .backup
+            .take()
+            .map(|backup| backup.start(node.clone()));
+        node.ready().await;
+        if config.features.is_enabled("InitialCorruptCheck")
+            && let Err(error) = node.check_initial_corruption().await
+        {
+            let what = "initial corruption check failed; remove this member, delete its data directory, and add it again";
+            return Err(failure(node, error, what));
+        }
+        node.start_corruption_checks(node::CorruptionChecks {
+            periodic: Some(config.corrupt_check_interval).filter(|interval| !interval.is_zero()),
+            compactions: Some(config.compact_hash_check_interval)
+                .filter(|_| config.features.is_enabled("CompactHashCheck")),
+        });
+        Ok(())
+    }
+
+    fn serve_clients(&mut self, config: &Config, stops_abruptly: bool) {
+        let mut options = gateway_options(config);
+        options.console = gateway::ConsoleOptions {
+            enabled: config.console,
+            descriptors: self.prepared.descriptors.take(),
+            data_dir: config.data_dir.clone(),
+            memory_limit: system_memory::available() as u64,
+            exchange: Some(self.status.clone()),
+        };
+        options.tracer = self.traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
+        options.limit_connections(self.prepared.fd_budget.clients);
+        if stops_abruptly {
+            options.drain_timeout = Duration::ZERO;
+        }
+        let (clients, (stop, stopped)) = (std::mem::take(&mut self.clients), oneshot::channel());
+        let (node, registry) = (self.node.clone(), self.prepared.registry.clone());
+        let serving = gateway::serve(options, clients, node, registry, async { drop(stopped.await) });
+        self.gateway = Some((stop, tokio::spawn(serving)));
+        info!("ready to serve client requests");
+        log_listeners(config);
+    }
+
+    /// Stops all parts, in the reverse order of their start.
+    pub async fn stop(self, config: &Config, service: &ServiceManager, ended: &Ended, host: &Host) {
+        info!(name = config.name, "closing etcd server");
+        // After an error the member may start again, but systemd would end a process that has reported its stop.
+        if ended.is_ok() {
+            service.stopping("shutting down");
+        } else if !host.process.is_shared()
+            && let Err(error) = signal::release()
+        {
+            warn!(%error, "cannot restore the default action of signals");
+        }
+        // A member that has yielded to another history must not acknowledge the requests that are still under way.
+        let has_yielded = ended.as_ref().is_err_and(|error| error.is::<startup::Error>());
+        let is_graceful = self.gateway.is_some() && !host.stops_abruptly && !has_yielded;
+        if has_yielded {
+            self.node.halt().await;
+        }
+        if let Some((stop, gateway)) = self.gateway {
+            drop(stop);
+            match gateway.await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => warn!(error = error.to_string(), "client gateway failed during shutdown"),
+                Err(error) => warn!(
+                    error = error.to_string(),
+                    "client gateway panicked during shutdown"
+                ),
+            }
+        }
+        if is_graceful {
+            self.node.stop().await;
+        } else if !has_yielded {
+            self.node.halt().await;
+        }
+        if let Some(backup) = self.backup {
+            backup.stop().await;
+        }
+        if let Some(traces) = self.traces {
+            traces.stop().await;
+        }
+        drop(self.peer_server.0);
+        self.peers.stop();
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.peer_server.1).await;
+        info!(name = config.name, "closed etcd server");
+    }
+}
+
+/// Completes when the node has stopped, or must stop.
+async fn ended(config: &Config, node: &Handle, peers: &Peers, supervisor: &Supervisor) -> Ended {
+    let may_repair = start_settings(config).may_repair();
+    tokio::select! {
+        biased;
+        stopped = node.stopped() => match stopped {
+            Ok(()) if node.is_removed() => from_start_error(startup::Error::Removed),
+            Ok(()) => Ok(None),
+            Err(error) => {
+                // The others elect a leader as soon as the port is closed.
+                peers.stop();
+                Err(failure(node, error, "the node stopped"))
+            }
+        },
+        error = supervisor.failed() => from_start_error(error),
+        damage = node.needs_repair(), if may_repair => Err(Corrupt(damage).into()),
+        () = peers.removed() => from_start_error(startup::Error::Removed),
+    }
+}
+
+/// Completes when this member cannot run beside the members that run etcd.
+async fn unsupported(
+    config: &Config,
+    node: &Handle,
+    peers: &Peers,
+    bootstrap: &Bootstrap,
+    connector: &dyn Connector,
+) -> anyhow::Error {
+    match mixed_cluster::check_members(config, node, bootstrap, connector).await {
+        Ok(()) => mixed_cluster::compare_data(node, peers).await,
+        Err(error) => error,
+    }
+}
+
+/// Returns the end of a member that the crate `startup` has stopped. As in etcd, a removal is not a failure.
+pub fn from_start_error(error: startup::Error) -> Ended {
+    if error != startup::Error::Removed {
+        return Err(error.into());
+    }
+    warn!(%error, "server error");
+    warn!("data-dir used by this member must be removed");
+    Ok(None)
+}
+
+/// Returns the error of a node that has failed. It is [`Corrupt`] if the node knows of damage.
+fn failure(node: &Handle, error: node::Error, what: &'static str) -> anyhow::Error {
+    let error = anyhow::Error::from(error).context(what);
+    match node.damage() {
+        Some(damage) => error.context(Corrupt(damage)),
+        None => error,
+    }
+}
+
+fn log_listeners(config: &Config) {
+    let separate_http = !config.listen_client_http.is_empty();
+    let traffic = if separate_http { "grpc" } else { "grpc+http" };
+    let listeners = config.listen_client.iter().map(|address| (address, traffic));
+    for (address, traffic) in
+        listeners.chain(config.listen_client_http.iter().map(|address| (address, "http")))
+    {
+        let address_text = address.to_string();
+        if address.scheme.is_tls() {
+            info!(traffic, address = address_text, "serving client traffic securely");
+        } else {
+            info!(
+                traffic,
+                address = address_text,
+                "serving client traffic insecurely; this is strongly discouraged!"
+            );
+        }
+        if config.console && config.json_gateway && traffic != "grpc" && address_text.starts_with("http") {
+            let url = address_text
+                .replace("://0.0.0.0:", "://localhost:")
+                .replace("://[::]:", "://localhost:");
+            info!(
+                url = format!("{url}/console/"),
+                "serving the console; with client certificates, use `quoratectl console`"
+            );
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The node as the supervisor of its history sees it.
+
+use super::{Handle, WeakHandle};
+use crate::Error;
+use async_trait::async_trait;
+use model::{LogIndex, MemberId};
+use mvcc::Read;
+use startup::{Replica, ReplicaView};
+use std::ops::Bound;
+use std::pin::pin;
+use std::task::{Context, Waker};
+use storage::ColumnFamily;
+
+#[async_trait]
+impl Replica for WeakHandle {
+    fn view(&self) -> Option<ReplicaView> {
+        let handle = self.upgrade()?;
+        let mut view = ReplicaView::new(handle.cluster());
+        (view.lineage, view.term) = handle.node.state.lineage(handle.applied());
+        view.revision = handle.header().revision;
+        view.is_ready = pin!(handle.ready())
+            .poll(&mut Context::from_waker(Waker::noop()))
+            .is_ready();
+        view.has_leader = handle.leader().is_some();
+        Some(view)
+    }
+
+    async fn replayed(&self) -> bool {
+        let Some(handle) = self.upgrade() else {
+            return false;
+        };
+        handle
+            .wait_applied(LogIndex(handle.raft().committed()))
+            .await
+            .is_ok()
+    }
+
+    async fn ready(&self) {
+        if let Some(handle) = self.upgrade() {
+            handle.ready().await;
+        }
+    }
+
+    async fn stopped(&self) {
+        if let Some(handle) = self.upgrade() {
+            let _ = handle.stopped().await;
+        }
+    }
+
+    async fn digest(&self) -> Result<u64, String> {
+        let handle = self.upgrade().ok_or("the member is stopping")?;
+        let view = handle.view();
+        let digest = handle.node.blocking(move || digest(&view)).await;
+        digest
+            .and_then(|it| it.map_err(Error::from))
+            .map_err(|error| error.to_string())
+    }
+
+    fn is_connected(&self, member: MemberId) -> bool {
+        let connected = |handle: Handle| handle.node.options.peers.connected_for(member);
+        self.upgrade().and_then(connected).is_some()
+    }
+
+    fn set_founding(&self, id: u128) {
+        if let Some(handle) = self.upgrade() {
+            handle.set_founding(id);
+        }
+    }
+
+    fn set_problem(&self, problem: Option<String>) {
+        if let Some(handle) = self.upgrade() {
+            *handle.node.history_problem.lock() = problem;
+        }
+    }
+
+    fn campaign(&self) {
+        if let Some(handle) = self.upgrade().filter(|handle| handle.leader().is_none()) {
+            handle.raft().campaign();
+        }
+    }
+}
+
+/// Returns a checksum of the keys with their history, and one of the revisions, leases, users and roles.
+fn digest(view: &mvcc::View) -> mvcc::Result<u64> {
+    let revisions = [view.revision().0, view.compacted().0].map(i64::to_be_bytes);
+    let mut rest = crc32c::crc32c(revisions.as_flattened());
+    for family in [ColumnFamily::Lease, ColumnFamily::Auth] {
+        let mut rows = view
+            .snapshot()
+            .scan(family, (Bound::Unbounded, Bound::Unbounded))?;
+        while let Some((key, value)) = rows.next()? {
+            rest = crc32c::crc32c_append(crc32c::crc32c_append(rest, key), value);
+        }
+    }
+    Ok(u64::from(view.hash_kv()?.hash) << 32 | u64::from(rest))
+}

@@ -1,0 +1,96 @@
+//! Finds out what runs at a peer URL: a process without data, a member of any version, or etcd.
+
+use crate::foundings::PATH;
+use crate::http::{exchange, is_not_found};
+use crate::identity::{CLUSTER, MEMBER, URLS};
+use crate::join::HEARD_PATH;
+use crate::{Connector, Error, nonce_of};
+use bytes::Bytes;
+use membership::Member;
+use startup::{Answer, Caller, Network, Profile};
+use std::sync::Arc;
+
+/// Sends the requests of a member's start and of its supervisor.
+pub struct Prober(Arc<dyn Connector>);
+
+impl Prober {
+    /// Creates a prober that opens a connection for each request.
+    pub fn new(connector: Arc<dyn Connector>) -> Prober {
+        Prober(connector)
+    }
+
+    async fn profile(
+        &self,
+        url: &str,
+        caller: Option<&Caller>,
+        body: Option<Bytes>,
+    ) -> Result<Profile, Error> {
+        let headers = caller.map(|caller| {
+            [
+                (CLUSTER, format!("{:x}", caller.cluster)),
+                (MEMBER, format!("{:x}", caller.member)),
+                (URLS, caller.peer_urls.join(",")),
+            ]
+        });
+        match exchange(&*self.0, url, (PATH, headers.as_ref().map_or(&[], |it| it)), body).await {
+            Ok((_, json)) => Profile::from_json(&json).ok_or_else(|| invalid(url)),
+            Err(error) if is_not_found(&error) => {
+                let (cluster, members) = self.members(url).await?;
+                Ok(Profile::of_earlier_program(url, cluster, members))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn members(&self, url: &str) -> Result<(u64, Vec<Member>), Error> {
+        let (cluster, json) = exchange(&*self.0, url, ("/members", &[]), None).await?;
+        let found = cluster.map(|it| it.0).zip(serde_json::from_slice(&json).ok());
+        found.ok_or_else(|| invalid(url))
+    }
+
+    /// Examines a process that has responded, but not with a profile.
+    async fn without_profile(&self, url: &str) -> Answer {
+        if self.members(url).await.is_ok() {
+            return Answer::Starting;
+        }
+        let heard = crate::http::call::<Vec<u64>>(&*self.0, url, HEARD_PATH, None)
+            .await
+            .ok();
+        match (nonce_of(&*self.0, url).await.ok(), heard) {
+            (None, None) => Answer::Silent,
+            (nonce, heard) => Answer::Empty {
+                nonce,
+                was_called: heard.is_some_and(|(_, clusters)| !clusters.is_empty()),
+            },
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl Network for Prober {
+    async fn probe(&self, url: &str, caller: Option<&Caller>) -> Answer {
+        match self.profile(url, caller, None).await {
+            Ok(profile) if profile.lacks_members() => match self.members(url).await {
+                Ok((_, members)) => Answer::Running(Box::new(profile.with_members(members))),
+                Err(_) => Answer::Starting,
+            },
+            Ok(profile) => Answer::Running(Box::new(profile)),
+            Err(Error::Unexpected { .. }) => self.without_profile(url).await,
+            Err(_) => Answer::Silent,
+        }
+    }
+
+    async fn exchange(&self, url: &str, own: &Profile) -> Option<Profile> {
+        let sent = self
+            .profile(url, own.caller().as_ref(), Some(own.to_json().into()))
+            .await;
+        sent.ok()
+    }
+}
+
+fn invalid(url: &str) -> Error {
+    Error::Unexpected {
+        peer: url.to_owned(),
+        reason: "the response is not that of a member".to_owned(),
+    }
+}

@@ -1,0 +1,107 @@
+//! Reads the backup for a member that starts with an empty data directory.
+
+use crate::Error;
+use archive::{Location, Reader, Target};
+use membership::{Cluster, Member};
+use model::ClusterId;
+use restore::{Context, Event, Request};
+use startup::Restored;
+use startup::data_dir::{NewMember, Staging, StoreOpener, log_progress};
+use std::fs::File;
+use tracing::{info, warn};
+
+/// Revisions that the restored cluster skips. Clients can have seen revisions that the backup lacks. At 10,000 writes
+/// a second, this covers a day.
+const REVISION_BUMP: u64 = 1_000_000_000;
+
+/// Returns the members of the cluster whose state [`stage`] would restore; none if the backup does not name them.
+pub fn backup_members(reader: &Reader) -> Result<Vec<Member>, Error> {
+    let catalog = reader.catalog()?;
+    if catalog.timelines.is_empty() {
+        return Ok(Vec::new());
+    }
+    let timeline = restore::select(&catalog, &Request::new(Target::Latest))?;
+    match reader.members(timeline)? {
+        Some(json) => Ok(serde_json::from_slice(&json).map_err(std::io::Error::from)?),
+        None => Ok(Vec::new()),
+    }
+}
+
+/// Returns a hash of the settings that a restored state depends on. After their correction, it is restored again.
+pub(crate) fn origin(location: &Location, founder: &NewMember) -> u64 {
+    let location = location.to_string();
+    let parts = location
+        .bytes()
+        .map(u64::from)
+        .chain([founder.cluster.id().0, founder.own.0]);
+    parts.fold(0, |hash, part| support::mix(hash ^ part))
+}
+
+fn cluster_id(digest: u64) -> ClusterId {
+    // 0 stands for an empty destination.
+    ClusterId(digest.max(1))
+}
+
+/// Restores the newest state of the backup at `location` into the staging directory, unless it is there.
+pub fn stage(
+    (reader, location): (&Reader, &Location),
+    open_store: &StoreOpener,
+    staging: &Staging,
+    founder: &NewMember,
+) -> Result<Restored, Error> {
+    let origin = origin(location, founder);
+    if let Some(digest) = staging.digest(origin)? {
+        return Ok(Restored::Cluster(cluster_id(digest)));
+    }
+    if reader.catalog()?.timelines.is_empty() {
+        // A misspelled path, or a mount point without its disk, looks the same as the destination of a new cluster.
+        if !reader.is_marked_as_new()? {
+            return Err(Error::NoBackup(location.clone()));
+        }
+        info!(destination = %location, "the destination has no backup; the cluster starts empty");
+        return Ok(Restored::Nothing);
+    }
+    let dir = staging.reset()?;
+    let context = Context {
+        reader,
+        dir: &dir,
+        open_store: &**open_store,
+        progress: log_progress,
+        report: &|event| match event {
+            Event::Snapshot(timeline, name) => {
+                info!(%timeline, revision = name.revision, "restoring the continuous backup");
+            }
+            Event::Problem(problem) => warn!(%problem, "found a problem in the continuous backup"),
+        },
+    };
+    let replay = restore::restore(&context, &Request::new(Target::Latest))?;
+    let (timeline, hash) = (replay.timeline(), replay.hash()?);
+    let state = [
+        founder.cluster.id().0,
+        timeline.cluster,
+        timeline.started_ms,
+        replay.applied(),
+        hash.revision as u64,
+        hash.hash.into(),
+        REVISION_BUMP,
+    ];
+    let digest = state.iter().fold(0, |digest, part| support::mix(digest ^ part));
+    let path = dir.join("snapshot.db");
+    replay.write(&mut File::create_new(&path)?, context.progress)?;
+    drop(replay);
+    let snapshot = backup::BboltReader::open(&path)?.with_progress(log_progress("restoring"));
+    let id = cluster_id(digest);
+    let member = NewMember {
+        cluster: Cluster::from_members(id, founder.cluster.members().cloned().collect()),
+        own: founder.own,
+    };
+    staging.fill(&member, &snapshot, open_store, REVISION_BUMP)?;
+    std::fs::remove_file(path)?;
+    staging.record(origin, digest)?;
+    info!(
+        revision = hash.revision,
+        bump = REVISION_BUMP,
+        "restored the continuous backup"
+    );
+    Ok(Restored::Cluster(id))
+}

@@ -1,0 +1,287 @@
+//! Converts etcd's database to a store at the same position in the log.
+//!
+//! The log needs no conversion, because its files and entries have etcd's format. The member applies the entries after
+//! the database as after any restart.
+
+use crate::data_dir::etcd_members::{Membership, Sources};
+use crate::data_dir::log::{Log, last_index, term_at};
+use crate::data_dir::voters::{configuration_of, list};
+use crate::data_dir::{DataDirBug, Error, KnownMembers, Result, log_progress};
+use crate::files::error::{At, fail};
+use crate::files::layout::Layout;
+use apply::ConsistentIndex;
+use backup::{BboltReader, Restored, SnapFile, snap_file_name};
+use membership::{Cluster, Version};
+use model::{ClusterId, LogIndex, Term};
+use raft_engine::Configuration;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use storage::{Backend, Batch, ColumnFamily, Op};
+use tracing::{info, warn};
+use wal::Recovered;
+
+/// Newest version of etcd whose data is understood.
+const NEWEST_ETCD: Version = Version::new(3, 7);
+
+/// A database of etcd.
+pub(crate) struct Database {
+    pub path: PathBuf,
+    pub reader: BboltReader,
+    /// Index of the last entry that it includes; 0 if it was never used.
+    pub index: u64,
+}
+
+impl Database {
+    fn read(file: File, path: PathBuf) -> Result<Database> {
+        let reader = BboltReader::read(file).at(&path)?;
+        let index = number(&reader, "consistent_index").at(&path)?;
+        Ok(Database { path, reader, index })
+    }
+
+    /// Returns the database that etcd would start with. `file` is `member/snap/db`.
+    pub fn select(layout: &Layout, file: &File, log: Option<&Log>) -> Result<Database> {
+        let path = layout.database();
+        let database = Database::read(file.try_clone().at(&path)?, path)?;
+        let marker = log.map_or(0, |log| log.contents().marker.index);
+        let received = layout.received_database(marker);
+        if database.index >= marker || !received.is_file() || DataDirBug::ReceivedSnapshotIgnored.is_on() {
+            return Ok(database);
+        }
+        Database::read(File::open(&received).at(&received)?, received)
+    }
+
+    /// Returns the members and the cluster version as the database has them.
+    fn cluster(&self) -> Result<Cluster> {
+        let path = &self.path;
+        let rows = self.reader.member_rows().at(path)?;
+        let mut members = Vec::new();
+        let mut removed = Vec::new();
+        for op in rows.ops() {
+            if let Op::Put(_, key, value) = op {
+                let list = if value.is_empty() {
+                    &mut removed
+                } else {
+                    &mut members
+                };
+                list.push((key.clone(), value.clone()));
+            }
+        }
+        // After a restore by etcd 3.4, a member can have the ID of one that the old cluster had removed.
+        removed.retain(|(id, _)| members.iter().all(|(member, _)| member[1..] != id[1..]));
+        let version = self.reader.get("cluster", b"clusterVersion").at(path)?;
+        let version = version.map(|version| ("cluster/version".into(), version.into()));
+        Cluster::load(ClusterId(0), members.into_iter().chain(removed), version).at(path)
+    }
+
+    /// Reads all pages, because etcd stores and sends them without checksums.
+    fn check_pages(&self) -> Result<()> {
+        let violations = self
+            .reader
+            .check_with_progress(log_progress("checking"))
+            .at(&self.path)?;
+        match violations.first() {
+            Some(first) => fail!(
+                "the database is corrupt: {first}, and {} more errors",
+                violations.len() - 1
+            ),
+            None => Ok(()),
+        }
+    }
+
+    /// Fills an empty store. The store is durable when this returns.
+    fn fill(&self, backend: Arc<dyn Backend>, term: u64, membership: &Membership) -> Result<Restored> {
+        let mut rows = Batch::new();
+        let members: Vec<_> = membership.members.values().cloned().collect();
+        let applied = ConsistentIndex {
+            index: LogIndex(self.index),
+            term: Term(term),
+            configuration: configuration_of(members.iter()).encode().into(),
+        };
+        applied.store(&mut rows, true);
+        for row in Cluster::from_members(ClusterId(0), members).rows() {
+            rows.put(ColumnFamily::Members, row.key, row.value.unwrap_or_default());
+        }
+        for id in &membership.removed {
+            rows.put(
+                ColumnFamily::Members,
+                [&b"r"[..], &id.0.to_be_bytes()].concat(),
+                "",
+            );
+        }
+        let reader = self.reader.observed(log_progress("importing"));
+        reader
+            .and_then(|reader| reader.restore(backend, 0, rows))
+            .at(&self.path)
+    }
+}
+
+/// A database that continues in the log, with its members.
+pub(crate) struct Import {
+    database: Database,
+    term: u64,
+    pub members: KnownMembers,
+}
+
+impl Import {
+    /// Checks everything that does not need the whole database.
+    pub fn plan(layout: &Layout, database: Database, log: &Log) -> Result<Import> {
+        let contents = log.contents();
+        let cluster = database.cluster()?;
+        let storage = database.reader.storage_version().at(&database.path)?;
+        let storage = storage.and_then(|version| version.parse::<Version>().ok());
+        if let Some(version) = cluster
+            .version()
+            .max(storage)
+            .filter(|v| v.cluster() > NEWEST_ETCD)
+        {
+            fail!(
+                "it was written by etcd {}; downgrade the cluster to {} first",
+                version.major_minor(),
+                NEWEST_ETCD.major_minor()
+            );
+        }
+        let term = check_log(contents, &database)?;
+
+        let marker = &contents.marker;
+        let file = fs::read(layout.snap().join(snap_file_name(marker.index, marker.term)));
+        let snapshot = file
+            .ok()
+            .and_then(|file| SnapFile::decode(&file))
+            .unwrap_or_default();
+        let configuration = match marker.index {
+            0 => Some(Configuration::default()),
+            // Markers of etcd 3.4 have no configuration.
+            _ => [&marker.conf_state[..], &snapshot.configuration]
+                .into_iter()
+                .filter_map(Configuration::decode)
+                .find(|configuration| !configuration.voters.is_empty()),
+        };
+        let membership = Membership::at_start(&Sources {
+            database: &cluster,
+            configuration,
+            v2_store: &snapshot.v2_store,
+            entries: &contents.entries[..(database.index - marker.index) as usize],
+            own: Some(log.identity.member),
+        })?;
+        warn_of_differences(&membership, &cluster);
+        Ok(Import {
+            members: KnownMembers::new(membership, log)?,
+            database,
+            term,
+        })
+    }
+
+    /// Checks the whole database, and fills the store that `open` returns.
+    pub fn run(&self, open: impl FnOnce() -> Result<Arc<dyn Backend>>) -> Result<Restored> {
+        let database = &self.database;
+        info!(
+            path = %database.path.display(),
+            bytes = database.reader.bytes(),
+            index = database.index,
+            "found etcd's database; importing it"
+        );
+        database.check_pages()?;
+        database.fill(open()?, self.term, self.members.membership())
+    }
+}
+
+/// Adds the context and the way out to an error of an import.
+pub(crate) fn explain(layout: &Layout, error: Error) -> Error {
+    let cause = match error {
+        Error::InUse(_) => "another process uses it: stop that etcd first".to_owned(),
+        Error::Failed(cause) => cause,
+    };
+    Error::Failed(format!(
+        "cannot import etcd's database {}: {cause}. etcd can still start on this directory; if the error remains, take \
+         a snapshot there, and restore it with quorateutl snapshot restore",
+        layout.database().display()
+    ))
+}
+
+/// Checks that the log continues where the database ends. Returns the term there.
+fn check_log(log: &Recovered, database: &Database) -> Result<u64> {
+    let (applied, first, last) = (database.index, log.marker.index, last_index(log));
+    if applied < first {
+        fail!(
+            "the raft log begins after entry {first}, but the database ends with entry {applied}; the database was \
+             replaced by an older one, or --wal-dir is wrong"
+        );
+    }
+    let Some(term) = term_at(log, applied) else {
+        fail!(
+            "the raft log ends with entry {last}, but the database has entry {applied}; check --wal-dir, or start etcd \
+             until it has caught up"
+        );
+    };
+    match number(&database.reader, "term").at(&database.path)? {
+        stored if stored == term => {}
+        0 => fail!("it was used only by an etcd before 3.5; upgrade etcd first"),
+        stored => fail!(
+            "entry {applied} has term {term} in the raft log and {stored} in the database; the log belongs to other \
+             data, or an etcd before 3.5 ran last"
+        ),
+    }
+    let requests = log
+        .entries
+        .iter()
+        .filter(|entry| entry.kind == 0 && !entry.data.is_empty());
+    for entry in requests.filter(|entry| entry.index > applied) {
+        if let Err(error) = apply::decode_entry(LogIndex(entry.index), entry.data.clone()) {
+            fail!(
+                "entry {} of the raft log cannot be applied ({error}); was it written by a newer etcd?",
+                entry.index
+            );
+        }
+    }
+    Ok(term)
+}
+
+/// Converts the database of a snapshot that an etcd has sent, and returns its index and term. `configuration` and
+/// `v2_store` come from the snapshot's message. `open` returns the empty store.
+pub fn import_received_snapshot(
+    path: &Path,
+    configuration: &[u8],
+    v2_store: &[u8],
+    open: impl FnOnce() -> storage::Result<Arc<dyn Backend>>,
+) -> Result<(u64, u64)> {
+    let database = Database::read(File::open(path).at(path)?, path.to_owned())?;
+    database.check_pages()?;
+    let term = number(&database.reader, "term").at(path)?;
+    let cluster = database.cluster()?;
+    let membership = Membership::of_raft(&Sources {
+        database: &cluster,
+        configuration: Configuration::decode(configuration).filter(|found| !found.voters.is_empty()),
+        v2_store,
+        entries: &[],
+        own: None,
+    })?;
+    warn_of_differences(&membership, &cluster);
+    let restored = database.fill(open().at(path)?, term, &membership)?;
+    info!(
+        revision = restored.revision.0,
+        keys = restored.keys,
+        index = database.index,
+        "converted etcd's database to a store"
+    );
+    Ok((database.index, term))
+}
+
+fn warn_of_differences(membership: &Membership, database: &Cluster) {
+    let differences = membership.differences(database);
+    if !differences.is_empty() {
+        warn!(
+            members = list(differences),
+            "etcd's database has outdated members; using those of the raft log, as etcd does"
+        );
+    }
+}
+
+/// Returns a number of the bucket `meta`; 0 if it has no such row.
+fn number(database: &BboltReader, name: &str) -> backup::Result<u64> {
+    let Some(row) = database.get("meta", name.as_bytes())? else {
+        return Ok(0);
+    };
+    let invalid = |row: Vec<u8>| backup::Error::Database(format!("{name} has {} bytes", row.len()));
+    row.try_into().map(u64::from_be_bytes).map_err(invalid)
+}

@@ -1,0 +1,68 @@
+//! Ownership of a data directory: the import from etcd, and the way back.
+//!
+//! etcd and Quorate share the Raft log, but each keeps the applied state in files of its own. If both could start on a
+//! directory, each would miss the other's writes. One file decides between them, `member/snap/db`:
+//!
+//! | `member/snap/db` | store | owner |
+//! | --- | --- | --- |
+//! | a placeholder, which etcd cannot open | any | Quorate |
+//! | a database | none | etcd |
+//! | a database | exists | the program that wrote to the log last |
+//!
+//! [`DataDir::take_over`] and [`DataDir::revert`] first make the new state durable beside the old one. One rename of
+//! that file then changes the owner, and only after it is the old state removed. The last row is the state after a crash
+//! next to that rename. Versions without the placeholder leave it too.
+//!
+//! [`DataDir::open`] makes all decisions and changes nothing. Every change goes through [`Disk`], so that tests can
+//! crash after each one.
+//!
+//! [`NewMember`] creates a store and a log from a snapshot. With [`Staging`], a member does that for itself at its start.
+
+mod etcd_members;
+mod import;
+mod log;
+mod new_member;
+mod open;
+mod owner;
+pub(crate) mod placeholder;
+mod progress;
+mod revert;
+mod staging;
+mod store;
+mod take_over;
+mod voters;
+
+pub use crate::files::disk::{Disk, Step};
+pub use crate::files::error::{Error, Result};
+pub use crate::files::layout::current_store;
+pub use import::import_received_snapshot;
+pub use new_member::NewMember;
+pub use open::{DataDir, Options};
+pub use placeholder::{Identity, create_for_restore};
+pub use progress::log_progress;
+pub use staging::{Staging, StagingBug};
+pub use store::StoreOpener;
+pub use take_over::Owned;
+pub use voters::KnownMembers;
+
+seeded_bugs::declare! {
+    /// Bugs that the model of this crate must find.
+    pub enum DataDirBug {
+        /// The import takes the members from the database, where etcd 3.5 leaves outdated ones.
+        MembersFromDatabase,
+        /// The import ignores the database of a snapshot that etcd had received but not installed.
+        ReceivedSnapshotIgnored,
+        /// etcd's database stays in place after the import.
+        NoPlaceholder,
+        /// A store counts although etcd has run after it.
+        OutdatedStoreUsed,
+        /// etcd's database is replaced before the name of the new store is durable.
+        StoreNotDurable,
+        /// A new file gets its name before its contents are durable.
+        FileNotSynced,
+        /// etcd gets the directory before the removal of the old segments is durable.
+        OldSegmentsNotSynced,
+        /// The way back removes every file in the directory of the log.
+        ForeignFilesRemoved,
+    }
+}

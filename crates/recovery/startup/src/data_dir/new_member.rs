@@ -1,0 +1,91 @@
+//! The store and the log of a member that founds a cluster from a snapshot.
+
+use crate::data_dir::voters::configuration_of;
+use crate::data_dir::{Error, Result};
+use crate::files::error::At;
+use apply::ConsistentIndex;
+use backup::{BboltReader, Restored};
+use membership::{Change, Cluster, RowFamily};
+use model::{LogIndex, MemberId, Term};
+use raft_engine::consensus::{HardState, bootstrap_entries};
+use std::path::Path;
+use std::sync::Arc;
+use storage::{Backend, Batch, ColumnFamily};
+use wal::{Metadata, Record, SnapshotMarker, Wal};
+
+/// One of the first members of a cluster.
+#[derive(Clone, Debug)]
+pub struct NewMember {
+    /// The ID and the members of the cluster.
+    pub cluster: Cluster,
+    /// This member.
+    pub own: MemberId,
+}
+
+impl NewMember {
+    /// Fills an empty store, durably. `bump` is as in [`BboltReader::restore`].
+    pub fn fill_store(
+        &self,
+        snapshot: &BboltReader,
+        backend: Arc<dyn Backend>,
+        bump: u64,
+    ) -> Result<Restored> {
+        let mut rows = Batch::new();
+        let mut cluster = Cluster::new(self.cluster.id());
+        for member in self.cluster.members() {
+            let added = cluster.apply(&Change::Add(member.clone()), None);
+            for row in added.map_err(|rejection| Error::Failed(rejection.to_string()))? {
+                let family = match row.family {
+                    RowFamily::Members => ColumnFamily::Members,
+                    RowFamily::Meta => ColumnFamily::Meta,
+                };
+                rows.put(family, row.key, row.value.unwrap_or_default());
+            }
+        }
+        self.applied().store(&mut rows, true);
+        let restored = snapshot.restore(backend, bump, rows);
+        restored.map_err(|error| Error::Failed(error.to_string()))
+    }
+
+    /// Creates a durable log with the additions of all members. A marker follows them, so that a member without data
+    /// gets a snapshot.
+    pub fn create_log(&self, dir: &Path, options: wal::Options) -> Result<()> {
+        let metadata = Metadata {
+            member: self.own.0,
+            cluster: self.cluster.id().0,
+        };
+        let members = self.cluster.members();
+        let additions: Vec<_> = members
+            .map(|member| (member.id.0, Change::Add(member.clone()).encode()))
+            .collect();
+        let (entries, state) = bootstrap_entries(&additions);
+        let vote = additions.first().map_or(0, |(id, _)| *id);
+        let state = HardState { vote, ..state }.encode();
+        let entries = entries.iter().map(|entry| Record::Entry {
+            kind: entry.kind,
+            index: entry.index,
+            term: entry.term,
+            data: &entry.data,
+        });
+        let records: Vec<Record<'_>> = entries.chain([Record::State(&state)]).collect();
+        let applied = self.applied();
+        let marker = SnapshotMarker {
+            index: applied.index.0,
+            term: applied.term.0,
+            conf_state: applied.configuration,
+        };
+        let mut wal = Wal::create(dir, &metadata.encode(), options).at(dir)?;
+        wal.append(&records).at(dir)?;
+        wal.sync().at(dir)?;
+        wal.save_snapshot_marker(marker).at(dir)
+    }
+
+    /// Returns the position after one entry for each member, as in the log of any new cluster.
+    fn applied(&self) -> ConsistentIndex {
+        ConsistentIndex {
+            index: LogIndex(self.cluster.members().len() as u64),
+            term: Term(1),
+            configuration: configuration_of(self.cluster.members()).encode().into(),
+        }
+    }
+}

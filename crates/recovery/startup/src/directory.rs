@@ -1,0 +1,293 @@
+//! Reads the state of a data directory for the plan, and writes the identity with which a member starts.
+
+use crate::data_dir::{DataDir, Identity, Options, Staging, StoreOpener, placeholder};
+use crate::files::disk::open_existing;
+use crate::files::error::{At, fail};
+use crate::files::{Disk, Error, Result};
+use crate::founding::{self, FoundingId, Record, Stage, Start};
+use crate::history::{History, Origin, Profile, Superseded, load_hints, overlap, unnamed};
+use crate::plan::{Directory, Empty, Entry, Stored};
+use crate::{Settings, repair};
+use lineage::{Branch, Lineage};
+use model::{ClusterId, MemberId};
+use std::path::Path;
+use wal::{Metadata, Wal};
+
+/// Foundings that a lineage names as its ancestors.
+const ANCESTORS_MAX: usize = 16;
+
+/// A log with records.
+pub(crate) struct Logged {
+    pub identity: Identity,
+    /// Whether it has entries of a leader. The initial members are added in term 1, before the first election.
+    has_entries: bool,
+    last_index: u64,
+}
+
+/// Reads a log without changing it. Returns `None` if there is no log, or an empty one.
+pub(crate) fn read_log(dir: &Path) -> Result<Option<Logged>> {
+    let failed = |error: wal::Error| match error {
+        wal::Error::Locked { path } => Error::InUse(path.into()),
+        error => Error::Failed(format!("cannot open the raft log in {}: {error}", dir.display())),
+    };
+    let log = match Wal::exists(dir).map_err(failed)? {
+        true => Wal::read(dir).map_err(failed)?,
+        false => None,
+    };
+    let Some(log) = log.filter(|log| !raft_engine::is_uninitialized(log)) else {
+        return Ok(None);
+    };
+    let Some(Metadata { member, cluster }) = Metadata::decode(&log.metadata) else {
+        fail!("cannot decode the member ID in the raft log in {}", dir.display());
+    };
+    let last = log
+        .entries
+        .last()
+        .map_or((log.marker.index, log.marker.term), |it| (it.index, it.term));
+    Ok(Some(Logged {
+        identity: Identity {
+            member: MemberId(member),
+            cluster: ClusterId(cluster),
+        },
+        has_entries: last.1 > 1,
+        last_index: last.0,
+    }))
+}
+
+/// Locks the data directory, and finds out whether it belongs to etcd.
+pub(crate) fn open(settings: &Settings, disk: &Disk, open_store: StoreOpener) -> Result<DataDir> {
+    DataDir::open(Options {
+        data_dir: &settings.data_dir,
+        wal_dir: settings.wal_dir.as_deref(),
+        open_store,
+        disk: disk.clone(),
+    })
+}
+
+/// Returns whether a repair has begun.
+pub(crate) fn is_damaged(settings: &Settings) -> repair::Result<bool> {
+    Ok(repair::Record::load(&settings.data_dir)?.is_some_and(|record| record.is_pending()))
+}
+
+/// Reads a directory that is not damaged, after completing an interrupted restore. `random` has the numbers of this
+/// process, and of the directory if it has none.
+pub(crate) fn inspect(
+    settings: &Settings,
+    disk: &Disk,
+    open_store: StoreOpener,
+    (process, random): (u64, u64),
+) -> Result<(Directory, DataDir)> {
+    let layout = settings.layout();
+    let is_blank = Staging::recover(&settings.data_dir, &layout.wal, disk.clone())?;
+    let locked = open(settings, disk, open_store)?;
+    let (record, history) = (founding::file::load(&settings.data_dir), History::load(&layout)?);
+    let Some(log) = read_log(&layout.wal)? else {
+        let record = record.ok().flatten();
+        // A start as a new member would replace the record that the log belongs to.
+        if record.as_ref().is_some_and(|record| record.has_history) && layout.store().exists() {
+            fail!(
+                "{} has a store, but {} has no raft log; mount the log's disk, or empty the data directory and rebuild this \
+                 member from the others or from a backup",
+                settings.data_dir.display(),
+                layout.wal.display()
+            );
+        }
+        let has_log = Wal::exists(&layout.wal).at(&layout.wal)?;
+        let joined = record.filter(|record| has_log && record.stage != Stage::New && !record.has_history);
+        let mut hints = load_hints(&layout)?;
+        let met = history
+            .into_iter()
+            .filter(|_| joined.is_some())
+            .flat_map(|it| it.members);
+        hints.extend(met.flat_map(|member| member.peer_urls));
+        return Ok((
+            Directory::Empty(Empty {
+                is_blank,
+                joined,
+                hints,
+            }),
+            locked,
+        ));
+    };
+    let stored = match record {
+        Err(error) if !settings.force_new_cluster => fail!(
+            "cannot read {}; remove this member from the cluster and add it again with an empty data directory, or \
+             continue from its data with --force-new-cluster: {error}",
+            layout.founding().display()
+        ),
+        record => record.ok().flatten(),
+    };
+    let (ids, has_history) = ((log.identity.cluster.0, log.identity.member.0), log.has_entries);
+    let record = Record::at_start(stored.clone(), ids, Start::Restart { has_history }, random);
+    let history = history
+        .filter(|it| it.directory == record.directory)
+        .unwrap_or_else(|| History {
+            directory: record.directory,
+            origin: match record.stage {
+                Stage::New if stored.is_some_and(|it| it == record && it.is_empty()) => Origin::Empty,
+                Stage::New => Origin::Restored,
+                Stage::Unidentified | Stage::Identified(_) => Origin::Unknown,
+            },
+            has_served: record.stage != Stage::New,
+            ..History::default()
+        });
+    let superseded = Superseded::load(&layout)?;
+    let stored = Stored {
+        superseded: superseded.filter(|it| it.directory.is_none_or(|number| number == record.directory)),
+        profile: with_listed_peers(
+            settings,
+            Profile::of_files(record, &history, process, &settings.peer_urls),
+        ),
+        history,
+        has_entries: log.has_entries,
+        last_index: log.last_index,
+    };
+    Ok((Directory::Stored(Box::new(stored)), locked))
+}
+
+/// Adds the members of the flags to a profile without any, as that of a directory of etcd or an earlier version.
+fn with_listed_peers(settings: &Settings, mut profile: Profile) -> Profile {
+    if profile.members.is_empty() {
+        let (own, listed) = (profile.record().member, settings.listed());
+        let listed = listed.into_iter().flat_map(|listed| listed.members);
+        let id = |name: &String| if *name == settings.name { own } else { 0 };
+        profile.members = listed.map(|(name, urls)| unnamed(id(&name), urls)).collect();
+    }
+    profile
+}
+
+/// Returns the record and the history with which a member enters its cluster. `random` is new.
+pub(crate) fn identity(
+    settings: &Settings,
+    directory: &Directory,
+    entry: &Entry,
+    random: u128,
+) -> Option<(Record, History)> {
+    let number = random as u64 ^ (random >> 64) as u64;
+    let (record, history) = match (entry, directory) {
+        (Entry::Restart, Directory::Stored(stored)) => {
+            (stored.profile.record().clone(), stored.history.clone())
+        }
+        (Entry::Force, Directory::Stored(stored)) => forced(settings, stored, random),
+        (Entry::Found(founder), _) => {
+            let ids = (founder.cluster.id().0, founder.own.0);
+            let history = History {
+                origin: Origin::Empty,
+                members: founder.cluster.members().cloned().collect(),
+                ..History::default()
+            };
+            (Record::at_start(None, ids, Start::Found, number), history)
+        }
+        (
+            Entry::Join {
+                own, origin, running, ..
+            },
+            Directory::Empty(empty),
+        ) => {
+            let ids = (running.record().cluster, own.0);
+            let resumed = empty.joined.as_ref().filter(|it| (it.cluster, it.member) == ids);
+            let number = resumed.map_or(number, |record| record.directory);
+            let mut history = History {
+                origin: *origin,
+                members: running.members.clone(),
+                ..History::default()
+            };
+            history.lineage.ancestors = running
+                .lineage()
+                .map(|it| it.ancestors.clone())
+                .unwrap_or_default();
+            (
+                Record::at_start(None, ids, Start::Join(Some(running.record())), number),
+                history,
+            )
+        }
+        _ => return None,
+    };
+    let history = History {
+        directory: record.directory,
+        had_force_flag: settings.force_new_cluster,
+        ..history
+    };
+    Some((record, history))
+}
+
+fn forced(settings: &Settings, stored: &Stored, random: u128) -> (Record, History) {
+    let (own, before) = (&stored.profile, stored.profile.record());
+    let start = Start::Force(FoundingId(random));
+    // With the same number, a crash between the two files leaves a history that still counts.
+    let number = before.directory;
+    let record = Record::at_start(
+        Some(before.clone()),
+        (before.cluster, before.member),
+        start,
+        number,
+    );
+    let mut lineage = Lineage::default();
+    let earlier = &stored.history.lineage.ancestors;
+    lineage.ancestors = earlier[earlier.len().saturating_sub(ANCESTORS_MAX - 1)..].to_vec();
+    lineage.ancestors.push(Branch {
+        founding: before.stage.id().map(|id| id.0),
+        index: stored.last_index,
+    });
+    // A copy at another address, such as on a test machine, has nothing to do with the other machines.
+    let is_in_place = own
+        .own_entry()
+        .is_some_and(|it| overlap(&it.peer_urls, &settings.peer_urls));
+    let others = own.members.iter().filter(|member| member.id.0 != before.member);
+    let former = others.chain(&stored.history.former).filter(|_| is_in_place);
+    let history = History {
+        origin: Origin::Forced,
+        lineage,
+        members: own.own_entry().into_iter().cloned().collect(),
+        former: former.cloned().collect(),
+        ..History::default()
+    };
+    (record, history)
+}
+
+/// Removes a log without records that an interrupted start has left under another identity.
+pub(crate) fn remove_empty_log(settings: &Settings, disk: &Disk, identity: Identity) -> Result<()> {
+    let dir = settings.layout().wal;
+    if !Wal::exists(&dir).at(&dir)? {
+        return Ok(());
+    }
+    let locked = wal::Disk::open(&dir).at(&dir)?;
+    let Some(log) = Wal::inspect(&locked).at(&dir)? else {
+        return Ok(());
+    };
+    let owner = Metadata::decode(&log.recovered.metadata).map(|it| (it.member, it.cluster));
+    if raft_engine::is_uninitialized(&log.recovered) && owner != Some((identity.member.0, identity.cluster.0))
+    {
+        // The placeholder names the owner of the log, and a later start would then miss that log.
+        let layout = settings.layout();
+        if let Some(file) = open_existing(&layout.database())? {
+            if !backup::is_placeholder(&file).at(&layout.database())? {
+                return Ok(());
+            }
+            placeholder::replace(disk, &layout, None)?;
+        }
+        log.files
+            .iter()
+            .try_for_each(|name| disk.remove_file(&dir.join(name)))?;
+        disk.sync_dir(&dir)?;
+    }
+    Ok(())
+}
+
+/// Makes the record and the history durable, and removes the files that no longer apply. The history goes first: it counts
+/// only beside the record with its number.
+pub(crate) fn store(settings: &Settings, disk: &Disk, record: &Record, history: &History) -> Result<()> {
+    let layout = settings.layout();
+    if History::load(&layout)?.as_ref() != Some(history) {
+        history.store(disk, &layout)?;
+    }
+    if founding::file::load(&settings.data_dir).ok().flatten().as_ref() != Some(record) {
+        founding::file::store(disk, &layout, record)?;
+    }
+    disk.remove_file(&layout.superseded())?;
+    // Until the log has entries, the next start is one without data.
+    if record.has_history {
+        disk.remove_file(&layout.peers())?;
+    }
+    Ok(())
+}

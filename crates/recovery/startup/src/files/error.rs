@@ -1,0 +1,43 @@
+//! Errors. Each message names the cause, and the next step where there is one.
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use thiserror::Error;
+
+/// Reason why a data directory cannot be used or converted.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// Another process has locked this file or directory.
+    #[error(
+        "{} is in use by another process: another member is running on this data directory; stop it, or choose another \
+         directory with --data-dir",
+        .0.display()
+    )]
+    InUse(PathBuf),
+    /// The contents do not allow the operation, or cannot be read or written.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Result of an operation on a data directory.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Returns from the function with [`Error::Failed`].
+macro_rules! fail {
+    ($($text:tt)*) => {
+        return Err($crate::files::Error::Failed(format!($($text)*)))
+    };
+}
+pub(crate) use fail;
+
+/// Adds the file concerned to an error.
+pub(crate) trait At<T> {
+    fn at(self, path: &Path) -> Result<T>;
+}
+
+impl<T, E: Display> At<T> for Result<T, E> {
+    fn at(self, path: &Path) -> Result<T> {
+        self.map_err(|error| Error::Failed(format!("{}: {error}", path.display())))
+    }
+}

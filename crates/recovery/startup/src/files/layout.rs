@@ -1,0 +1,166 @@
+//! Names in a data directory. Only files with these names are ever removed or replaced.
+
+use crate::files::Result;
+use crate::files::error::{At, fail};
+use std::path::{Component, Path, PathBuf};
+use std::{fs, io};
+
+/// Directories below `member` for snapshots in transit. A member empties them when it starts.
+pub(crate) const SCRATCH: [&str; 3] = ["snapshots", "received", "received-etcd"];
+
+/// Paths of a data directory.
+#[derive(Clone, Debug)]
+pub(crate) struct Layout {
+    pub member: PathBuf,
+    pub wal: PathBuf,
+}
+
+impl Layout {
+    pub fn new(data_dir: &Path, wal_dir: Option<&Path>) -> Layout {
+        let member = data_dir.join("member");
+        Layout {
+            wal: wal_dir.map_or_else(|| member.join("wal"), Path::to_owned),
+            member,
+        }
+    }
+
+    /// Returns the directory of etcd's database and `.snap` files.
+    pub fn snap(&self) -> PathBuf {
+        self.member.join("snap")
+    }
+
+    /// Returns the path of etcd's database, or of the placeholder.
+    pub fn database(&self) -> PathBuf {
+        self.member.join("snap/db")
+    }
+
+    /// Returns the name under which etcd's database is kept after the import.
+    pub fn imported_database(&self) -> PathBuf {
+        self.member.join("snap/db.imported")
+    }
+
+    /// Returns the path of the database that etcd has received with the snapshot at `index`, until it is installed.
+    pub fn received_database(&self, index: u64) -> PathBuf {
+        self.snap().join(format!("{index:016x}.snap.db"))
+    }
+
+    /// Returns the path of the store: a directory, or a symbolic link to a numbered store.
+    pub fn store(&self) -> PathBuf {
+        self.member.join("store")
+    }
+
+    /// Returns the path of a store that is being filled.
+    pub fn unfinished_store(&self) -> PathBuf {
+        self.member.join("store.unfinished")
+    }
+
+    /// Returns the path of a store that is being removed.
+    pub fn discarded_store(&self) -> PathBuf {
+        self.member.join("store.discarded")
+    }
+
+    /// Returns the path of a store that waits for the decision to start with it.
+    pub fn restored_store(&self) -> PathBuf {
+        self.member.join("store.restored")
+    }
+
+    /// Returns the directory with the other files of such a restore.
+    pub fn restoring(&self) -> PathBuf {
+        self.member.join("restoring")
+    }
+
+    /// Returns the path of the member's founding.
+    pub fn founding(&self) -> PathBuf {
+        self.member.join("founding")
+    }
+
+    /// Returns the path of the member's origin, lineage and last known peers.
+    pub fn history(&self) -> PathBuf {
+        self.member.join("history")
+    }
+
+    /// Returns the path of the file that keeps a member from starting after it has yielded to another history.
+    pub fn superseded(&self) -> PathBuf {
+        self.member.join("superseded")
+    }
+
+    /// Returns the path of the peer URLs at which a member without data has met its cluster.
+    pub fn peers(&self) -> PathBuf {
+        self.member.join("peers")
+    }
+
+    /// Returns the path of the state of the last repair.
+    pub fn repair(&self) -> PathBuf {
+        self.member.join("repair")
+    }
+
+    /// Returns the numbered stores, oldest first.
+    pub fn numbered_stores(&self) -> Result<Vec<PathBuf>> {
+        let entries = match fs::read_dir(&self.member) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.at(&self.member)?,
+        };
+        let mut stores = Vec::new();
+        for entry in entries {
+            let entry = entry.at(&self.member)?;
+            if let Some(number) = entry.file_name().to_str().and_then(store_number) {
+                stores.push((number, entry.path()));
+            }
+        }
+        stores.sort();
+        Ok(stores.into_iter().map(|(_, path)| path).collect())
+    }
+
+    /// Returns the store that a member would open. It does not exist if the link is broken.
+    pub fn current_store(&self) -> Result<Option<PathBuf>> {
+        let store = self.store();
+        match fs::symlink_metadata(&store) {
+            Ok(found) if found.is_symlink() => Ok(Some(self.member.join(fs::read_link(&store).at(&store)?))),
+            Ok(_) => Ok(Some(store)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(self.numbered_stores()?.pop()),
+            Err(error) => Err(error).at(&store),
+        }
+    }
+
+    /// Rejects a log inside a directory that is removed as a whole.
+    pub fn check_wal_dir(&self) -> Result<()> {
+        let resolve = |path: &Path| {
+            path.canonicalize()
+                .or_else(|_| std::path::absolute(path))
+                .at(path)
+        };
+        let (wal, member) = (resolve(&self.wal)?, resolve(&self.member)?);
+        let first = wal
+            .strip_prefix(member)
+            .ok()
+            .and_then(|rest| rest.components().next());
+        let Some(Component::Normal(name)) = first else {
+            return Ok(());
+        };
+        let name = name.to_string_lossy();
+        let replaced = [
+            "store",
+            "store.unfinished",
+            "store.discarded",
+            "store.restored",
+            "restoring",
+        ];
+        if replaced.contains(&&*name) || store_number(&name).is_some() || SCRATCH.contains(&&*name) {
+            fail!(
+                "--wal-dir {} is inside member/{name}, which Quorate replaces; move the log to another directory",
+                self.wal.display()
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Returns the directory of the store that a member would open in `data_dir`, if there is one.
+pub fn current_store(data_dir: &Path) -> Result<Option<PathBuf>> {
+    Layout::new(data_dir, None).current_store()
+}
+
+/// Returns N of the name `store.N`.
+pub(crate) fn store_number(name: &str) -> Option<u64> {
+    name.strip_prefix("store.")?.parse().ok()
+}

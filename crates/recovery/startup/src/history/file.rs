@@ -1,0 +1,120 @@
+//! The files `member/history`, `member/superseded` and `member/peers`. Earlier versions ignore them.
+
+use super::profile::Origin;
+use crate::files::disk::read_existing;
+use crate::files::error::At;
+use crate::files::{Disk, Layout, Result};
+use lineage::Lineage;
+use membership::Member;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// The facts about a member's history that it needs before its store is open.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct History {
+    /// Number of the data directory, as in the founding's record. An earlier version may have replaced that record.
+    pub directory: u64,
+    pub origin: Origin,
+    /// Whether the member has served clients from this directory.
+    pub has_served: bool,
+    /// Whether the last start had `--force-new-cluster`.
+    pub had_force_flag: bool,
+    /// The lineage at the last election.
+    pub lineage: Lineage,
+    pub members: Vec<Member>,
+    /// The members that `--force-new-cluster` has removed here, and whose addresses no member has taken since.
+    pub former: Vec<Member>,
+}
+
+impl History {
+    /// Reads the file. The member can run without it, so a damaged one counts as missing.
+    pub fn load(layout: &Layout) -> Result<Option<History>> {
+        Ok(load(&layout.history())?.flatten())
+    }
+
+    pub fn store(&self, disk: &Disk, layout: &Layout) -> Result<()> {
+        store(disk, &layout.history(), self)
+    }
+}
+
+/// The record of a member that has yielded to another history. Without it, the member would serve again whenever it
+/// restarts while the other history is unreachable.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Superseded {
+    /// Number of the data directory; `None` if the file is damaged.
+    pub directory: Option<u64>,
+    /// Peer URLs at which the other history has responded.
+    pub urls: Vec<String>,
+}
+
+impl Superseded {
+    pub fn load(layout: &Layout) -> Result<Option<Superseded>> {
+        Ok(load(&layout.superseded())?.map(Option::unwrap_or_default))
+    }
+
+    pub fn store(&self, disk: &Disk, layout: &Layout) -> Result<()> {
+        store(disk, &layout.superseded(), self)
+    }
+}
+
+/// Reads the peer URLs at which this member has met its cluster while it had no data.
+pub(crate) fn load_hints(layout: &Layout) -> Result<BTreeSet<String>> {
+    Ok(load(&layout.peers())?.flatten().unwrap_or_default())
+}
+
+pub(crate) fn store_hints(disk: &Disk, layout: &Layout, urls: &BTreeSet<String>) -> Result<()> {
+    disk.create_dir(&layout.member)?;
+    store(disk, &layout.peers(), urls)
+}
+
+/// Writes a line of JSON, and a line with its CRC-32C.
+fn store(disk: &Disk, path: &Path, value: &impl Serialize) -> Result<()> {
+    let json = serde_json::to_string(value).at(path)?;
+    let text = format!("{json}\n{:08x}\n", crc32c::crc32c(json.as_bytes()));
+    disk.replace_file(path, text.as_bytes())
+}
+
+/// Returns `None` if there is no file, and `Some(None)` if it is damaged.
+fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<Option<T>>> {
+    let decode = |bytes: &[u8]| {
+        let (json, sum) = str::from_utf8(bytes).ok()?.trim_end().split_once('\n')?;
+        let is_intact = u32::from_str_radix(sum, 16).ok()? == crc32c::crc32c(json.as_bytes());
+        serde_json::from_str(json).ok().filter(|_| is_intact)
+    };
+    let found = read_existing(path)?.map(|bytes| decode(&bytes));
+    if matches!(found, Some(None)) {
+        tracing::warn!(path = %path.display(), "file fails its checksum; check the disk");
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Later versions must read this text.
+    const STORED: &str = r#"{"directory":7,"origin":"forced","has_served":true,"had_force_flag":true,"lineage":{"head":9,"founding":"000000000000000100000000000000ff","ancestors":[{"founding":null,"index":5}],"base":null,"terms":[{"term":2,"first":4,"last":9,"is_whole":true,"command":[5,77]}],"checksums":{}},"members":[{"id":1,"peerURLs":["http://a:1"]}],"former":[]}"#;
+
+    #[test]
+    fn any_damage_is_noticed_and_never_lifts_a_stop() {
+        let dir = tempfile::tempdir().unwrap();
+        let (disk, layout) = (Disk::default(), Layout::new(dir.path(), None));
+        disk.create_dir(&layout.member).unwrap();
+        let history: History = serde_json::from_str(STORED).unwrap();
+        history.store(&disk, &layout).unwrap();
+        assert_eq!(History::load(&layout).unwrap(), Some(history));
+        let intact = std::fs::read(layout.history()).unwrap();
+        assert!(intact.starts_with(STORED.as_bytes()));
+        for at in 0..intact.len() - 1 {
+            let mut damaged = intact.clone();
+            damaged[at] ^= 1;
+            std::fs::write(layout.history(), &damaged).unwrap();
+            assert_eq!(History::load(&layout).unwrap(), None, "byte {at}");
+        }
+        std::fs::write(layout.superseded(), "").unwrap();
+        assert_eq!(Superseded::load(&layout).unwrap(), Some(Superseded::default()));
+    }
+}

@@ -1,0 +1,270 @@
+//! All decisions of a running member about its own history and that of its peers, without I/O.
+
+use super::conflict::{Conflict, judge};
+use super::file::History;
+use super::gate::Gate;
+use super::profile::{Origin, Profile, overlap};
+use crate::ReplicaView;
+use crate::founding::{Founder, LISTEN_TIME, Quorum, Stage, View};
+use crate::lobby::CALLERS_MAX;
+use membership::Member;
+use model::MemberId;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Time after which a profile is forgotten.
+const PROFILE_LIFETIME: Duration = Duration::from_secs(5);
+/// Removed members in a profile. Any others learn of their removal when they connect.
+const REMOVED_MAX: usize = 1024;
+
+/// A member whose address must be asked.
+pub(crate) struct Target {
+    pub id: MemberId,
+    pub urls: Vec<String>,
+    /// Whether it gets this member's profile. Former members and a possible twin are only observed.
+    pub is_peer: bool,
+}
+
+/// The state machine of one member. After each call, the caller must make a changed [`Guard::profile`] and
+/// [`Guard::history`] durable, and then call [`Guard::admit`]. Times count from the opening of the peer ports.
+pub(crate) struct Guard {
+    founder: Founder,
+    own: Profile,
+    history: History,
+    /// Term of the last applied entry.
+    term: u64,
+    /// Latest profiles by the URL that they came from, and by the IDs of callers, with their times.
+    responses: BTreeMap<String, (Duration, Profile)>,
+    callers: BTreeMap<(u64, u64), (Duration, Profile)>,
+    gate: Arc<Gate>,
+    /// Members and processes that may pass the gate once their data directories are recorded.
+    accepted: Vec<(u64, Option<u64>)>,
+}
+
+impl Guard {
+    pub fn new(
+        own: Profile,
+        history: History,
+        view: &ReplicaView,
+        quorum: Quorum,
+        random: u128,
+        gate: Arc<Gate>,
+    ) -> Guard {
+        let mut guard = Guard {
+            founder: Founder::new(own.record().clone(), founder_view(view), quorum, random),
+            own,
+            history,
+            term: 0,
+            responses: BTreeMap::new(),
+            callers: BTreeMap::new(),
+            gate,
+            accepted: Vec::new(),
+        };
+        guard.set_view(view);
+        guard
+    }
+
+    pub fn profile(&self) -> &Profile {
+        &self.own
+    }
+
+    pub fn history(&self) -> &History {
+        &self.history
+    }
+
+    /// Returns the term of the last applied entry. Two histories can part only at an election.
+    pub fn term(&self) -> u64 {
+        self.term
+    }
+
+    pub fn is_held_back(&self) -> bool {
+        self.founder.is_held_back() && self.own.status.has_heard
+    }
+
+    /// Takes note of the applied state.
+    pub fn set_view(&mut self, view: &ReplicaView) {
+        self.founder.set_view(founder_view(view));
+        // A member that joins passes through earlier lists, which lack itself and perhaps all present members.
+        let id = MemberId(self.own.record().member);
+        if view.cluster.member(id).is_some() || view.cluster.is_removed(id) {
+            let members: Vec<Member> = view.cluster.members().cloned().collect();
+            // The last response from the address of an added member is from a process before it.
+            for added in members
+                .iter()
+                .filter(|it| self.own.members.iter().all(|known| known.id != it.id))
+            {
+                self.responses.retain(|url, _| !added.peer_urls.contains(url));
+            }
+            self.own.members = members;
+        }
+        let history = &mut self.history;
+        history.members.clone_from(&self.own.members);
+        let peers = &history.members;
+        if view.is_ready {
+            history
+                .former
+                .retain(|it| !peers.iter().any(|peer| overlap(&peer.peer_urls, &it.peer_urls)));
+        }
+        if let Some(details) = &mut self.own.details {
+            details.has_leader = view.has_leader;
+            details.removed = view.cluster.removed().take(REMOVED_MAX).map(|id| id.0).collect();
+            details.lineage.head = view.lineage.head;
+            details.lineage.terms.clone_from(&view.lineage.terms);
+            if view.is_ready && (view.term != self.term || history.lineage.head == 0) {
+                history.lineage.clone_from(&details.lineage);
+            }
+        }
+        self.term = view.term;
+        self.sync();
+    }
+
+    /// Lets time pass.
+    pub fn tick(&mut self, now: Duration) {
+        self.responses.retain(|_, (at, _)| now < *at + PROFILE_LIFETIME);
+        self.callers.retain(|_, (at, _)| now < *at + PROFILE_LIFETIME);
+        self.founder.tick(now);
+        self.sync();
+        if self.own.status.is_ready && self.has_listened(now) && self.conflict().is_none() {
+            self.history.has_served = true;
+            self.sync();
+        }
+    }
+
+    /// Returns whether a cluster that counts on this address would have called by now. A restored member that is alone
+    /// needs no other member's answer, so it cannot learn of such a cluster in any other way.
+    pub fn has_listened(&self, now: Duration) -> bool {
+        self.history.has_served || self.history.origin != Origin::Restored || now >= LISTEN_TIME
+    }
+
+    /// Handles the response from the peer URL of a target.
+    pub fn on_response(&mut self, target: &Target, url: String, mut other: Profile, now: Duration) {
+        if target.is_peer {
+            if !other.has_founding {
+                other.status.record.member = target.id.0;
+            }
+            self.learn(&other, other.record().member == target.id.0, now);
+        }
+        self.responses.insert(url, (now, other));
+    }
+
+    /// Forgets the responses of a target that no longer responds.
+    pub fn on_silence(&mut self, target: &Target) {
+        self.responses.retain(|url, _| !target.urls.contains(url));
+    }
+
+    /// Handles the profile that another member has sent.
+    pub fn on_call(&mut self, other: Profile, now: Duration) {
+        self.learn(&other, false, now);
+        let ids = (other.record().cluster, other.record().member);
+        if self.callers.len() < CALLERS_MAX || self.callers.contains_key(&ids) {
+            self.callers.insert(ids, (now, other));
+        }
+    }
+
+    /// Handles a rejected request of a member with this cluster's ID.
+    pub fn on_rejected_request(&mut self, member: u64) {
+        self.founder.on_call(member);
+        self.sync();
+    }
+
+    fn learn(&mut self, other: &Profile, is_at_its_address: bool, now: Duration) {
+        let record = other.record();
+        let process = other.details.as_ref().map(|it| it.process);
+        if record.cluster != self.own.record().cluster {
+            if self.is_claimed_by(other) {
+                self.founder.on_foreign(record);
+            }
+        } else {
+            let is_foreign = self.own.is_foreign_to(other);
+            if self.own.has_diverged_from(other) || self.own.knows_lost_disk_of(other) {
+                self.founder.on_foreign(record);
+            } else if other.has_founding || self.own.record().stage == Stage::New {
+                self.founder.on_status(other.status.clone(), now);
+            }
+            match is_foreign {
+                true => self.gate.reject(record.member, process, is_at_its_address),
+                false => self.accepted.push((record.member, process)),
+            }
+        }
+        self.sync();
+    }
+
+    /// Opens the gate for the members that were accepted since the last call.
+    pub fn admit(&mut self) {
+        for (member, process) in self.accepted.drain(..) {
+            self.gate.admit(member, process);
+        }
+    }
+
+    /// Returns the reason to stop, if there is one.
+    pub fn conflict(&self) -> Option<Conflict> {
+        let responses: Vec<_> = self.responses.iter().map(|(url, (_, it))| (url, it)).collect();
+        let callers: Vec<_> = self.callers.values().map(|(_, it)| it).collect();
+        judge(&self.own, &self.history.former, &responses, &callers)
+    }
+
+    /// Returns the peer URLs of the members with another history that have this cluster's addresses, or claim this one's.
+    pub fn foreign_urls(&self) -> Vec<String> {
+        let responses = self.responses.iter().filter(|(url, (_, other))| {
+            self.own.member_at(std::slice::from_ref(url)).is_some() && self.own.is_foreign_to(other)
+        });
+        let callers = self.callers.values().map(|(_, other)| other);
+        let callers = callers.filter(|other| self.is_claimed_by(other) && self.own.is_foreign_to(other));
+        let callers = callers.filter_map(|other| other.own_entry()?.peer_urls.first());
+        let mut urls: Vec<String> = responses.map(|(url, _)| url).chain(callers).cloned().collect();
+        urls.sort();
+        urls.dedup();
+        urls
+    }
+
+    /// Returns the members to ask.
+    pub fn targets(&self) -> Vec<Target> {
+        let id = self.own.record().member;
+        let target = |member: &Member, is_peer| Target {
+            id: member.id,
+            urls: member.peer_urls.clone(),
+            is_peer,
+        };
+        let members = &self.own.members;
+        let peers = members.iter().filter(|it| it.id.0 != id);
+        let has_moved = |own: &&Member| members.len() > 1 && !overlap(&own.peer_urls, self.advertised());
+        let observed = self
+            .history
+            .former
+            .iter()
+            .chain(self.own.own_entry().filter(has_moved));
+        let observed = observed.filter(|it| it.id.0 == id || !members.iter().any(|peer| peer.id == it.id));
+        (peers
+            .map(|it| target(it, true))
+            .chain(observed.map(|it| target(it, false))))
+        .collect()
+    }
+
+    fn advertised(&self) -> &[String] {
+        self.own.details.as_ref().map_or(&[], |it| &it.peer_urls)
+    }
+
+    fn is_claimed_by(&self, other: &Profile) -> bool {
+        other.member_at(self.advertised()).is_some()
+    }
+
+    /// Copies the state of the founding and the history into the profile.
+    fn sync(&mut self) {
+        self.own.status.clone_from(self.founder.status());
+        if let Some(details) = &mut self.own.details {
+            details.lineage.founding = self.own.status.record.stage.id().map(|id| id.0);
+            details.has_served = self.history.has_served;
+        }
+    }
+}
+
+fn founder_view(view: &ReplicaView) -> View {
+    let (members, voters) = (view.cluster.members(), view.cluster.voters());
+    View {
+        members: members.map(|it| (it.id.0, !it.client_urls.is_empty())).collect(),
+        voters: voters.map(|it| (it.id.0, it.peer_urls.clone())).collect(),
+        revision: view.revision,
+        is_ready: view.is_ready,
+    }
+}

@@ -1,0 +1,250 @@
+//! The start of a member without data beside a running cluster. It never takes an ID that may have been in use, because the
+//! other members rely on the votes and the entries that it has forgotten.
+
+use super::{Empty, Entry, Facts, Step};
+use crate::data_dir::NewMember;
+use crate::founding::{Candidate, EMPTY_REVISION, Seeds, Stage};
+use crate::history::{Origin, Profile, overlap};
+use crate::{Initial, Settings, StartBug};
+use membership::{Cluster, Member};
+use model::{ClusterId, MemberId};
+use std::collections::BTreeMap;
+
+/// The members of one cluster that have responded, with their URLs. The most current one is the first.
+struct Responders<'a>(Vec<(&'a String, &'a Profile)>);
+
+pub(super) fn decide(
+    settings: &Settings,
+    facts: &Facts,
+    empty: &Empty,
+    initial: &Initial,
+    own: &[String],
+) -> Step {
+    let clusters = group(facts);
+    if let Some((own, leader)) = &facts.admitted {
+        let mut all = clusters.iter().flat_map(|cluster| &cluster.0);
+        return match all.find(|(url, _)| *url == leader) {
+            Some(responder) => join(*own, Origin::Admitted, *responder),
+            None => Step::Wait(format!("the leader at {leader} does not respond")),
+        };
+    }
+    let cluster = match choose(settings, initial, own, &clusters) {
+        Ok(cluster) => cluster,
+        Err(_) if settings.is_existing && facts.aliases.is_none() && settings.target_voters.is_none() => {
+            return Step::Resolve(Box::new(clusters[0].0[0].1.clone()));
+        }
+        Err(step) => return step,
+    };
+    let listed = cluster
+        .0
+        .iter()
+        .filter_map(|responder| Some((responder.1.member_at(own)?, *responder)));
+    let listed: Vec<(&Member, (&String, &Profile))> = listed.collect();
+    let is_resumed = |id: MemberId| empty.joined.as_ref().is_some_and(|record| record.member == id.0);
+    let is_unused = |id: MemberId| {
+        let mut profiles = cluster.0.iter().map(|(_, other)| *other);
+        profiles.all(|other| !other.has_removed(id.0) && (is_resumed(id) || !has_met(other, id)))
+    };
+    let unused = listed
+        .iter()
+        .find(|(member, _)| is_unused(member.id) || StartBug::UsedIdReused.is_on());
+    let refusal = match (unused, listed.first()) {
+        (Some((member, responder)), _) => match cluster.missing_witnesses(member.id, responder.1) {
+            Some(silent) if !is_resumed(member.id) => Step::Wait(format!(
+                "cannot confirm that member {} has never started, because {silent} does not respond; start it. If it is \
+                 lost for good, continue from a member with data with --force-new-cluster",
+                member.id
+            )),
+            _ => return enter(settings, initial, member.id, *responder),
+        },
+        (None, Some((member, _))) => Step::Stop(format!(
+            "member {id} has already been bootstrapped: its data directory is lost or wrong. Mount the right one, or \
+             replace the member: run `quoratectl member remove {id}` and `quoratectl member add {} --learner \
+             --peer-urls {}`, start it again, and promote it",
+            settings.name,
+            settings.peer_urls.join(","),
+            id = member.id,
+        )),
+        (None, None) => not_listed(settings, &clusters),
+    };
+    match settings.target_voters {
+        Some(_) => Step::Admit(cluster.0.iter().map(|(url, _)| (*url).clone()).collect()),
+        None => refusal,
+    }
+}
+
+/// Returns whether a member knows that another one has run with this ID.
+pub(super) fn has_met(other: &Profile, id: MemberId) -> bool {
+    let mut listed = other.members.iter().filter(|member| member.id == id);
+    listed.any(|member| !member.client_urls.is_empty()) || other.record().directories.contains_key(&id.0)
+}
+
+fn group(facts: &Facts) -> Vec<Responders<'_>> {
+    let mut clusters = BTreeMap::<_, Vec<(&String, &Profile)>>::new();
+    let settled = || {
+        facts
+            .running()
+            .filter(|(_, other)| other.record().stage != Stage::New)
+    };
+    for (url, other) in settled() {
+        let record = other.record();
+        // A member that runs an earlier program, or is about to get the ID, belongs to the founding of the others.
+        let same = settled().filter(|(_, it)| it.record().cluster == record.cluster);
+        let founding = record
+            .stage
+            .id()
+            .or_else(|| same.filter_map(|(_, it)| it.record().stage.id()).next());
+        clusters
+            .entry((record.cluster, founding))
+            .or_default()
+            .push((url, other));
+    }
+    let sorted = clusters.into_values().map(|mut responders| {
+        responders.sort_by_key(|(_, it)| {
+            let head = it.lineage().map(|lineage| lineage.head);
+            std::cmp::Reverse((it.has_leader(), it.record().stage.id().is_some(), head))
+        });
+        Responders(responders)
+    });
+    sorted.collect()
+}
+
+/// Returns the cluster that this member belongs to.
+fn choose<'a, 'b>(
+    settings: &Settings,
+    initial: &Initial,
+    own: &[String],
+    clusters: &'b [Responders<'a>],
+) -> Result<&'b Responders<'a>, Step> {
+    let is_seeded = |cluster: &Responders<'_>| !cluster.seeded_urls(initial).is_empty();
+    let entry = |cluster: &Responders<'a>| cluster.0.iter().find_map(|(_, other)| other.member_at(own));
+    let is_meant = |cluster: &&Responders<'a>| match settings.target_voters {
+        None => entry(cluster).is_some(),
+        Some(_) if clusters.iter().any(is_seeded) && !is_seeded(cluster) => false,
+        // Any cluster would take this member, so one wrong URL or one inherited address must not suffice.
+        Some(_) => {
+            entry(cluster).is_some_and(|member| member.name == settings.name || member.name.is_empty())
+                || (is_seeded(cluster) && cluster.is_confirmed(settings, initial))
+        }
+    };
+    let rank = |cluster: &Responders<'a>| {
+        let is_awaited = entry(cluster).is_some_and(|member| member.client_urls.is_empty());
+        (is_seeded(cluster), cluster.0[0].1.has_leader(), is_awaited)
+    };
+    let best = clusters.iter().filter(is_meant).map(rank).max();
+    let mut meant = clusters
+        .iter()
+        .filter(is_meant)
+        .filter(|cluster| Some(rank(cluster)) == best);
+    match (meant.next(), meant.next()) {
+        (Some(cluster), None) => Ok(cluster),
+        (Some(one), Some(other)) => Err(Step::Wait(format!(
+            "the members at {} and {} have different histories, and both could be meant; stop one of them",
+            one.0[0].0, other.0[0].0
+        ))),
+        (None, _) => Err(not_listed(settings, clusters)),
+    }
+}
+
+fn not_listed(settings: &Settings, clusters: &[Responders<'_>]) -> Step {
+    let urls: Vec<&str> = clusters.iter().map(|cluster| cluster.0[0].0.as_str()).collect();
+    let (urls, name, own) = (urls.join(", "), &settings.name, settings.peer_urls.join(","));
+    let add = format!("add it with `quoratectl member add {name} --learner --peer-urls {own}`");
+    match (settings.target_voters, settings.is_existing) {
+        (Some(_), _) => Step::Wait(format!(
+            "the initial members do not match the cluster at {urls}; correct the URL, or list two of its current members \
+             with their names"
+        )),
+        (None, true) => Step::Stop(format!(
+            "error validating peerURLs of the cluster at {urls}: member count is unequal or a member is unmatched, because \
+             the running cluster does not contain this member; {add}"
+        )),
+        (None, false) => Step::Wait(format!(
+            "the cluster at {urls} has data, and does not list this member; {add}. To found a new cluster, correct the \
+             URL or stop that cluster, and restart this member"
+        )),
+    }
+}
+
+/// Returns the start of a member under an unused ID.
+fn enter(settings: &Settings, initial: &Initial, id: MemberId, responder: (&String, &Profile)) -> Step {
+    let record = responder.1.record();
+    match &initial.founders {
+        // A late founder writes the first entries of the log itself, as all founders do.
+        Ok((cluster, own))
+            if (cluster.id().0, *own) == (record.cluster, id)
+                && record.revision <= EMPTY_REVISION
+                && !settings.is_existing =>
+        {
+            let (cluster, own) = (cluster.clone(), *own);
+            Step::Run(Entry::Found(NewMember { cluster, own }))
+        }
+        _ => join(id, Origin::Joined, responder),
+    }
+}
+
+fn join(own: MemberId, origin: Origin, (url, running): (&String, &Profile)) -> Step {
+    let (url, running) = (url.clone(), Box::new(running.clone()));
+    Step::Run(Entry::Join {
+        own,
+        origin,
+        url,
+        running,
+    })
+}
+
+impl Responders<'_> {
+    /// Returns the URLs of the settings at which this cluster has responded.
+    fn seeded_urls(&self, initial: &Initial) -> Vec<String> {
+        let is_seed = |url: &&String| initial.members.members.values().any(|urls| urls.contains(url));
+        self.0
+            .iter()
+            .map(|(url, _)| *url)
+            .filter(is_seed)
+            .cloned()
+            .collect()
+    }
+
+    fn is_confirmed(&self, settings: &Settings, initial: &Initial) -> bool {
+        let seeds = Seeds {
+            members: &initial.members,
+            token: &initial.token,
+            own: &settings.name,
+            has_names: !initial.is_from_dns,
+        };
+        self.0.iter().any(|(_, other)| {
+            seeds.confirm(&Candidate {
+                cluster: &Cluster::from_members(ClusterId(other.record().cluster), other.members.clone()),
+                urls: &self.seeded_urls(initial),
+                record: Some(other.record()),
+            })
+        })
+    }
+
+    /// Returns the voters that do not respond, if they and an earlier process with this ID could have been a quorum. The
+    /// members that respond would know nothing of that. A leader does, because it has all committed entries.
+    fn missing_witnesses(&self, id: MemberId, listing: &Profile) -> Option<String> {
+        let responds = |voter: &&Member| {
+            let mut responders = self.0.iter();
+            responders.any(|(url, it)| {
+                it.record().member == voter.id.0 || overlap(&voter.peer_urls, &[(*url).clone()])
+            })
+        };
+        let others: Vec<&Member> = listing.voters().filter(|voter| voter.id != id).collect();
+        let silent: Vec<&&Member> = others.iter().filter(|voter| !responds(voter)).collect();
+        let quorum = others.len().div_ceil(2) + 1;
+        // etcd and earlier versions respond while their cluster waits for its first quorum.
+        let is_unborn =
+            |other: &Profile| !other.has_founding && other.members.iter().all(|it| it.client_urls.is_empty());
+        let is_confirmed = silent.len() + 1 < quorum
+            || silent.is_empty()
+            || self
+                .0
+                .iter()
+                .any(|(_, other)| other.has_leader() && other.status.is_ready)
+            || self.0.iter().all(|(_, other)| is_unborn(other))
+            || StartBug::OneWitnessSuffices.is_on();
+        let urls: Vec<String> = silent.iter().map(|voter| voter.peer_urls.join(",")).collect();
+        (!is_confirmed).then(|| urls.join(" or "))
+    }
+}

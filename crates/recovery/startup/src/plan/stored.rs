@@ -1,0 +1,126 @@
+//! The start of a member that has a log.
+
+use super::{Entry, Facts, Step, Stored};
+use crate::history::{Origin, Profile, judge, overlap, refuses_force};
+use crate::{Answer, Settings};
+use membership::Cluster;
+use model::MemberId;
+
+pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Step {
+    let own = &stored.profile;
+    if let Some(owner) = other_owner(settings, MemberId(own.record().member)) {
+        return Step::Stop(format!(
+            "the data directory {} belongs to member {owner:?}, but this member is {:?}; two members with the same data \
+             would corrupt the cluster. Use this member's own directory, or remove --initial-cluster if this is intended",
+            settings.data_dir.display(),
+            settings.name
+        ));
+    }
+    let entry = if settings.force_new_cluster {
+        Entry::Force
+    } else {
+        Entry::Restart
+    };
+    if !stored.has_entries {
+        // A comparison needs the restored data. The running member makes it before it takes part in Raft.
+        return Step::Run(entry);
+    }
+    let known = own
+        .members
+        .iter()
+        .chain(&stored.history.former)
+        .flat_map(|it| &it.peer_urls);
+    let issuers = stored.superseded.iter().flat_map(|it| &it.urls);
+    if let Some(step) = facts.ask(
+        known
+            .chain(issuers)
+            .filter(|url| !settings.peer_urls.contains(url)),
+    ) {
+        return step;
+    }
+    let responses = facts.answers.iter().filter_map(|(url, answer)| match answer {
+        Answer::Running(other) => Some((url, &**other)),
+        Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
+    });
+    let responses: Vec<(&String, &Profile)> = responses.collect();
+    if settings.force_new_cluster && !is_force_stale(stored, &responses) {
+        return force(settings, own, &responses);
+    }
+    if let Some(conflict) = judge(own, &stored.history.former, &responses, &[]) {
+        return Step::Yield(conflict);
+    }
+    match &stored.superseded {
+        Some(superseded) => after_yielding(settings, own, &superseded.urls, &responses),
+        None => Step::Run(Entry::Restart),
+    }
+}
+
+/// Returns the owner's name if the data directory belongs to another member of `--initial-cluster`.
+fn other_owner(settings: &Settings, stored: MemberId) -> Option<String> {
+    let first = Cluster::bootstrap(
+        &settings.listed().filter(|_| !settings.is_existing)?,
+        &settings.token,
+    )
+    .ok()?;
+    let owner = first.member(stored)?;
+    (owner.name != settings.name && first.member_by_name(&settings.name).is_some())
+        .then(|| owner.name.clone())
+}
+
+/// Returns whether `--force-new-cluster` was never removed after it had done its work, and the cluster has grown since
+/// and has a quorum. Forcing it again would discard the writes that this member has missed.
+fn is_force_stale(stored: &Stored, responses: &[(&String, &Profile)]) -> bool {
+    let own = &stored.profile;
+    let is_up = |urls: &[String]| {
+        let mut found = responses.iter().filter(|(url, _)| urls.contains(url));
+        found.any(|(_, other)| own.shares_founding(other) && other.record().member != own.record().member)
+    };
+    let up = own.voters().filter(|voter| is_up(&voter.peer_urls)).count();
+    (stored.history.origin == Origin::Forced && stored.history.had_force_flag)
+        && up > 0
+        && up + 1 > own.voters().count() / 2
+}
+
+fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) -> Step {
+    // A copy at another address, such as on a test machine, gets no clients of the cluster.
+    let is_in_place = own
+        .own_entry()
+        .is_some_and(|it| overlap(&it.peer_urls, &settings.peer_urls));
+    match responses
+        .iter()
+        .find(|(_, other)| is_in_place && refuses_force(own, other))
+    {
+        Some((url, _)) => Step::Stop(format!(
+            "the member at {url} was already forced to a new cluster, and --force-new-cluster belongs on one member only. \
+             The data here is unchanged. Move it away and add this member to that cluster, or stop that cluster first"
+        )),
+        None => Step::Run(Entry::Force),
+    }
+}
+
+/// Decides for a member that has yielded to the history at `urls`. It runs again once its own history is back there.
+fn after_yielding(
+    settings: &Settings,
+    own: &Profile,
+    urls: &[String],
+    responses: &[(&String, &Profile)],
+) -> Step {
+    let mut found = responses.iter().filter(|(url, _)| urls.contains(url)).peekable();
+    let has_answer = found.peek().is_some();
+    let has_other_history = found.any(|(_, other)| own.is_foreign_to(other));
+    if has_answer && !has_other_history {
+        return Step::Run(Entry::Restart);
+    }
+    let text = format!(
+        "this member has yielded to another history at {}. To keep the data of this member, stop those members, delete \
+         {} here and wherever it exists, and start again. Otherwise move its data directory away, and add the member \
+         to their cluster with an empty one",
+        urls.join(", "),
+        settings.layout().superseded().display()
+    );
+    if has_answer {
+        Step::Stop(text)
+    } else {
+        Step::Wait(text)
+    }
+}

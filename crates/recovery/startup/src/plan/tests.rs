@@ -1,0 +1,187 @@
+//! Decisions that the simulator does not reach, because it runs neither etcd nor earlier versions, and has no DNS.
+
+use super::*;
+use crate::founding::{FoundingId, Record, Start};
+use crate::history::History;
+use crate::{Answer, Caller, Initial, Restored};
+use membership::{Cluster, InitialCluster, Member};
+use model::ClusterId;
+use std::time::Duration;
+
+const THREE: &str = "a=http://a:1,b=http://b:1,c=http://c:1";
+
+fn url(name: &str) -> String {
+    format!("http://{name}:1")
+}
+
+fn cluster(flags: &str) -> Cluster {
+    Cluster::bootstrap(&InitialCluster::parse(flags).unwrap(), "").unwrap()
+}
+
+/// Returns the members of `flags`. Those in `started` have published their client URLs.
+fn members(flags: &str, started: &str) -> Vec<Member> {
+    let publish = |member: &Member| Member {
+        client_urls: Vec::from_iter(started.contains(&member.name).then(|| "http://client".to_owned())),
+        ..member.clone()
+    };
+    cluster(flags).members().map(publish).collect()
+}
+
+fn etcd(name: &str, members: Vec<Member>) -> (String, Answer) {
+    let profile = Profile::of_earlier_program(&url(name), cluster(THREE).id().0, members);
+    (url(name), Answer::Running(Box::new(profile)))
+}
+
+fn empty_process(name: &str) -> (String, Answer) {
+    let (nonce, was_called) = (None, false);
+    (url(name), Answer::Empty { nonce, was_called })
+}
+
+/// Returns the settings and the facts of the empty member `a`, after it has listened.
+fn empty_member(flags: &str) -> (Settings, Facts) {
+    let settings = Settings {
+        name: "a".to_owned(),
+        peer_urls: vec![url("a")],
+        initial_cluster: flags.to_owned(),
+        ..Settings::default()
+    };
+    let mut facts = Facts::new(Directory::Empty(Empty {
+        is_blank: true,
+        ..Empty::default()
+    }));
+    let (listed, own) = (
+        InitialCluster::parse(flags).unwrap(),
+        cluster(flags).member_by_name("a").unwrap().id,
+    );
+    facts.initial = Some(Initial::new(
+        listed,
+        String::new(),
+        false,
+        Ok((cluster(flags), own)),
+    ));
+    facts.elapsed = Duration::from_secs(1);
+    (settings, facts)
+}
+
+/// Returns the first step that is not a question. Addresses without an answer are silent.
+fn decide(settings: &Settings, facts: &Facts, answers: &[(String, Answer)]) -> Step {
+    let mut facts = facts.clone();
+    loop {
+        let step = next_step(settings, &facts);
+        let Step::Ask(urls) = step else { break step };
+        for url in urls {
+            let found = answers.iter().find(|(known, _)| *known == url);
+            facts
+                .answers
+                .insert(url, found.map_or(Answer::Silent, |(_, answer)| answer.clone()));
+        }
+    }
+}
+
+#[test]
+fn an_id_that_ran_beside_etcd_is_not_taken_again() {
+    let (mut settings, facts) = empty_member(THREE);
+    for is_existing in [false, true] {
+        settings.is_existing = is_existing;
+        let step = decide(
+            &settings,
+            &facts,
+            &[etcd("b", members(THREE, "bc")), etcd("c", members(THREE, "abc"))],
+        );
+        assert!(
+            matches!(&step, Step::Stop(text) if text.contains("quoratectl member remove")),
+            "{step:?}"
+        );
+        let step = decide(&settings, &facts, &[etcd("b", members(THREE, "bc"))]);
+        assert!(
+            matches!(&step, Step::Wait(text) if text.contains(&url("c"))),
+            "{step:?}"
+        );
+        let step = decide(
+            &settings,
+            &facts,
+            &[etcd("b", members(THREE, "bc")), etcd("c", members(THREE, "bc"))],
+        );
+        assert!(matches!(step, Step::Run(_)), "{step:?}");
+    }
+}
+
+#[test]
+fn a_member_founds_a_cluster_with_an_etcd_that_waits_for_its_first_quorum() {
+    let (settings, facts) = empty_member(THREE);
+    let step = decide(&settings, &facts, &[etcd("b", members(THREE, ""))]);
+    assert!(matches!(step, Step::Run(Entry::Found(_))), "{step:?}");
+}
+
+#[test]
+fn only_the_calls_of_a_cluster_that_does_not_list_the_address_are_forgotten() {
+    let call = Caller {
+        cluster: cluster(THREE).id().0,
+        member: 7,
+        peer_urls: vec![url("b")],
+    };
+    for (answers, may_found) in [
+        (vec![etcd("b", members("b=http://b:1", "b"))], true),
+        (vec![etcd("b", members(THREE, "abc"))], false),
+        (vec![], false),
+    ] {
+        let (settings, mut facts) = empty_member("a=http://a:1");
+        facts.advance(facts.elapsed, vec![call.clone()], &settings.peer_urls);
+        assert!(!matches!(decide(&settings, &facts, &answers), Step::Run(_)));
+        facts.answers.extend(answers);
+        facts.advance(Duration::from_secs(60), Vec::new(), &settings.peer_urls);
+        facts.answers.clear();
+        assert_eq!(matches!(decide(&settings, &facts, &[]), Step::Run(_)), may_found);
+    }
+}
+
+#[test]
+fn a_restore_takes_the_flags_only_if_they_name_new_machines() {
+    let replaced = "a=http://a:1,b=http://b:1,d=http://d:1";
+    // The flags, the members of the backup, the machines that wait, the seconds since the start, and the founders.
+    for (flags, backup, waiting, seconds, founders) in [
+        ("a=http://a:1", THREE, "", 1, "abc"),
+        (THREE, replaced, "b", 1, "abd"),
+        (replaced, THREE, "bd", 1, "abd"),
+        (THREE, "a=http://a:1", "", 1, "abc"),
+        (THREE, "a=http://a:1", "", 60, "a"),
+        (THREE, "a=http://a:1", "bc", 60, "abc"),
+        ("a=http://a:1", "b=http://b:1,c=http://c:1", "", 1, "a"),
+    ] {
+        let (mut settings, mut facts) = empty_member(flags);
+        (settings.restore_on_start, facts.elapsed) = (true, Duration::from_secs(seconds));
+        facts.backup_members = Some(Ok(members(backup, "abcd")));
+        let answers: Vec<_> = waiting
+            .chars()
+            .map(|name| empty_process(&name.to_string()))
+            .collect();
+        let Step::Restore(founder) = decide(&settings, &facts, &answers) else {
+            panic!("no restore with {flags} and {backup}");
+        };
+        let names: BTreeSet<&str> = founder.cluster.members().map(|member| &member.name[..]).collect();
+        assert_eq!(String::from_iter(names), founders, "{flags} and {backup}");
+        facts.restored = Some((founder, Restored::Cluster(ClusterId(9))));
+        let installs = matches!(decide(&settings, &facts, &answers), Step::Install);
+        assert_eq!(installs, founders == "a", "{flags} and {backup}");
+    }
+}
+
+#[test]
+fn the_directory_of_another_initial_member_is_refused() {
+    let (settings, _) = empty_member(THREE);
+    let id = |name| cluster(THREE).member_by_name(name).unwrap().id.0;
+    for (member, is_refused) in [(id("b"), true), (id("a"), false), (7, false)] {
+        let record = Record::at_start(None, (1, member), Start::Force(FoundingId(2)), 3);
+        let facts = Facts::new(Directory::Stored(Box::new(Stored {
+            profile: Profile::of_files(record, &History::default(), 4, &settings.peer_urls),
+            history: History::default(),
+            has_entries: true,
+            last_index: 9,
+            superseded: None,
+        })));
+        assert_eq!(
+            matches!(decide(&settings, &facts, &[]), Step::Stop(_)),
+            is_refused
+        );
+    }
+}

@@ -1,0 +1,69 @@
+//! Finds the damage that keeps a member from starting.
+
+use crate::repair::error::At;
+use crate::repair::{Damage, Error, Part, Result, Site};
+use apply::ConsistentIndex;
+use std::path::Path;
+use storage::{Pace, Verified};
+use wal::{Recovered, Wal};
+
+/// Directory in `member` for the verification of a store.
+const SCRATCH: &str = "repair.verify";
+
+/// Reads the log and the whole store in the directory `store`. Returns `None` if a repair would not help: both are
+/// intact, or one is missing, which a wrong mount can cause as well.
+pub fn diagnose(site: &Site, store: &Path) -> Result<Option<Damage>> {
+    let damage = |part, reason| Ok(Some(Damage { part, reason }));
+    if !store.is_dir() || !Wal::exists_in(&*site.log).at(site.log.path())? {
+        return Ok(None);
+    }
+    let first = match read_log(site)? {
+        Ok(log) => log.marker.index,
+        Err(reason) => return damage(Part::Log, reason),
+    };
+    match read_store(site, store, true) {
+        Ok(applied) if applied.index.0 < first => damage(
+            Part::Store,
+            format!(
+                "the store ends at index {}, but the log begins after {first}",
+                applied.index
+            ),
+        ),
+        Ok(_) => Ok(None),
+        Err(storage::Error::Corrupt(reason)) => damage(Part::Store, reason),
+        Err(error) => Err(error).at(store),
+    }
+}
+
+/// Returns the contents of the log, or a description of its damage.
+pub(crate) fn read_log(site: &Site) -> Result<Result<Recovered, String>> {
+    match Wal::inspect(&*site.log) {
+        Ok(Some(inspection)) => Ok(Ok(inspection.recovered)),
+        Ok(None) => Err(Error::Local(format!(
+            "there is no raft log in {}; check --wal-dir and its mount",
+            site.log.path()
+        ))),
+        Err(wal::Error::Corrupt { file, offset, reason }) => {
+            Ok(Err(format!("{file} at offset {offset}: {reason}")))
+        }
+        Err(error) => Err(error).at(site.log.path()),
+    }
+}
+
+/// Returns the position of a store. With `verify`, compares all its checksums first.
+pub(crate) fn read_store(site: &Site, dir: &Path, verify: bool) -> storage::Result<ConsistentIndex> {
+    let store = (site.open_store)(dir)?;
+    if verify {
+        site.remove(SCRATCH)
+            .map_err(|error| storage::Error::Engine(error.to_string()))?;
+        if store.verify(&site.path(SCRATCH), Pace::UNLIMITED)? == Verified::Interrupted {
+            return Err(storage::Error::Engine(
+                "the verification was interrupted".to_owned(),
+            ));
+        }
+    }
+    ConsistentIndex::load(&*store.snapshot()?).map_err(|error| match error {
+        apply::Error::Storage(error) => error,
+        error => storage::Error::Corrupt(error.to_string()),
+    })
+}

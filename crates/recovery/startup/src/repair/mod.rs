@@ -1,0 +1,58 @@
+//! Replaces the corrupt store or log of a member with the data of another one. The member keeps its identity.
+//!
+//! The member stops, so to Raft it is down. It fetches a copy of another member's store, verifies it, and only then
+//! moves its own files aside. Then it starts as after a crash. [`decide`] has the decisions, without I/O. [`Repair`]
+//! carries them out, and records each [`Phase`] in the file `member/repair`, so that it continues after a crash. The
+//! caller does the transfer.
+//!
+//! # A corrupt store
+//!
+//! A store has only committed entries, so that of any member will do if the log continues from it. The log, the term and
+//! the vote stay. No quorum is needed.
+//!
+//! # A corrupt log
+//!
+//! The member may have forgotten votes, and entries that a leader still counts on. So the source first commits a new
+//! entry, which needs a majority without this member, and sends a store that contains it. That makes the loss harmless:
+//!
+//! - An entry that this member has acknowledged is either before the new one in the log, or can never be committed.
+//! - A candidate for which it has voted has an older log than that majority, so it cannot win any more. No leader of a
+//!   later term existed either, because one of its voters would have rejected the new entry.
+//!
+//! The new log begins at that store, in its term, with the vote used up.
+
+pub mod decide;
+mod diagnose;
+mod error;
+mod procedure;
+mod record;
+mod site;
+
+pub use decide::{Damage, Part, Phase};
+pub use diagnose::diagnose;
+pub use error::{Error, Result};
+pub use procedure::{Repair, Request};
+pub use record::Record;
+pub use site::{Change, Site, StoreOpener};
+
+seeded_bugs::declare! {
+    /// Bugs that the model of this crate must find.
+    pub enum RepairBug {
+        /// A fetched store is installed without a verification.
+        SourceNotVerified,
+        /// The damaged files are removed before another copy exists.
+        LastCopyDiscarded,
+        /// A store is accepted although the log begins after it.
+        OldStoreAccepted,
+        /// The log is always replaced, with the acknowledged entries after the store.
+        LogAlwaysReset,
+        /// A log that is reset loses its term and vote.
+        VoteForgotten,
+        /// A corrupt log is replaced without a new entry that the others have committed.
+        NoNewEntry,
+        /// The next phase is recorded before the renames of the last one are durable.
+        RenameNotSynced,
+        /// The files of an earlier repair are kept for ever.
+        CopiesAccumulate,
+    }
+}

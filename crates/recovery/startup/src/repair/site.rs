@@ -1,0 +1,109 @@
+//! The files of a stopped member, and all changes of them.
+
+use crate::files::disk::Step;
+use crate::files::{Disk, Layout};
+use crate::repair::error::At;
+use crate::repair::{Record, RepairBug, Result};
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+pub use crate::data_dir::StoreOpener;
+
+/// An operation in the directory `member` that has just been carried out.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Change {
+    /// A name has changed. That may not survive a crash.
+    Changed,
+    /// All names are durable.
+    Synced,
+}
+
+/// The files of a stopped member.
+#[derive(Clone)]
+pub struct Site {
+    pub(crate) data_dir: PathBuf,
+    pub(crate) log: Arc<dyn wal::Dir>,
+    pub(crate) log_options: wal::Options,
+    pub(crate) open_store: StoreOpener,
+    pub(crate) layout: Layout,
+    pub(crate) disk: Disk,
+}
+
+impl Site {
+    /// Describes a data directory. On disk, the lock of `log` keeps other processes out.
+    pub fn new(data_dir: &Path, log: Arc<dyn wal::Dir>, open_store: StoreOpener) -> Site {
+        Site {
+            data_dir: data_dir.to_owned(),
+            log,
+            log_options: wal::Options {
+                background: false,
+                ..wal::Options::default()
+            },
+            open_store,
+            layout: Layout::new(data_dir, None),
+            disk: Disk::default(),
+        }
+    }
+
+    /// Sets the length of new segments of the log.
+    pub fn with_segment_bytes(mut self, bytes: u64) -> Site {
+        self.log_options.segment_bytes = bytes;
+        self
+    }
+
+    /// Calls `observer` after each operation, so that tests can crash there. Its error counts as that of the operation.
+    pub fn observed(mut self, observer: impl Fn(Change) -> io::Result<()> + Send + Sync + 'static) -> Site {
+        let member = self.layout.member.clone();
+        self.disk = Disk::observed(move |step| match step {
+            Step::Synced(path) if path == member => observer(Change::Synced),
+            Step::Synced(_) | Step::Changed => observer(Change::Changed),
+        });
+        self
+    }
+
+    /// Returns the path of a name in `member`.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.layout.member.join(name)
+    }
+
+    /// Returns the names in `member`, in order.
+    pub(crate) fn names(&self) -> Result<Vec<String>> {
+        let member = self.path("");
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&member).at(&member)? {
+            names.extend(entry.at(&member)?.file_name().into_string());
+        }
+        names.sort();
+        Ok(names)
+    }
+
+    pub(crate) fn rename(&self, from: &str, to: &str) -> Result<()> {
+        Ok(self.disk.rename_unsynced(&self.path(from), &self.path(to))?)
+    }
+
+    /// Removes a directory or a symbolic link, if it exists.
+    pub(crate) fn remove(&self, name: &str) -> Result<()> {
+        Ok(self.disk.remove_tree(&self.path(name))?)
+    }
+
+    /// Points the symbolic link `store` to `target`.
+    pub(crate) fn link_store(&self, target: &str) -> Result<()> {
+        const NEW: &str = "store.link";
+        self.remove(NEW)?;
+        self.disk.symlink(target, &self.path(NEW))?;
+        self.rename(NEW, "store")
+    }
+
+    /// Makes all earlier changes durable, and then the record.
+    pub(crate) fn save(&self, record: &Record) -> Result<()> {
+        if !RepairBug::RenameNotSynced.is_on() {
+            self.disk.sync_dir(&self.layout.member)?;
+        }
+        let path = self.layout.repair();
+        Ok(self
+            .disk
+            .replace_file(&path, &serde_json::to_vec(record).at(&path)?)?)
+    }
+}

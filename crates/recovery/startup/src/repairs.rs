@@ -1,0 +1,214 @@
+//! Begins a repair after a failure, and completes it with the store of another member.
+
+use crate::data_dir::{Identity, StoreOpener};
+use crate::founding::{self, Record};
+use crate::repair::{self, Damage, Repair, Site};
+use crate::{Activity, Answer, Environment, Error, Fetched, Network, Settings, blocking, directory};
+use futures::future::join_all;
+use model::{ClusterId, MemberId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use support::Backoff;
+use tokio::time::{sleep, timeout};
+use tracing::{error, info, warn};
+
+/// Bounds of the pause after all other members have failed to supply a store.
+const PAUSE_MIN: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Begins a repair if a member has failed because of damage, and there are other members. Returns whether it did. `known`
+/// is the damage that the node has found, `failure` the text of the error, and `now` the time in seconds since 1970.
+pub fn begin_repair(
+    settings: &Settings,
+    open_store: &StoreOpener,
+    (known, failure): (Option<Damage>, &str),
+    now: u64,
+) -> Result<bool, Error> {
+    if !settings.may_repair() || (known.is_none() && !suggests_damage(failure)) || !is_quorates(settings) {
+        return Ok(false);
+    }
+    let layout = settings.layout();
+    let founding = founding::file::load(&settings.data_dir).ok().flatten();
+    let Some(store) = layout.current_store()? else {
+        return Ok(false);
+    };
+    // The log is the better source, but it may be the damaged part.
+    let logged = directory::read_log(&layout.wal)
+        .ok()
+        .flatten()
+        .map(|log| log.identity);
+    let logged = logged.map(|Identity { member, cluster }| (member.0, cluster.0));
+    let recorded = founding.as_ref().map(|record| (record.member, record.cluster));
+    let identity = logged
+        .or(recorded)
+        .filter(|own| recorded.is_none_or(|it| it == *own));
+    let Some(identity) = identity.filter(|_| !known_sources(settings, founding.as_ref()).is_empty()) else {
+        return Ok(false);
+    };
+    let site = site(settings, open_store.clone())?;
+    let damage = match known {
+        Some(damage) => damage,
+        None => {
+            let Some(damage) = repair::diagnose(&site, &store)? else {
+                return Ok(false);
+            };
+            error!(
+                part = damage.part.name(),
+                reason = damage.reason,
+                "found corrupt files; check the disk"
+            );
+            damage
+        }
+    };
+    Repair::begin(site, identity, damage, now)?;
+    Ok(true)
+}
+
+/// Returns whether an error justifies reading all files. The layers in between keep only the texts of errors.
+fn suggests_damage(failure: &str) -> bool {
+    // fjall reports only the last word after a failed compaction.
+    let signs = ["is corrupt", "log and store do not match", "Poisoned"];
+    signs.iter().any(|sign| failure.contains(sign))
+}
+
+/// Returns whether the data directory has no database of etcd, which could be newer than the store.
+fn is_quorates(settings: &Settings) -> bool {
+    match std::fs::File::open(settings.layout().database()) {
+        Ok(file) => backup::is_placeholder(&file).unwrap_or(false),
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
+}
+
+fn site(settings: &Settings, open_store: StoreOpener) -> Result<Site, Error> {
+    let log = wal::Disk::open(&settings.layout().wal).map_err(|error| {
+        Error::Failed(format!(
+            "cannot open the raft log; check --wal-dir and its mount: {error}"
+        ))
+    })?;
+    Ok(Site::new(&settings.data_dir, Arc::new(log), open_store))
+}
+
+/// Returns the peer URLs of the other members, as far as they are known without the store.
+fn known_sources(settings: &Settings, founding: Option<&Record>) -> BTreeSet<String> {
+    if let Some(record) = founding.filter(|record| !record.voters.is_empty()) {
+        let others = record.voters.iter().filter(|(id, _)| **id != record.member);
+        return others.flat_map(|(_, urls)| urls.clone()).collect();
+    }
+    let members = settings.listed().into_iter().flat_map(|listed| listed.members);
+    members
+        .filter(|(name, _)| *name != settings.name)
+        .flat_map(|(_, urls)| urls)
+        .collect()
+}
+
+/// Completes the repair that has begun, after `delay`. Waits until a member supplies a store.
+pub(crate) async fn complete(
+    settings: &Settings,
+    environment: &mut dyn Environment,
+    network: &dyn Network,
+    delay: Duration,
+) -> Result<(), Error> {
+    let completed = try_complete(settings, environment, network, delay).await;
+    completed.map_err(|error| match error {
+        Error::Failed(cause) => {
+            Error::Failed(format!("the repair failed; the next start continues it: {cause}"))
+        }
+        error => error,
+    })
+}
+
+async fn try_complete(
+    settings: &Settings,
+    environment: &mut dyn Environment,
+    network: &dyn Network,
+    delay: Duration,
+) -> Result<(), Error> {
+    let mut site = site(settings, environment.open_store())?;
+    site.disk = environment.disk();
+    let Some(mut repair) = Repair::resume(site)? else {
+        return Ok(());
+    };
+    if !(settings.may_repair() && is_quorates(settings)) && repair.cancel()? {
+        warn!(
+            "cancelled the repair: --auto-repair=false or --force-new-cluster is set, or etcd has run here since"
+        );
+        return Ok(());
+    }
+    let Damage { part, reason } = repair.record().damage.clone();
+    warn!(
+        part = part.name(),
+        reason, "repairing this member with the data of another one"
+    );
+    environment.report(Activity::Repairing);
+    sleep(delay).await;
+    let founding = founding::file::load(&settings.data_dir);
+    let founding = founding.map_err(|error| Error::Failed(format!("cannot read the founding: {error}")))?;
+    let mut sources = known_sources(settings, founding.as_ref());
+    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+    while let Some(reasons) = fetch(&mut repair, environment, &sources, founding.as_ref()).await? {
+        error!(
+            reasons,
+            "no member has supplied a store for the repair; will retry. The files are unchanged. If no member has intact \
+             data, restore the cluster from a backup, or start with --auto-repair=false to read what is left. If the others \
+             run etcd or an older version, replace this member"
+        );
+        sources.extend(further_sources(repair.record(), network, &sources).await);
+        sleep(backoff.pause()).await;
+    }
+    let record = repair.record();
+    let kept = settings.layout().member.join(record.prefix() + "*");
+    info!(part = record.damage.part.name(), kept = %kept.display(), "repaired this member");
+    Ok(())
+}
+
+/// Asks each source for a store, and installs the first that fits. Returns their reasons if the repair is not complete.
+async fn fetch(
+    repair: &mut Repair,
+    environment: &mut dyn Environment,
+    sources: &BTreeSet<String>,
+    founding: Option<&Record>,
+) -> Result<Option<String>, Error> {
+    let (record, mut reasons) = (repair.record(), Vec::new());
+    let own = (
+        ClusterId(record.cluster),
+        MemberId(record.member),
+        founding.map(|it| it.stage),
+    );
+    for url in sources {
+        let Some(request) = blocking(|| repair.advance())? else {
+            return Ok(None);
+        };
+        match environment.fetch_store(url, own, &request).await {
+            Fetched::Bytes(bytes) => match blocking(|| repair.accept()) {
+                Ok(()) => info!(from = url, bytes, "fetched and verified a store for the repair"),
+                Err(repair::Error::Unusable(reason)) => reasons.push(format!("{url}: {reason}")),
+                Err(error) => return Err(error.into()),
+            },
+            Fetched::Removed => return Err(Error::Removed),
+            Fetched::Failed(reason) => reasons.push(format!("{url}: {reason}")),
+        }
+    }
+    Ok(blocking(|| repair.advance())?.map(|_| reasons.join("; ")))
+}
+
+/// Returns the URLs of learners, and of members that have joined since this one stopped.
+async fn further_sources(
+    own: &repair::Record,
+    network: &dyn Network,
+    sources: &BTreeSet<String>,
+) -> Vec<String> {
+    let answers = join_all(
+        sources
+            .iter()
+            .map(|url| timeout(PROBE_TIMEOUT, network.probe(url, None))),
+    )
+    .await;
+    let lists = answers.into_iter().filter_map(|answer| match answer {
+        Ok(Answer::Running(other)) if other.record().cluster == own.cluster => Some(other.members),
+        _ => None,
+    });
+    let others = lists.flatten().filter(|member| member.id.0 != own.member);
+    others.flat_map(|member| member.peer_urls).collect()
+}

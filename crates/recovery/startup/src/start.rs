@@ -1,0 +1,411 @@
+//! Carries out the steps of a start.
+
+use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging};
+use crate::files::{self, Disk};
+use crate::history::{Origin, Profile, store_hints};
+use crate::plan::{Directory, Entry, Facts, Step, next_step};
+use crate::supervisor::yield_to;
+use crate::{
+    Activity, Answer, Environment, Lobby, Network, Restored, Settings, Supervisor, blocking, directory,
+    repair, repairs,
+};
+use futures::future::join_all;
+use membership::Member;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{info, warn};
+
+/// Time limit of a probe by a member with data. The running member repeats each check.
+const STORED_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time limit of a probe by a member without data, for which silence can lead to a new cluster.
+const EMPTY_TIMEOUT: Duration = Duration::from_secs(3);
+const LISTEN_STEP: Duration = Duration::from_millis(100);
+/// Shortest pause between two rounds of questions. A random part keeps two members from colliding at the leader.
+const PAUSE: Duration = Duration::from_millis(250);
+/// Time after which a member that waits logs its reason again.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The reason why a member does not start, or does not continue.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// Its cluster has removed it.
+    #[error("the member has been permanently removed from the cluster")]
+    Removed,
+    /// Any other reason, with the operator's next step.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<files::Error> for Error {
+    fn from(error: files::Error) -> Error {
+        Error::Failed(error.to_string())
+    }
+}
+
+impl From<repair::Error> for Error {
+    fn from(error: repair::Error) -> Error {
+        Error::Failed(error.to_string())
+    }
+}
+
+/// A member whose node may start.
+#[non_exhaustive]
+pub struct Started {
+    /// The member and its cluster.
+    pub identity: Identity,
+    /// The members, for a node without a log.
+    pub members: Vec<Member>,
+    /// Whether such a node gets its first entries from a leader. Otherwise it begins its log with `members`.
+    pub is_joining: bool,
+    /// Whether the node must remove all other members.
+    pub is_forced: bool,
+    /// The locked data directory. Call [`Owned::record_log`] after the node has started.
+    pub directory: Owned,
+    /// Call [`Supervisor::spawn`] after the node has started.
+    pub supervisor: Arc<Supervisor>,
+}
+
+/// Repairs, restores, asks and waits until this member may start its node, or must stop. `repair_delay` precedes a repair.
+///
+/// After a failure or a crash at any point, no data is lost, and this can be repeated.
+pub async fn start(
+    settings: &Settings,
+    environment: &mut dyn Environment,
+    repair_delay: Duration,
+) -> Result<Started, Error> {
+    let mut run = Run {
+        settings,
+        disk: environment.disk(),
+        network: environment.network(),
+        process: environment.random() as u64,
+        nonce: environment.random() as u64,
+        environment,
+        facts: Facts::new(Directory::Damaged),
+        lobby: Lobby::default(),
+        opened: None,
+        locked: None,
+        staging: None,
+        waiting: None,
+    };
+    run.inspect().await?;
+    loop {
+        run.refresh()?;
+        match next_step(settings, &run.facts) {
+            Step::Repair => {
+                repairs::complete(settings, run.environment, &*run.network, repair_delay).await?;
+                run.inspect().await?;
+            }
+            Step::Discover => {
+                run.facts.initial = Some(run.environment.discover().await.map_err(Error::Failed)?)
+            }
+            Step::Ask(urls) => run.ask(urls).await,
+            Step::Resolve(running) => run.resolve(&running).await,
+            Step::ReadBackup => run.facts.backup_members = Some(run.environment.backup_members().await),
+            Step::Restore(founder) => run.restore(founder).await?,
+            Step::Install => run.install().await?,
+            Step::Admit(urls) => run.admit(&urls).await,
+            Step::Listen => run.pause(LISTEN_STEP).await,
+            Step::Wait(reason) => run.wait(reason).await,
+            Step::Run(entry) => return run.finish(entry).await,
+            Step::Stop(reason) => return run.discard_staging().and(Err(Error::Failed(reason))),
+            Step::Yield(conflict) => {
+                let own = run.profile().ok_or(Error::Removed)?;
+                return Err(yield_to(&conflict, own, &run.disk, &settings.layout()));
+            }
+        }
+    }
+}
+
+/// One start.
+struct Run<'a> {
+    settings: &'a Settings,
+    environment: &'a mut dyn Environment,
+    disk: Disk,
+    network: Arc<dyn Network>,
+    process: u64,
+    nonce: u64,
+    facts: Facts,
+    lobby: Lobby,
+    /// Time at which the ports were opened.
+    opened: Option<Instant>,
+    /// The data directory, unless `staging` has its lock.
+    locked: Option<DataDir>,
+    staging: Option<Arc<Staging>>,
+    /// The last logged reason to wait, and its time.
+    waiting: Option<(String, Instant)>,
+}
+
+impl Run<'_> {
+    fn profile(&self) -> Option<&Profile> {
+        match &self.facts.directory {
+            Directory::Stored(stored) => Some(&stored.profile),
+            Directory::Damaged | Directory::Empty(_) => None,
+        }
+    }
+
+    /// Reads the data directory. The ports of a damaged member stay closed, so that clients and members turn elsewhere.
+    async fn inspect(&mut self) -> Result<(), Error> {
+        if directory::is_damaged(self.settings)? {
+            self.facts.directory = Directory::Damaged;
+            return Ok(());
+        }
+        if self.opened.is_none() {
+            self.environment
+                .listen(self.lobby.clone())
+                .map_err(Error::Failed)?;
+            self.opened = Some(Instant::now());
+        }
+        self.environment.report(Activity::Reading);
+        let (open_store, random) = (
+            self.environment.open_store(),
+            (self.process, self.environment.random() as u64),
+        );
+        let (directory, locked) =
+            blocking(|| directory::inspect(self.settings, &self.disk, open_store, random))?;
+        if let Some(known) = locked.etcd_members()? {
+            self.environment
+                .check_import(known)
+                .await
+                .map_err(Error::Failed)?;
+        }
+        if matches!(directory, Directory::Empty(_)) {
+            // Callers were turned away until now.
+            self.opened = Some(Instant::now());
+        }
+        (self.facts.directory, self.locked) = (directory, Some(locked));
+        self.environment.report(Activity::Asking);
+        Ok(())
+    }
+
+    /// Brings the facts up to date, and the responses to other members.
+    fn refresh(&mut self) -> Result<(), Error> {
+        let (facts, own) = (&mut self.facts, &self.settings.peer_urls);
+        let elapsed = self.opened.map_or(Duration::ZERO, |opened| opened.elapsed());
+        facts.advance(elapsed, self.lobby.take_calls(), own);
+        if !facts.answers.is_empty() {
+            facts.disagrees_since = facts
+                .is_disputed()
+                .then(|| facts.disagrees_since.unwrap_or(elapsed));
+        }
+        let has_cluster = facts.running().next().is_some();
+        let seeds = facts
+            .initial
+            .iter()
+            .flat_map(|it| it.members.members.values().flatten());
+        let is_seeded = facts
+            .running()
+            .any(|(url, _)| seeds.clone().any(|seed| seed == url));
+        let listing = facts
+            .running()
+            .filter(|(_, other)| other.member_at(own).is_some());
+        let met: BTreeSet<String> = listing.map(|(url, _)| url.clone()).collect();
+        let Directory::Empty(empty) = &mut facts.directory else {
+            self.lobby.close();
+            return Ok(());
+        };
+        let nonce = match &facts.restored {
+            _ if has_cluster || !(self.settings.restore_on_start && empty.is_blank) => Some(self.nonce),
+            restored => restored.as_ref().map(|(_, restored)| restored.digest()),
+        };
+        self.lobby
+            .publish(nonce, facts.callers.keys().map(|(cluster, _)| *cluster));
+        // Once the operator has removed this member, its cluster no longer calls, and the flags would not lead there.
+        if !is_seeded && !met.is_subset(&empty.hints) {
+            empty.hints.extend(met);
+            blocking(|| store_hints(&self.disk, &self.settings.layout(), &empty.hints))?;
+        }
+        Ok(())
+    }
+
+    async fn ask(&mut self, urls: BTreeSet<String>) {
+        let caller = self.profile().and_then(Profile::caller);
+        let limit = caller.as_ref().map_or(EMPTY_TIMEOUT, |_| STORED_TIMEOUT);
+        let (network, caller) = (&self.network, caller.as_ref());
+        let asked = urls.into_iter().map(|url| async move {
+            let answer = timeout(limit, network.probe(&url, caller)).await;
+            (url, answer.unwrap_or(Answer::Silent))
+        });
+        let answers = join_all(asked).await;
+        self.facts.answers.extend(answers);
+    }
+
+    async fn resolve(&mut self, running: &Profile) {
+        let founders = self
+            .facts
+            .initial
+            .as_ref()
+            .and_then(|it| it.founders.as_ref().ok());
+        let found = match founders {
+            Some((listed, own)) => self.environment.resolve(listed, *own, &running.members).await,
+            None => None,
+        };
+        self.facts.aliases = Some(found.unwrap_or_default());
+    }
+
+    async fn restore(&mut self, founder: NewMember) -> Result<(), Error> {
+        self.environment.report(Activity::Restoring);
+        self.locked = None;
+        self.lobby
+            .publish(None, self.facts.callers.keys().map(|(cluster, _)| *cluster));
+        let staging = match self.staging.take() {
+            Some(staging) => staging,
+            None => Arc::new(Staging::open(
+                &self.settings.data_dir,
+                &self.settings.layout().wal,
+                self.disk.clone(),
+            )?),
+        };
+        let restored = self.environment.restore(staging.clone(), founder.clone()).await;
+        self.facts.restored = Some((founder, restored.map_err(Error::Failed)?));
+        self.staging = Some(staging);
+        // The answers are as old as the restore has taken.
+        self.facts.answers.clear();
+        Ok(())
+    }
+
+    async fn install(&mut self) -> Result<(), Error> {
+        if let (Some(staging), Some((_, Restored::Cluster(cluster)))) =
+            (self.staging.take(), &self.facts.restored)
+        {
+            info!(%cluster, "all initial members have restored the same state; founding the cluster from the backup");
+            blocking(|| staging.install())?;
+        }
+        self.inspect().await?;
+        if let Directory::Stored(stored) = &mut self.facts.directory {
+            stored.history.origin = Origin::Backup;
+        }
+        self.facts.restored = None;
+        Ok(())
+    }
+
+    async fn admit(&mut self, urls: &[String]) {
+        match self.environment.admit(urls, self.nonce).await {
+            Ok(admitted) => {
+                self.facts.answers.clear();
+                self.facts.admitted = Some(admitted);
+            }
+            Err(reason) => self.wait(reason).await,
+        }
+    }
+
+    async fn wait(&mut self, reason: String) {
+        let is_known =
+            |(logged, at): &(String, Instant)| *logged == reason && at.elapsed() < REMINDER_INTERVAL;
+        if !self.waiting.as_ref().is_some_and(is_known) {
+            match self.settings.target_voters {
+                Some(_) => info!(reason, "member replacement: waiting"),
+                None => warn!(reason, "waiting to start"),
+            }
+            self.waiting = Some((reason, Instant::now()));
+        }
+        let random = self.environment.random() as u32 % 256;
+        self.pause(PAUSE + PAUSE * random / 256).await;
+        self.facts.admitted = None;
+        // The operator may have deleted the file that keeps this member from running.
+        if let Directory::Stored(stored) = &mut self.facts.directory {
+            stored
+                .superseded
+                .take_if(|_| !self.settings.layout().superseded().try_exists().unwrap_or(true));
+        }
+        if self
+            .facts
+            .initial
+            .as_ref()
+            .is_some_and(|initial| initial.is_from_dns)
+            && self.settings.target_voters.is_some()
+            && let Ok(initial) = self.environment.discover().await
+        {
+            self.facts.initial = Some(initial);
+        }
+    }
+
+    async fn pause(&mut self, time: Duration) {
+        sleep(time).await;
+        self.facts.answers.clear();
+    }
+
+    /// Removes a restore that this member does not start with.
+    fn discard_staging(&mut self) -> Result<(), Error> {
+        match self.staging.take() {
+            Some(staging) => Ok(blocking(|| staging.remove())?),
+            None => Ok(()),
+        }
+    }
+
+    async fn finish(mut self, entry: Entry) -> Result<Started, Error> {
+        let (settings, random) = (self.settings, self.environment.random());
+        let (record, history) = directory::identity(settings, &self.facts.directory, &entry, random)
+            .ok_or_else(|| {
+                Error::Failed("internal error: the start does not fit the data directory".to_owned())
+            })?;
+        let identity = Identity {
+            member: model::MemberId(record.member),
+            cluster: model::ClusterId(record.cluster),
+        };
+        let Identity { member, cluster } = identity;
+        match &entry {
+            Entry::Restart if settings.force_new_cluster => {
+                warn!(
+                    "ignoring --force-new-cluster, because the cluster has grown since and has a quorum; remove the flag"
+                );
+            }
+            Entry::Restart | Entry::Force => {
+                info!(%member, %cluster, "data directory has a member; ignoring --initial-cluster and discovery flags");
+            }
+            Entry::Found(_) => {
+                info!(%member, %cluster, "starting as an initial member with an empty data directory")
+            }
+            Entry::Join { url, .. } => {
+                self.environment.check_version(url).await.map_err(Error::Failed)?;
+                info!(%member, %cluster, "joining the running cluster");
+            }
+        }
+        self.lobby.close();
+        self.discard_staging()?;
+        self.environment.report(Activity::Reading);
+        let (is_forced, is_new) = (matches!(entry, Entry::Force), self.profile().is_none());
+        let (locked, open_store) = (self.locked.take(), self.environment.open_store());
+        // Everything that can refuse the start comes before this, so that such a start leaves the data as it was.
+        let directory = blocking(|| {
+            if is_new {
+                directory::remove_empty_log(settings, &self.disk, identity)?;
+            }
+            let locked = match locked.filter(|_| !is_new) {
+                Some(locked) => locked,
+                None => directory::open(settings, &self.disk, open_store)?,
+            };
+            let owned = locked.take_over(identity, is_forced)?;
+            directory::store(settings, &self.disk, &record, &history).map(|()| owned)
+        })?;
+        let listened = if is_new || history.origin == Origin::Backup {
+            self.facts.elapsed
+        } else {
+            Duration::ZERO
+        };
+        let members = if is_new {
+            history.members.clone()
+        } else {
+            Vec::new()
+        };
+        let own = Profile::of_files(record, &history, self.process, &settings.peer_urls);
+        let random = self.environment.random();
+        let supervisor = Supervisor::new(
+            settings,
+            (self.disk, self.network),
+            (own, history),
+            random,
+            listened,
+        );
+        Ok(Started {
+            identity,
+            members,
+            is_joining: matches!(entry, Entry::Join { .. }),
+            is_forced,
+            directory,
+            supervisor: Arc::new(supervisor),
+        })
+    }
+}
