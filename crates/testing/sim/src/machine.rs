@@ -127,6 +127,17 @@ impl Machine {
 
     /// Starts the process.
     pub fn start(&mut self, now: Nanos, config: &SimConfig, outbox: &Outbox) -> node::Result<()> {
+        self.start_with(now, config, outbox, |_| {})
+    }
+
+    /// Starts the process with options that `adapt` has changed.
+    pub fn start_with(
+        &mut self,
+        now: Nanos,
+        config: &SimConfig,
+        outbox: &Outbox,
+        adapt: impl FnOnce(&mut Options),
+    ) -> node::Result<()> {
         self.incarnation += 1;
         let local = self.clock.set(now);
         let transport = SimTransport::new(self.id, outbox.clone(), self.incarnation);
@@ -138,7 +149,7 @@ impl Machine {
         let tokens = auth::Tokens::open("simple", Duration::from_secs(300));
         let tokens = tokens.map_err(|error| node::Error::Fault(error.to_string()))?;
         let stores = self.stores.clone();
-        let options = Options {
+        let mut options = Options {
             data_dir: self.dir.clone(),
             wal_dir: None,
             wal_files: Some(Arc::new(self.disk.clone())),
@@ -193,6 +204,7 @@ impl Machine {
             tracer: None,
             registry: prometheus::Registry::new(),
         };
+        adapt(&mut options);
         let started = {
             let _guard = runtime.enter();
             Handle::start_single_threaded(options)
@@ -425,6 +437,12 @@ impl Process {
     /// Runs a task within the process.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.runtime.spawn(task);
+    }
+
+    /// Runs a function that starts tasks within the process.
+    pub fn within<T>(&self, start: impl FnOnce() -> T) -> T {
+        let _guard = self.runtime.enter();
+        start()
     }
 
     /// Returns the numbers of the watches that it serves.

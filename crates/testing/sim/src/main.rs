@@ -2,7 +2,7 @@
 
 use clap::Parser;
 use seeded_bugs::SeededBug;
-use sim::{SECOND, Totals, run_seed, run_seeds, threads};
+use sim::{OperatorReport, SECOND, Totals, run_seed, run_seeds, run_with_operator, threads};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -35,6 +35,9 @@ struct Arguments {
     #[cfg(feature = "bugs")]
     #[arg(long, num_args = 0..=1, default_missing_value = "")]
     bugs: Option<String>,
+    /// Starts the members as the program does, and adds the actions and mistakes of an operator
+    #[arg(long)]
+    operator: bool,
     /// Continues after a violation
     #[arg(long)]
     keep_going: bool,
@@ -63,6 +66,9 @@ fn main() -> ExitCode {
         true => 1,
         false => arguments.threads.unwrap_or_else(threads).max(1),
     };
+    if arguments.operator {
+        return run_operator(first..last, threads, &arguments);
+    }
     let run = |seed| run_seed(seed, None, arguments.trace);
     let mut reported = started;
     run_seeds(first..last, threads, run, |seed, outcome| {
@@ -98,6 +104,29 @@ fn main() -> ExitCode {
         0 => ExitCode::SUCCESS,
         _ => ExitCode::FAILURE,
     }
+}
+
+fn run_operator(seeds: std::ops::Range<u64>, threads: usize, arguments: &Arguments) -> ExitCode {
+    let (started, mut totals, mut failures) = (now(), OperatorReport::default(), 0);
+    let run = |seed| run_with_operator(seed, arguments.trace);
+    run_seeds(seeds, threads, run, |_, outcome| {
+        match outcome {
+            Ok(report) => totals.add(&report),
+            Err(failure) => {
+                failures += 1;
+                println!("{failure} --operator");
+            }
+        }
+        let is_late = arguments
+            .hours
+            .is_some_and(|limit| started.elapsed().as_secs_f64() >= limit * 3600.0);
+        match is_late || (failures > 0 && !arguments.keep_going) {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    });
+    println!("{totals:#?}\n{failures} violations in {:.1?}", started.elapsed());
+    ExitCode::from(u8::from(failures > 0))
 }
 
 /// Returns the number of runs and their speed, for messages.

@@ -39,7 +39,7 @@ impl std::fmt::Display for Failure {
 }
 
 /// Number of events reported with a failure.
-const TRACE_LINES: usize = 60;
+pub(crate) const TRACE_LINES: usize = 60;
 
 /// Runs a seed. `config` replaces the configuration that the seed would choose. With `print`, events are printed as they
 /// happen.
@@ -55,11 +55,8 @@ pub fn run_seed(seed: u64, config: Option<SimConfig>, print: bool) -> Result<Rep
     let mut simulation =
         Simulation::new(seed, config).map_err(|error| failed(error.to_string(), Vec::new(), 0))?;
     simulation.shared.lock().trace.print = print;
-    let outcome = catch_unwind(AssertUnwindSafe(|| simulation.run())).unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<String>().cloned();
-        let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        Err(format!("panic: {}", text.unwrap_or_default()))
-    });
+    let outcome =
+        catch_unwind(AssertUnwindSafe(|| simulation.run())).unwrap_or_else(|panic| Err(panic_text(&*panic)));
     let shared = simulation.shared.lock();
     let hash = shared.trace.hash();
     if let Err(violation) = outcome {
@@ -71,4 +68,11 @@ pub fn run_seed(seed: u64, config: Option<SimConfig>, print: bool) -> Result<Rep
         totals: simulation.totals(),
         hash,
     })
+}
+
+/// Returns the violation for a panic.
+pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> Violation {
+    let text = panic.downcast_ref::<String>().cloned();
+    let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
+    format!("panic: {}", text.unwrap_or_default())
 }

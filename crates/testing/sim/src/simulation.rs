@@ -211,7 +211,7 @@ impl Simulation {
 }
 
 /// Creates a directory for real files, in memory if possible.
-fn scratch() -> std::io::Result<tempfile::TempDir> {
+pub(crate) fn scratch() -> std::io::Result<tempfile::TempDir> {
     let memory = Path::new("/dev/shm");
     let made = tempfile::Builder::new().prefix("quorate-sim-").tempdir_in(memory);
     made.or_else(|_| tempfile::tempdir())

@@ -3,6 +3,7 @@
 mod crash_points;
 mod failover;
 mod leases;
+mod operator;
 mod repairs;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;

@@ -1,0 +1,400 @@
+//! The operator's actions, right and wrong, and the faults between them.
+
+use super::host::{Flags, VOTERS, url_of};
+use super::site::{HOSTS, Site, text};
+use super::volume::Volume;
+use crate::bit_rot::{MET, ROTTEN};
+use crate::oracle::Violation;
+use crate::time::{MILLI, SECOND};
+use std::fs;
+use std::sync::atomic::Ordering;
+
+type Action = fn(&mut Site, usize) -> Result<(), Violation>;
+
+/// Each gets a host that has flags.
+const ACTIONS: [(&str, Action); 19] = [
+    ("restart", Site::restart),
+    ("stop", |site, host| Ok(site.stop(host))),
+    ("stop the others", Site::stop_others),
+    ("start all", |site, _| Ok(site.start_all())),
+    ("partition", Site::partition),
+    ("heal", |site, _| Ok(site.heal())),
+    ("wipe", Site::wipe_and_start),
+    ("wipe while others are down", Site::wipe_during_outage),
+    ("mount an earlier volume", Site::remount),
+    ("roll back the majority", Site::roll_back_majority),
+    ("clone to another machine", Site::clone_machine),
+    ("force", Site::force),
+    ("force after an outage", Site::force_after_outage),
+    ("restore", Site::restore),
+    ("undo on all machines", Site::undo),
+    ("add a member", Site::add),
+    ("lose a member that only some have met", Site::lose_young_member),
+    ("remove a member", Site::remove),
+    ("damage a store", Site::damage),
+];
+
+pub fn initial_cluster(hosts: impl IntoIterator<Item = usize>) -> String {
+    let members: Vec<String> = hosts
+        .into_iter()
+        .map(|host| format!("h{host}={}", url_of(host)))
+        .collect();
+    members.join(",")
+}
+
+impl Site {
+    /// Founds a cluster of three, or grows one as kubeadm does.
+    pub(super) fn install(&mut self) -> Result<(), Violation> {
+        let (is_grown, replaces) = (self.rng.percent(50), self.rng.percent(40));
+        self.record(&format!("grown: {is_grown}, automatic replacement: {replaces}"));
+        for (number, host) in self.hosts.iter_mut().enumerate() {
+            host.flags = Flags {
+                name: format!("h{number}"),
+                initial_cluster: initial_cluster(0..if is_grown { 1 } else { VOTERS }),
+                token: "first".to_owned(),
+                // A cluster of one cannot be founded with three target voters.
+                replaces: replaces && !is_grown,
+                ..Flags::default()
+            };
+        }
+        let founders = if is_grown { 1 } else { VOTERS };
+        for host in 0..founders {
+            self.plan_crash(host);
+            self.start(host);
+        }
+        self.expect("the first start", 15 * SECOND, |site| {
+            (0..founders).all(|it| site.hosts[it].serving().is_some())
+        })?;
+        for host in founders..VOTERS {
+            self.add_member(0, host)?;
+        }
+        if replaces && is_grown {
+            for host in 0..HOSTS {
+                self.hosts[host].flags.replaces = true;
+                if host < VOTERS {
+                    self.restart(host)?;
+                    self.expect("a rolling restart", 15 * SECOND, |site| {
+                        site.hosts[host].serving().is_some()
+                    })?;
+                }
+            }
+        }
+        if replaces && self.rng.percent(50) {
+            self.record("h3 starts as a standby");
+            self.hosts[3].flags.initial_cluster = initial_cluster(0..2);
+            self.start(3);
+        }
+        self.run_for(SECOND)
+    }
+
+    /// Takes some actions of a few kinds. A run with all kinds would seldom repeat one.
+    pub(super) fn operate(&mut self) -> Result<(), Violation> {
+        let kinds: Vec<(&str, Action)> = (0..self.rng.within(2, 6))
+            .map(|_| *self.rng.pick(&ACTIONS))
+            .collect();
+        for _ in 0..self.rng.within(2, 6) {
+            let host = *self.rng.pick(&[0, 0, 0, 1, 1, 2, 2, 3]);
+            self.take_copies(host)?;
+            let (name, action) = *self.rng.pick(&kinds);
+            self.record(&format!("operator: {name}, h{host}"));
+            self.count(name);
+            self.plan_crash(host);
+            action(self, host)?;
+            let pause = *self.rng.pick(&[0, 300 * MILLI, SECOND, 2 * SECOND, 3 * SECOND]);
+            self.run_for(pause)?;
+        }
+        Ok(())
+    }
+
+    /// Sometimes kills the process of a host after one of its next disk operations.
+    fn plan_crash(&mut self, host: usize) {
+        if self.rng.percent(30) {
+            self.hosts[host]
+                .crash_in
+                .store(self.rng.within(1, 50) as i64, Ordering::Relaxed);
+        }
+    }
+
+    /// Sometimes saves a snapshot of a member, or copies its disk.
+    fn take_copies(&mut self, host: usize) -> Result<(), Violation> {
+        if self.rng.percent(25) {
+            self.copy_disk(host)?;
+        }
+        if self.snapshots.is_empty() || self.rng.percent(30) {
+            self.save_snapshot(host)?;
+        }
+        Ok(())
+    }
+
+    fn copy_disk(&mut self, host: usize) -> Result<(), Violation> {
+        let path = self.new_path();
+        let copy = self.hosts[host].volume.copy_to(path).map_err(text)?;
+        self.hosts[host].shelf.push(Volume {
+            is_copy: true,
+            ..copy
+        });
+        Ok(())
+    }
+
+    pub(super) fn save_snapshot(&mut self, host: usize) -> Result<(), Violation> {
+        let Some(source) = self.call(host, async |node| node.snapshot(&node.root()).await)? else {
+            return Ok(());
+        };
+        let source = backup::Source {
+            view: &source.view,
+            applied: source.applied,
+            configuration: &source.configuration,
+            version: &source.version,
+        };
+        let (path, layout) = (self.new_path(), backup::compute_layout(&source).map_err(text)?);
+        backup::write(&source, layout, &mut fs::File::create(&path).map_err(text)?).map_err(text)?;
+        self.snapshots.push(path);
+        Ok(())
+    }
+
+    /// Stops a host, and puts its volume aside for another one.
+    pub(super) fn mount(&mut self, host: usize, volume: Volume) {
+        self.stop(host);
+        self.checks.volume_changes += 1;
+        if volume.is_copy {
+            self.checks.rolled_back.insert(volume.founding);
+        }
+        let before = std::mem::replace(&mut self.hosts[host].volume, volume);
+        self.hosts[host].shelf.push(before);
+    }
+
+    pub(super) fn wipe(&mut self, host: usize) -> Result<(), Violation> {
+        let empty = Volume::empty(self.new_path()).map_err(text)?;
+        self.mount(host, empty);
+        Ok(())
+    }
+
+    fn restart(&mut self, host: usize) -> Result<(), Violation> {
+        self.stop(host);
+        self.start(host);
+        Ok(())
+    }
+
+    fn stop_others(&mut self, host: usize) -> Result<(), Violation> {
+        (0..HOSTS)
+            .filter(|other| *other != host)
+            .for_each(|other| self.stop(other));
+        Ok(())
+    }
+
+    /// Starts the machines that have ever run.
+    pub(super) fn start_all(&mut self) {
+        for host in 0..HOSTS {
+            if self.hosts[host].started_at > 0 {
+                self.start(host);
+            }
+        }
+    }
+
+    fn partition(&mut self, host: usize) -> Result<(), Violation> {
+        self.cut = 1 << host | 1 << self.rng.below(2 * HOSTS as u64);
+        Ok(())
+    }
+
+    pub(super) fn heal(&mut self) {
+        if std::mem::take(&mut self.cut) != 0 {
+            self.healed_at = self.now;
+        }
+    }
+
+    /// The same happens if a machine starts without its volume.
+    fn wipe_and_start(&mut self, host: usize) -> Result<(), Violation> {
+        self.wipe(host)?;
+        self.start(host);
+        Ok(())
+    }
+
+    /// One member misses some writes. Then another one loses its disk while the third, or both, are down.
+    fn wipe_during_outage(&mut self, host: usize) -> Result<(), Violation> {
+        let behind = (host + 1 + self.rng.below(2) as usize) % VOTERS;
+        self.stop(behind);
+        self.run_for(SECOND)?;
+        self.stop_others(host)?;
+        if self.rng.percent(50) {
+            self.start(behind);
+        }
+        self.wipe_and_start(host)?;
+        self.run_for(3 * SECOND)?;
+        self.start_all();
+        Ok(())
+    }
+
+    fn remount(&mut self, host: usize) -> Result<(), Violation> {
+        if let Some(volume) = self.hosts[host].shelf.pop() {
+            self.mount(host, volume);
+        }
+        self.start(host);
+        Ok(())
+    }
+
+    fn roll_back_majority(&mut self, host: usize) -> Result<(), Violation> {
+        let others = || (0..VOTERS).filter(|other| *other != host);
+        others().try_for_each(|other| self.copy_disk(other))?;
+        self.run_for(2 * SECOND)?;
+        self.stop(host);
+        others().try_for_each(|other| self.remount(other))?;
+        let pause = self.rng.within(0, 4 * SECOND);
+        self.run_for(pause)?;
+        self.start(host);
+        Ok(())
+    }
+
+    fn clone_machine(&mut self, host: usize) -> Result<(), Violation> {
+        let spare = HOSTS - 1;
+        self.copy_disk(host)?;
+        if let Some(copy) = self.hosts[host].shelf.pop() {
+            self.mount(
+                spare,
+                Volume {
+                    forced_from: None,
+                    ..copy
+                },
+            );
+            self.hosts[spare].flags = Flags {
+                force: self.rng.percent(30),
+                ..self.hosts[host].flags.clone()
+            };
+            self.start(spare);
+        }
+        Ok(())
+    }
+
+    fn force(&mut self, host: usize) -> Result<(), Violation> {
+        self.begin_force(host);
+        self.run_for(SECOND)?;
+        // The flag belongs to one start, but is easily forgotten.
+        self.hosts[host].flags.force = self.rng.percent(20);
+        Ok(())
+    }
+
+    pub(super) fn begin_force(&mut self, host: usize) {
+        self.stop(host);
+        self.hosts[host].flags.force = true;
+        self.start(host);
+    }
+
+    /// All machines fail. The operator forces one or two, and later the others return.
+    fn force_after_outage(&mut self, host: usize) -> Result<(), Violation> {
+        self.stop_others(host)?;
+        let second = self.rng.percent(30).then_some((host + 1) % VOTERS);
+        second.into_iter().for_each(|second| self.begin_force(second));
+        self.force(host)?;
+        second
+            .into_iter()
+            .for_each(|second| self.hosts[second].flags.force = false);
+        self.run_for(SECOND)?;
+        self.start_all();
+        Ok(())
+    }
+
+    /// Restores snapshots on all machines or on some, while the others run or not.
+    fn restore(&mut self, host: usize) -> Result<(), Violation> {
+        if self.snapshots.is_empty() {
+            return Ok(());
+        }
+        let founders: Vec<usize> = if self.rng.percent(30) {
+            vec![host]
+        } else {
+            (0..VOTERS).collect()
+        };
+        let (token, bump) = (*self.rng.pick(&["first", "second"]), *self.rng.pick(&[0, 1000]));
+        if self.rng.percent(70) {
+            self.stop_others(host)?;
+        }
+        let usual = self.rng.pick(&self.snapshots).clone();
+        for founder in &founders {
+            let snapshot = if self.rng.percent(15) {
+                self.rng.pick(&self.snapshots).clone()
+            } else {
+                usual.clone()
+            };
+            if self.rng.percent(85) {
+                self.restore_on(*founder, &founders, (&snapshot, token, bump))?;
+            }
+            self.start(*founder);
+        }
+        Ok(())
+    }
+
+    pub(super) fn restore_on(
+        &mut self,
+        host: usize,
+        founders: &[usize],
+        (snapshot, token, bump): (&std::path::Path, &str, u64),
+    ) -> Result<(), Violation> {
+        self.record(&format!(
+            "h{host} is restored from {} for {founders:?}",
+            snapshot.display()
+        ));
+        self.wipe(host)?;
+        let flags = Flags {
+            name: format!("h{host}"),
+            initial_cluster: initial_cluster(founders.iter().copied()),
+            token: token.to_owned(),
+            ..Flags::default()
+        };
+        self.hosts[host]
+            .volume
+            .restore(snapshot, &flags.founder()?, bump)
+            .map_err(text)
+    }
+
+    fn undo(&mut self, host: usize) -> Result<(), Violation> {
+        if self.rng.percent(70) {
+            self.stop_others(host)?;
+        }
+        for host in 0..VOTERS {
+            self.remount(host)?;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, host: usize) -> Result<(), Violation> {
+        let new = self.rng.within(VOTERS as u64, HOSTS as u64 - 1) as usize;
+        let is_learner = self.rng.percent(50);
+        if self.announce(host, new, is_learner)?.is_some() {
+            self.wipe_and_start(new)?;
+        }
+        Ok(())
+    }
+
+    /// A voter is replaced. Its successor runs only while one member is down, and then loses its disk.
+    fn lose_young_member(&mut self, host: usize) -> Result<(), Violation> {
+        let (behind, young) = ((host + 1) % VOTERS, (host + 2) % VOTERS);
+        self.wipe(young)?;
+        self.remove_at(host, young)?;
+        if self.announce(host, young, false)?.is_none() {
+            return Ok(());
+        }
+        self.run_for(300 * MILLI)?;
+        self.start(young);
+        let joined = self.run_until(2 * SECOND, |site| site.hosts[young].member.is_some())?;
+        self.stop(behind);
+        self.run_for(2 * SECOND * u64::from(joined))?;
+        self.stop(host);
+        self.start(behind);
+        self.wipe_and_start(young)?;
+        self.run_for(3 * SECOND)
+    }
+
+    fn remove(&mut self, host: usize) -> Result<(), Violation> {
+        let other = self.rng.below(HOSTS as u64) as usize;
+        self.remove_at(host, other).map(drop)
+    }
+
+    fn damage(&mut self, host: usize) -> Result<(), Violation> {
+        let store = self.hosts[host].volume.dir.join("member/store");
+        if self.hosts[host].member.is_some() && self.hosts.iter().all(|it| !it.volume.is_damaged()) {
+            [ROTTEN, MET]
+                .iter()
+                .try_for_each(|name| fs::write(store.join(name), "0"))
+                .map_err(text)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,310 @@
+//! The clients of a run with an operator, and the rules that must hold at every step.
+//!
+//! Each write has a key of its own, so the keys of a member show its history without any help from the product.
+
+use super::site::{HOSTS, Site};
+use crate::oracle::Violation;
+use crate::time::{Nanos, SECOND};
+use model::pb::etcdserverpb as pb;
+use model::pb::mvccpb::KeyValue;
+use mvcc::Read;
+use node::Handle;
+use parking_lot::Mutex;
+use startup::Started;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Time in which two histories that can reach each other must notice it. A former member is asked every two seconds, and
+/// the request before may have been lost in a partition.
+const NOTICE_TIME: Nanos = 9 * SECOND;
+
+/// Numbers of writes.
+pub type Writes = BTreeSet<u32>;
+
+/// An acknowledged write.
+struct Acknowledged {
+    number: u32,
+    host: usize,
+    sent: Nanos,
+    /// The writes that its member had then, with this one.
+    state: Writes,
+}
+
+/// The knowledge of the checks.
+#[derive(Default)]
+pub struct Checks {
+    sent: u32,
+    arrived: Arc<Mutex<Vec<Acknowledged>>>,
+    /// The writes that preceded each acknowledged one.
+    histories: BTreeMap<u32, Writes>,
+    /// Acknowledged writes with the times of their responses, by founding.
+    acknowledged: BTreeMap<u128, Vec<(u32, Nanos)>>,
+    /// Time of the last write that the process of each host has acknowledged.
+    pub acknowledged_at: [Nanos; HOSTS],
+    /// Time at which a member of each founding has first had its ID.
+    founded_at: BTreeMap<u128, Nanos>,
+    /// Foundings of which the operator has started an old copy. Its member has forgotten votes and entries.
+    pub rolled_back: BTreeSet<Option<u128>>,
+    /// Number of times that the operator has replaced or forced a volume.
+    pub volume_changes: u64,
+    /// Time since which two hosts with diverged histories have been in conflict.
+    conflicts: BTreeMap<(usize, usize), Nanos>,
+    /// The applied index at which the state of each host was last read.
+    read_at: [u64; HOSTS],
+}
+
+impl Checks {
+    /// Returns whether two hosts serve histories of which one must stop.
+    pub fn has_conflicts(&self) -> bool {
+        !self.conflicts.is_empty()
+    }
+}
+
+/// Returns the writes that a member has applied.
+pub fn writes_of(view: &impl Read) -> Writes {
+    let all = pb::RangeRequest {
+        key: b"\0".as_slice().into(),
+        range_end: b"\0".as_slice().into(),
+        keys_only: true,
+        ..Default::default()
+    };
+    let found = view.range(&all).unwrap_or_default().kvs;
+    let keys = found
+        .into_iter()
+        .filter_map(|kv| <KeyValue as prost::Message>::decode(kv).ok());
+    keys.filter_map(|kv| Some(u32::from_be_bytes(kv.key[..].try_into().ok()?)))
+        .collect()
+}
+
+impl Site {
+    /// Sometimes sends a write to a host that serves.
+    pub(super) fn write(&mut self) {
+        let host = self.rng.below(2 * HOSTS as u64) as usize;
+        let Some((node, process)) = self.hosts.get(host).and_then(|it| it.serving().zip(it.process())) else {
+            return;
+        };
+        self.checks.sent += 1;
+        let (node, number, sent, arrived) = (
+            node.clone(),
+            self.checks.sent,
+            self.now,
+            self.checks.arrived.clone(),
+        );
+        process.spawn(async move {
+            let key = number.to_be_bytes().to_vec().into();
+            let put = model::Request::Put(pb::PutRequest {
+                key,
+                ..Default::default()
+            });
+            if node.propose(put, &node.root()).await.is_ok() {
+                let state = writes_of(&*node.view());
+                arrived.lock().push(Acknowledged {
+                    number,
+                    host,
+                    sent,
+                    state,
+                });
+            }
+        });
+    }
+
+    pub(super) fn on_started(&mut self, number: usize, started: &Started) {
+        let volume = &mut self.hosts[number].volume;
+        let way = match (started.is_forced, started.is_joining, started.members.is_empty()) {
+            (true, ..) => "starts: forced",
+            (_, true, _) => "starts: joining",
+            (_, _, false) => "starts: founding",
+            (_, _, true) => "starts: with its log",
+        };
+        volume.has_joined = (volume.has_joined || started.is_joining) && !started.is_forced;
+        if started.is_forced {
+            volume.forced_from = volume.founding.filter(|_| volume.address == Some(number));
+            volume.yielded_at = None;
+            self.checks.volume_changes += 1;
+        }
+        self.count(way);
+        self.record(&format!("h{number} {way} as {}", started.identity.member));
+    }
+
+    pub(super) fn check(&mut self) -> Result<(), Violation> {
+        for host in 0..HOSTS {
+            self.check_state(host)?;
+        }
+        for write in std::mem::take(&mut *self.checks.arrived.clone().lock()) {
+            self.check_write(write)?;
+        }
+        self.check_forks()
+    }
+
+    /// Checks that a member has one history, and never loses a write.
+    fn check_state(&mut self, number: usize) -> Result<(), Violation> {
+        let (is_serving, host) = (self.hosts[number].serving().is_some(), &mut self.hosts[number]);
+        let Some((process, member)) = host.machine.process.as_ref().zip(host.member.as_mut()) else {
+            self.checks.acknowledged_at[number] = 0;
+            return Ok(());
+        };
+        let (node, volume) = (&process.node, &mut host.volume);
+        volume.stores.take_applied_digests();
+        // An old copy lets a leader replace entries that were committed, unless this member has recorded their commit.
+        let may_have_lost = !member.was_seen && self.checks.rolled_back.contains(&volume.founding);
+        if let Some(founding) = node.founding() {
+            self.checks.founded_at.entry(founding).or_insert(self.now);
+            if volume.is_copy && volume.founding.is_none() {
+                self.checks.rolled_back.insert(Some(founding));
+            }
+        }
+        let is_current = is_serving
+            || (!self.checks.rolled_back.is_empty() && node.applied().0 >= node.raft().committed());
+        let is_new = is_serving && !std::mem::replace(&mut member.has_served, true);
+        if is_new
+            || ((is_current || member.was_seen)
+                && (!member.was_seen || self.checks.read_at[number] != node.applied().0))
+        {
+            let writes = writes_of(&*node.view());
+            let is_final = is_serving || member.was_seen;
+            let lost = volume
+                .writes
+                .difference(&writes)
+                .next()
+                .filter(|_| is_final && !may_have_lost);
+            if let Some(lost) = lost {
+                return Err(format!("h{number} has lost the write {lost}"));
+            }
+            if is_final || may_have_lost {
+                (volume.writes, volume.founding, member.was_seen) = (writes, node.founding(), true);
+                self.checks.read_at[number] = node.applied().0;
+            }
+        }
+        volume.has_served |= is_serving;
+        volume.was_removed |= node.is_removed();
+        if is_new
+            && node
+                .cluster()
+                .member(node.member_id())
+                .is_some_and(|it| it.peer_urls.contains(&host.url))
+        {
+            volume.address = Some(number);
+        }
+        match is_new && member.was_empty && !volume.has_joined {
+            true => self.check_founder(number),
+            false => Ok(()),
+        }
+    }
+
+    /// Checks that a member without data has not founded a cluster while one with data was there to stop it.
+    fn check_founder(&self, number: usize) -> Result<(), Violation> {
+        let founder = &self.hosts[number];
+        let founding = founder.node().and_then(Handle::founding);
+        let is_late = founding.is_some_and(|id| self.checks.founded_at[&id] < founder.started_at);
+        let is_settled = self.cut == 0 && self.healed_at + SECOND < founder.started_at;
+        for (other, host) in self.hosts.iter().enumerate().filter(|_| is_settled && !is_late) {
+            let Some((node, member)) = host.node().zip(host.member.as_ref()) else {
+                continue;
+            };
+            let has_data = member.was_seen && member.since + SECOND < founder.started_at;
+            let is_known = founder.flags.initial_cluster.contains(&host.url);
+            let is_calling = self
+                .listed(other, number)
+                .is_some_and(|it| !it.client_urls.is_empty());
+            if has_data && (is_known || is_calling) && node.founding() != founding {
+                return Err(format!(
+                    "h{number} has founded a cluster although h{other} has data"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the member that `host` lists at the address of `other`.
+    pub(super) fn listed(&self, host: usize, other: usize) -> Option<membership::Member> {
+        let cluster = self.hosts[host].node()?.cluster();
+        cluster
+            .members()
+            .find(|it| it.peer_urls.contains(&self.hosts[other].url))
+            .cloned()
+    }
+
+    /// Checks that an acknowledged write follows all earlier ones of its founding.
+    fn check_write(&mut self, write: Acknowledged) -> Result<(), Violation> {
+        let Acknowledged {
+            number,
+            host,
+            sent,
+            state,
+        } = write;
+        self.count("acknowledged writes");
+        self.trace.add_to_hash(u64::from(number) << 8 | host as u64);
+        let Some(founding) = self.hosts[host].node().and_then(Handle::founding) else {
+            return Ok(());
+        };
+        self.checks.acknowledged_at[host] = self.now;
+        if self.hosts[host].volume.yielded_at == Some(self.checks.volume_changes) {
+            return Err(format!(
+                "h{host} has yielded to another history, but acknowledges a write"
+            ));
+        }
+        let earlier = self.checks.acknowledged.entry(founding).or_default();
+        let lost = earlier
+            .iter()
+            .find(|(write, at)| *at < sent && !state.contains(write));
+        if let Some((lost, _)) = lost.filter(|_| !self.checks.rolled_back.contains(&Some(founding))) {
+            return Err(format!(
+                "h{host} acknowledges the write {number} without the acknowledged write {lost}"
+            ));
+        }
+        // All members that have a write have the same writes before it.
+        let mixed = state
+            .iter()
+            .filter_map(|write| Some((write, self.checks.histories.get(write)?)));
+        if let Some((write, _)) = mixed
+            .into_iter()
+            .next_back()
+            .filter(|(_, before)| !before.is_subset(&state))
+        {
+            return Err(format!("h{host} has the write {write} without those before it"));
+        }
+        let before = state
+            .iter()
+            .filter(|it| earlier.iter().any(|(write, at)| write == *it && *at < sent));
+        self.checks.histories.insert(number, before.copied().collect());
+        earlier.push((number, self.now));
+        Ok(())
+    }
+
+    /// Checks that two histories do not both acknowledge writes for long while one serves at an address of the other, or
+    /// both were forced from one cluster.
+    fn check_forks(&mut self) -> Result<(), Violation> {
+        let before = std::mem::take(&mut self.checks.conflicts);
+        let pairs = (0..HOSTS).flat_map(|one| (0..HOSTS).map(move |other| (one, other)));
+        for (one, other) in pairs.filter(|(one, other)| one != other && self.cut == 0) {
+            let (first, second) = (&self.hosts[one], &self.hosts[other]);
+            let has_served = |host: &super::host::Host| host.member.as_ref().is_some_and(|it| it.has_served);
+            let (mine, theirs) = (&first.volume.writes, &second.volume.writes);
+            if !has_served(first) || !has_served(second) || mine.is_subset(theirs) || theirs.is_subset(mine) {
+                continue;
+            }
+            // A machine that the operator has added to another cluster belongs there.
+            // So does a copy that has kept the address of its original in its own entry.
+            let is_peer = |it: &membership::Member| Some(it.id) != first.node().map(Handle::member_id);
+            let listed = self
+                .listed(one, other)
+                .filter(|it| !it.client_urls.is_empty() && is_peer(it));
+            let has_address =
+                listed.is_some() && !second.volume.has_joined && self.listed(other, other).is_some();
+            let are_siblings =
+                first.volume.forced_from.is_some() && first.volume.forced_from == second.volume.forced_from;
+            if !has_address && !are_siblings {
+                continue;
+            }
+            let since = before.get(&(one, other)).copied().unwrap_or(self.now);
+            self.checks.conflicts.insert((one, other), since);
+            if self.checks.acknowledged_at[one].min(self.checks.acknowledged_at[other]) > since + NOTICE_TIME
+            {
+                return Err(format!(
+                    "h{one} and h{other} both acknowledge writes, with different histories"
+                ));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,151 @@
+//! The surroundings of a starting member: its requests go into a queue, which the site answers.
+
+use super::host::Flags;
+use crate::time::SkewedClock;
+use async_trait::async_trait;
+use membership::{Cluster, InitialCluster, Member};
+use model::{ClusterId, MemberId};
+use node::Environment as _;
+use parking_lot::Mutex;
+use startup::data_dir::{Disk, KnownMembers, NewMember, Staging, StoreOpener};
+use startup::founding::Stage;
+use startup::{Answer, Caller, Environment, Fetched, Initial, Lobby, Network, Profile, Restored};
+use std::sync::Arc;
+use tokio::sync::oneshot::{self, Sender};
+
+/// A request to a peer URL.
+pub enum Request {
+    Probe(Option<Caller>, Sender<Answer>),
+    Exchange(Box<Profile>, Sender<Option<Profile>>),
+    Admit(u64, Sender<Option<Result<MemberId, String>>>),
+    Fetch(
+        (ClusterId, MemberId, Option<Stage>),
+        startup::repair::Request,
+        Sender<Fetched>,
+    ),
+}
+
+/// The requests of one host that were not delivered yet, with their URLs.
+#[derive(Clone, Default)]
+pub struct Requests(pub Arc<Mutex<Vec<(String, Request)>>>);
+
+impl Requests {
+    /// Never completes if the request or its response is lost.
+    async fn send<T>(&self, url: &str, request: impl FnOnce(Sender<T>) -> Request) -> T {
+        let (sender, response) = oneshot::channel();
+        self.0.lock().push((url.to_owned(), request(sender)));
+        match response.await {
+            Ok(response) => response,
+            Err(_) => std::future::pending().await,
+        }
+    }
+
+    async fn send_with_timeout<T>(&self, url: &str, request: impl FnOnce(Sender<T>) -> Request) -> Option<T> {
+        tokio::time::timeout(std::time::Duration::from_secs(3), self.send(url, request))
+            .await
+            .ok()
+    }
+}
+
+#[async_trait]
+impl Network for Requests {
+    async fn probe(&self, url: &str, caller: Option<&Caller>) -> Answer {
+        self.send(url, |sender| Request::Probe(caller.cloned(), sender))
+            .await
+    }
+
+    async fn exchange(&self, url: &str, own: &Profile) -> Option<Profile> {
+        self.send(url, |sender| Request::Exchange(Box::new(own.clone()), sender))
+            .await
+    }
+}
+
+/// The process of a host during its start.
+pub struct Surroundings {
+    pub flags: Flags,
+    pub open_store: StoreOpener,
+    pub disk: Disk,
+    pub clock: Arc<SkewedClock>,
+    pub requests: Requests,
+    /// `None` while the ports are closed.
+    pub lobby: Arc<Mutex<Option<Lobby>>>,
+}
+
+#[async_trait(?Send)]
+impl Environment for Surroundings {
+    fn open_store(&self) -> StoreOpener {
+        self.open_store.clone()
+    }
+
+    fn disk(&self) -> Disk {
+        self.disk.clone()
+    }
+
+    fn random(&mut self) -> u128 {
+        self.clock.random()
+    }
+
+    fn network(&self) -> Arc<dyn Network> {
+        Arc::new(self.requests.clone())
+    }
+
+    fn listen(&mut self, lobby: Lobby) -> Result<(), String> {
+        *self.lobby.lock() = Some(lobby);
+        Ok(())
+    }
+
+    async fn discover(&mut self) -> Result<Initial, String> {
+        let members =
+            InitialCluster::parse(&self.flags.initial_cluster).map_err(|error| error.to_string())?;
+        let founders = self.flags.founder().map(|founder| (founder.cluster, founder.own));
+        Ok(Initial::new(members, self.flags.token.clone(), false, founders))
+    }
+
+    async fn resolve(&mut self, _: &Cluster, _: MemberId, _: &[Member]) -> Option<Vec<String>> {
+        // Each simulated address has one spelling.
+        None
+    }
+
+    async fn check_version(&mut self, _: &str) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn check_import(&mut self, _: &KnownMembers) -> Result<(), String> {
+        Err("no simulated directory belongs to etcd".to_owned())
+    }
+
+    async fn admit(&mut self, urls: &[String], nonce: u64) -> Result<(MemberId, String), String> {
+        for url in urls {
+            if let Some(Some(result)) = self
+                .requests
+                .send_with_timeout(url, |it| Request::Admit(nonce, it))
+                .await
+            {
+                return result.map(|id| (id, url.clone()));
+            }
+        }
+        Err("no leader is reachable".to_owned())
+    }
+
+    async fn backup_members(&mut self) -> Result<Vec<Member>, String> {
+        Err("no backup".to_owned())
+    }
+
+    async fn restore(&mut self, _staging: Arc<Staging>, _founder: NewMember) -> Result<Restored, String> {
+        Err("no backup".to_owned())
+    }
+
+    async fn fetch_store(
+        &mut self,
+        url: &str,
+        member: (ClusterId, MemberId, Option<Stage>),
+        request: &startup::repair::Request,
+    ) -> Fetched {
+        let fetched = self
+            .requests
+            .send_with_timeout(url, |it| Request::Fetch(member, request.clone(), it));
+        fetched
+            .await
+            .unwrap_or_else(|| Fetched::Failed("timed out".to_owned()))
+    }
+}

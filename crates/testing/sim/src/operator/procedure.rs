@@ -1,0 +1,255 @@
+//! The procedures of the manual. Whatever has happened before, they must end with three voters that serve.
+
+use super::actions::initial_cluster;
+use super::checks::{Writes, writes_of};
+use super::host::VOTERS;
+use super::site::{HOSTS, Site};
+use crate::oracle::Violation;
+use crate::time::{Nanos, SECOND};
+use model::MemberId;
+use node::Handle;
+use std::sync::atomic::Ordering;
+
+/// Attempts of a command that the manual says to repeat.
+const ATTEMPTS: usize = 20;
+
+impl Site {
+    pub(super) fn expect(
+        &mut self,
+        what: &str,
+        limit: Nanos,
+        holds: impl FnMut(&Site) -> bool,
+    ) -> Result<(), Violation> {
+        match self.run_until(limit, holds)? {
+            true => Ok(()),
+            false => Err(format!("{what} does not finish")),
+        }
+    }
+
+    fn repeat<T>(
+        &mut self,
+        what: &str,
+        mut attempt: impl FnMut(&mut Site) -> Result<Option<T>, Violation>,
+    ) -> Result<T, Violation> {
+        for _ in 0..ATTEMPTS {
+            if let Some(result) = attempt(self)? {
+                return Ok(result);
+            }
+            self.run_for(SECOND / 2)?;
+        }
+        Err(format!("{what} does not succeed"))
+    }
+
+    /// Runs `member add` at `host`, and gives the new machine the flags that the command prints.
+    pub(super) fn announce(
+        &mut self,
+        host: usize,
+        new: usize,
+        is_learner: bool,
+    ) -> Result<Option<MemberId>, Violation> {
+        let urls = vec![self.hosts[new].url.clone()];
+        self.call(host, async move |node| {
+            node.member_add(urls, is_learner, &node.root()).await
+        })?;
+        let Some(cluster) = self.hosts[host].node().map(Handle::cluster) else {
+            return Ok(None);
+        };
+        let added = cluster
+            .members()
+            .find(|it| it.peer_urls.contains(&self.hosts[new].url) && it.name.is_empty());
+        if added.is_some() {
+            let flags = &mut self.hosts[new].flags;
+            (flags.name, flags.force, flags.is_existing) = (format!("h{new}"), false, true);
+            let listed: Vec<usize> = cluster
+                .members()
+                .filter_map(|it| self.host_at(&it.peer_urls))
+                .collect();
+            self.hosts[new].flags.initial_cluster = initial_cluster(listed);
+        }
+        Ok(added.map(|member| member.id))
+    }
+
+    /// Runs `member remove` at `host` for the member at the address of `other`. Returns whether there is none then.
+    pub(super) fn remove_at(&mut self, host: usize, other: usize) -> Result<bool, Violation> {
+        let Some(id) = self.listed(host, other).map(|member| member.id) else {
+            return Ok(self.hosts[host].node().is_some());
+        };
+        Ok(self
+            .call(host, async move |node| node.member_remove(id, &node.root()).await)?
+            .is_some())
+    }
+
+    /// Adds an empty machine as a learner, and promotes it.
+    pub(super) fn add_member(&mut self, host: usize, new: usize) -> Result<(), Violation> {
+        self.record(&format!("h{new} is added through h{host}"));
+        let id = self.repeat("member add", |site| site.announce(host, new, true))?;
+        self.start(new);
+        self.expect("the start of an added member", 15 * SECOND, |site| {
+            site.hosts[new].serving().is_some()
+        })?;
+        self.repeat("member promote", |site| {
+            site.call(host, async move |node| {
+                node.member_promote(id, &node.root(), None).await
+            })?;
+            Ok(site.listed(host, new).filter(|member| !member.is_learner))
+        })?;
+        Ok(())
+    }
+
+    /// Returns whether a host is a voter of the cluster at `host`, and works.
+    fn is_working_voter(&self, host: usize, other: usize) -> bool {
+        let nodes = self.hosts[host].serving().zip(self.hosts[other].serving());
+        nodes
+            .zip(self.listed(host, other))
+            .is_some_and(|((own, node), listed)| {
+                (listed.id, listed.is_learner) == (node.member_id(), false)
+                    && own.founding() == node.founding()
+                    && node.leader().is_some()
+                    && node.leader() == own.leader()
+                    && !self.hosts[other].volume.is_damaged()
+            })
+    }
+
+    /// Follows `docs/emergency.md`.
+    pub(super) fn recover(&mut self) -> Result<(), Violation> {
+        self.record("the operator repairs the network, and starts all machines");
+        self.heal();
+        self.start_all();
+        self.run_for(3 * SECOND)?;
+        // Gives a fork the time to show.
+        self.run_until(15 * SECOND, |site| !site.checks.has_conflicts())?;
+        for host in &mut self.hosts {
+            host.crash_in.store(0, Ordering::Relaxed);
+            host.flags.force = false;
+        }
+        let host = self.choose_cluster()?;
+        let kept = self.hosts[host].volume.writes.clone();
+        self.replace_the_others(host)?;
+        self.check_health(host, &kept)
+    }
+
+    /// Returns a host of a cluster that has a quorum. Forces or restores one if there is none.
+    fn choose_cluster(&mut self) -> Result<usize, Violation> {
+        let has_quorum = |site: &Site, host: usize| {
+            let voters = site.hosts[host]
+                .node()
+                .map_or(0, |node| node.cluster().voters().count());
+            site.is_working_voter(host, host)
+                && (0..HOSTS).filter(|it| site.is_working_voter(host, *it)).count() > voters / 2
+        };
+        // A cluster can still lose to one of the machines that are restarting, so those are stopped first.
+        if let Some(host) = (0..HOSTS)
+            .filter(|host| has_quorum(self, *host))
+            .max_by_key(|it| self.hosts[*it].volume.writes.len())
+        {
+            let others: Vec<usize> = (0..HOSTS)
+                .filter(|other| !self.is_working_voter(host, *other))
+                .collect();
+            others.into_iter().for_each(|other| self.stop(other));
+            self.run_for(SECOND)?;
+            if has_quorum(self, host) && self.call(host, async |node| node.read_barrier().await)?.is_some() {
+                self.count("recoveries by replacement");
+                return Ok(host);
+            }
+        }
+        (0..HOSTS).for_each(|host| self.stop(host));
+        let is_usable = |host: &usize| {
+            let volume = &self.hosts[*host].volume;
+            volume.has_served && !volume.is_damaged() && volume.address == Some(*host) && !volume.was_removed
+        };
+        let survivor = (0..HOSTS)
+            .filter(is_usable)
+            .max_by_key(|host| self.hosts[*host].volume.writes.len());
+        let host = survivor.unwrap_or(0);
+        match (survivor, self.snapshots.last().cloned()) {
+            (Some(_), _) => {
+                self.record(&format!("the operator continues from h{host}"));
+                self.count("recoveries by force");
+                self.begin_force(host);
+            }
+            (None, Some(snapshot)) => {
+                self.count("recoveries by restore");
+                self.restore_on(host, &[host], (&snapshot, "last", 1000))?;
+                self.start(host);
+            }
+            (None, None) => return Err("the operator has saved no snapshot".to_owned()),
+        }
+        self.expect("the start of the last copy", 15 * SECOND, |site| {
+            site.is_working_voter(host, host)
+        })?;
+        self.hosts[host].flags.force = false;
+        self.run_for(SECOND / 5)?;
+        Ok(host)
+    }
+
+    /// Removes the members that do not work, and fills the cluster up with empty machines.
+    fn replace_the_others(&mut self, host: usize) -> Result<(), Violation> {
+        let others: Vec<usize> = (0..HOSTS)
+            .filter(|other| self.hosts[*other].member.is_none())
+            .collect();
+        let missing = VOTERS.saturating_sub(HOSTS - others.len());
+        let is_automatic = self.hosts[host].flags.replaces;
+        for (position, other) in others.iter().copied().enumerate() {
+            self.wipe(other)?;
+            // With automatic replacement, a machine that is used again needs no command.
+            if !is_automatic || position >= missing {
+                self.repeat("member remove", |site| {
+                    Ok(site.remove_at(host, other)?.then_some(()))
+                })?;
+            }
+        }
+        for new in others.into_iter().take(missing) {
+            if !is_automatic {
+                self.add_member(host, new)?;
+                continue;
+            }
+            self.record(&format!("h{new} starts empty"));
+            let (token, is_listed) = (
+                self.hosts[host].flags.token.clone(),
+                self.listed(host, new).is_some(),
+            );
+            let flags = &mut self.hosts[new].flags;
+            if !is_listed || flags.name != format!("h{new}") {
+                (flags.name, flags.initial_cluster) = (format!("h{new}"), initial_cluster([host]));
+            }
+            flags.token = token;
+            self.start(new);
+        }
+        self.expect("the replacement of members", 30 * SECOND, |site| {
+            (0..HOSTS)
+                .filter(|other| site.is_working_voter(host, *other))
+                .count()
+                >= VOTERS
+        })
+    }
+
+    /// Checks that all voters acknowledge writes, have those that the operator has chosen, and report no problem.
+    fn check_health(&mut self, host: usize, kept: &Writes) -> Result<(), Violation> {
+        let voters: Vec<usize> = (0..HOSTS)
+            .filter(|other| self.is_working_voter(host, *other))
+            .collect();
+        for voter in voters {
+            self.repeat("a read after the recovery", |site| {
+                site.call(voter, async |node| node.read_barrier().await)
+            })?;
+            if !self.hosts[voter]
+                .node()
+                .is_some_and(|node| kept.is_subset(&writes_of(&*node.view())))
+            {
+                return Err(format!(
+                    "h{voter} lacks writes of the data that the operator has kept"
+                ));
+            }
+            self.expect("the end of reported problems", 30 * SECOND, |site| {
+                let status = site.hosts[voter]
+                    .node()
+                    .and_then(|node| node.status(&node.root()).ok());
+                status.is_some_and(|status| status.errors.is_empty())
+            })?;
+        }
+        let since = self.now;
+        self.expect("a write after the recovery", 15 * SECOND, |site| {
+            site.checks.acknowledged_at.iter().any(|at| *at > since)
+        })
+    }
+}
