@@ -65,6 +65,18 @@ pub enum Backup {
     Init(Init),
     /// Make the cluster upload a base snapshot now, and wait for it
     Snapshot(RequestSnapshot),
+    /// Name the timeline that restores use if two could be meant
+    Choose(Choose),
+}
+
+#[derive(Args, Debug)]
+pub struct Choose {
+    /// Destination of the backup: a directory, or an s3://, gs:// or az:// URL
+    #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
+    pub from: String,
+    /// History of the cluster in use, as printed by backup list
+    #[arg(long, value_name = "TIMELINE")]
+    pub timeline: archive::Timeline,
 }
 
 #[derive(Args, Debug)]

@@ -319,6 +319,14 @@ const PAGES: &[Page] = &[
         ],
     },
     Page {
+        path: "backup choose",
+        args: &[],
+        examples: &[(
+            "Keep the history of the cluster that has returned to its old data",
+            "quorateutl backup choose --from=/mnt/backup --timeline=cdf818194e3a8c32-1797611000123-8e9e",
+        )],
+    },
+    Page {
         path: "backup init",
         args: &[],
         examples: &[(

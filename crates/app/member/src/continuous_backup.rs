@@ -4,7 +4,7 @@ use anyhow::Context;
 use archive::{Archive, Key, Role, Snapshot, Uploader};
 use config::Backup;
 use futures::future::BoxFuture;
-use model::Revision;
+use model::{Command, Request, Revision};
 use node::{AppliedEntry, Handle, SnapshotSource};
 use prometheus::Registry;
 use std::io;
@@ -150,8 +150,37 @@ impl archive::Member for Member {
     }
 
     fn members(&self) -> Option<Vec<u8>> {
-        let members = self.0.cluster().members().map(membership::Member::to_pb).collect();
+        let members = self
+            .0
+            .cluster()
+            .members()
+            .map(membership::Member::to_pb)
+            .collect();
         Some(peer::members_to_json(members))
+    }
+
+    fn read_barrier(&self) -> Option<BoxFuture<'_, Result<(), String>>> {
+        Some(Box::pin(async {
+            let node = self.0.clone();
+            let task = self.1.spawn(async move { node.read_barrier().await });
+            let result = task.await.map_err(|error| error.to_string())?;
+            result.map_err(|error| error.to_string())
+        }))
+    }
+
+    fn is_write(&self, command: &[u8]) -> bool {
+        // Each start of a member causes these requests, and a restored cluster has other members.
+        !Command::decode(command.to_vec().into()).is_ok_and(|command| {
+            matches!(
+                command.request,
+                Request::ClusterMemberAttrSet(_) | Request::ClusterVersionSet(_)
+            )
+        })
+    }
+
+    fn snapshot_bytes(&self) -> u64 {
+        let status = self.0.status(&self.0.root());
+        status.map_or(0, |status| status.db_size.max(0) as u64)
     }
 }
 

@@ -33,3 +33,23 @@ seeded_bugs::declare! {
         NoTimeout,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs that the simulation of the uploader must find with the actions of an operator.
+    pub enum HistoryBug {
+        /// A timeline whose last index the member has applied counts as its history.
+        IndexMeansSameHistory,
+        /// The timeline that began last counts as the one in use.
+        LastStartedIsCurrent,
+        /// A copy of a cluster begins a timeline that replaces the original one without a choice.
+        ForkReplacesParent,
+        /// The time of a restart counts as that of the entries before it.
+        LateEntriesKeepTimes,
+        /// The newest state stays encrypted with a key that the members no longer have.
+        IgnoresOtherKey,
+        /// A segment is written again and again to storage that forbids overwriting.
+        RepeatsRefusedWrite,
+        /// The file of an upload that is still running is deleted.
+        DeletesRunningUpload,
+    }
+}

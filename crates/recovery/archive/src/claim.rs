@@ -86,7 +86,7 @@ impl Claim {
     }
 }
 
-fn entries(segment: &Segment) -> impl Iterator<Item = crate::Entry> {
+pub(crate) fn entries(segment: &Segment) -> impl Iterator<Item = crate::Entry> {
     segment.parts.iter().flat_map(|part| {
         let mut at = 0;
         std::iter::from_fn(move || decode(part, &mut at))

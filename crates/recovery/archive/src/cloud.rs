@@ -4,10 +4,12 @@ use crate::credentials::CredentialsFile;
 use crate::https::Connector;
 use crate::reload::Reloading;
 use crate::{Destination, Error, Result};
+use async_trait::async_trait;
 use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
-use object_store::{BackoffConfig, ObjectStore, ObjectStoreScheme, RetryConfig};
+use object_store::retry::{RetryContext, RetryFailure, RetryPolicy};
+use object_store::{BackoffConfig, ObjectStore, ObjectStoreScheme, PutMultipartOptions, RetryConfig};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -17,6 +19,7 @@ use url::Url;
 
 /// Requests are repeated for this time. The caller then reports the error, or tries again by itself.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
+const PART_ATTEMPTS_MAX: usize = 8;
 
 /// Variables with a URL.
 const URLS: &[&str] = &[
@@ -151,7 +154,8 @@ fn build(scheme: &ObjectStoreScheme, url: &Url, variables: &Variables) -> Result
     let connector = Connector::new(variables.get("AWS_CA_BUNDLE").map(PathBuf::from))?;
     let retry = RetryConfig {
         backoff: BackoffConfig::default(),
-        max_retries: 3,
+        // The pauses begin at 100 ms, so that few retries would end long before the time is over.
+        max_retries: 30,
         retry_timeout: RETRY_TIMEOUT,
     };
     Ok(match scheme {
@@ -186,6 +190,31 @@ fn build(scheme: &ObjectStoreScheme, url: &Url, variables: &Variables) -> Result
         ),
         _ => return Err(Error::Destination(format!("{url}: unknown kind of storage"))),
     })
+}
+
+/// Returns the options for the upload of a base snapshot.
+pub(crate) fn upload_options() -> PutMultipartOptions {
+    PutMultipartOptions::default().with_retry_policy(Arc::new(RepeatParts))
+}
+
+/// Repeats a part of a base snapshot after the retries of its request are used up.
+#[derive(Debug)]
+struct RepeatParts;
+
+#[async_trait]
+impl RetryPolicy for RepeatParts {
+    async fn retry(&self, context: RetryContext) -> bool {
+        let is_temporary = match context.failure {
+            // S3 can report an error in a response with status 200.
+            RetryFailure::Status(status) => !status.is_client_error() || matches!(status.as_u16(), 408 | 429),
+            _ => true,
+        };
+        let is_repeated = is_temporary && context.attempt < PART_ATTEMPTS_MAX;
+        if is_repeated {
+            tokio::time::sleep(Duration::from_secs(context.attempt as u64)).await;
+        }
+        is_repeated
+    }
 }
 
 fn s3(variables: &Variables) -> AmazonS3Builder {

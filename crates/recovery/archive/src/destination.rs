@@ -1,105 +1,33 @@
 //! Requests to a directory or to cloud storage.
 
+use crate::directory::{self, Row};
 use crate::download::{collect, download};
 use crate::executor::Progress;
 use crate::item::{Item, Listed};
 use crate::reload::Reloading;
+use crate::retry::retry;
+use crate::seal::HEADER_BYTES;
 use crate::{Error, Object, Result, Timeline};
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt, TryStreamExt};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{MultipartUpload, ObjectStore, ObjectStoreExt, PutMode};
-use std::fmt;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use url::Url;
 
 /// Time limit for one page of a listing. Cloud storage has shorter ones, but a network file system can block for ever.
 const LIST_TIMEOUT: Duration = Duration::from_secs(200);
 
-/// Place for backups: a directory, or a URL such as `s3://BUCKET/PATH`.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Location {
-    /// A directory.
-    Directory(PathBuf),
-    /// Cloud storage.
-    Cloud(Url),
-}
+/// Slowest link that is supported, in bytes per second.
+const RATE_MIN: u64 = 16 << 10;
 
-impl fmt::Display for Location {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Location::Directory(path) => write!(f, "{}", path.display()),
-            Location::Cloud(url) => write!(f, "{url}"),
-        }
-    }
-}
-
-impl Location {
-    /// Parses a path or URL. For cloud storage, also checks the form of its environment variables.
-    pub fn parse(text: &str) -> Result<Location> {
-        if !text.contains("://") {
-            return Ok(Location::Directory(text.into()));
-        }
-        let wrong = |reason: &str| {
-            Error::Destination(format!(
-                "{text}: {reason}; expected a directory, s3://BUCKET/PATH, gs://BUCKET/PATH or az://CONTAINER/PATH"
-            ))
-        };
-        let url = Url::parse(text).map_err(|error| wrong(&error.to_string()))?;
-        match url.scheme() {
-            "file" => url
-                .to_file_path()
-                .map(Location::Directory)
-                .map_err(|()| wrong("not a local file")),
-            "s3" | "gs" | "az" if url.host_str().is_none_or(str::is_empty) => {
-                Err(wrong("the bucket is missing"))
-            }
-            #[cfg(feature = "cloud")]
-            "s3" | "gs" | "az" => crate::cloud::check(&url).map(|()| Location::Cloud(url)),
-            #[cfg(not(feature = "cloud"))]
-            "s3" | "gs" | "az" => Err(wrong(
-                "this build supports only directories; for cloud storage, build with `cargo build --release -p server -p utl`",
-            )),
-            _ => Err(wrong("unknown kind of storage")),
-        }
-    }
-
-    /// Opens the destination. A directory must exist, because a missing one can be a disk that is not mounted. Sends no
-    /// request to cloud storage.
-    pub fn open(&self) -> Result<Destination> {
-        match self {
-            Location::Directory(path) => {
-                if !path.is_dir() {
-                    let reason = "is not a directory; create it, or mount its disk";
-                    return Err(Error::Destination(format!("{} {reason}", path.display())));
-                }
-                let store = LocalFileSystem::new_with_prefix(path)?.with_fsync(true);
-                Ok(Destination {
-                    directory: Some(path.clone()),
-                    ..Destination::new(Arc::new(store), Path::default())
-                })
-            }
-            Location::Cloud(url) => open_cloud(url),
-        }
-    }
-}
-
-#[cfg(feature = "cloud")]
-fn open_cloud(url: &Url) -> Result<Destination> {
-    crate::cloud::open(url)
-}
-
-#[cfg(not(feature = "cloud"))]
-fn open_cloud(_: &Url) -> Result<Destination> {
-    Err(Error::Destination(
-        "this build supports only directories".to_owned(),
-    ))
+/// Returns the time that the slowest link needs for an upload.
+pub(crate) fn transfer_time(bytes: u64) -> Duration {
+    Duration::from_secs(bytes / RATE_MIN)
 }
 
 /// An opened destination.
@@ -163,6 +91,13 @@ impl Destination {
         Destination::reloading(Reloading::fixed(store), root)
     }
 
+    pub(crate) fn in_directory(store: LocalFileSystem, directory: PathBuf) -> Destination {
+        Destination {
+            directory: Some(directory),
+            ..Destination::new(Arc::new(store), Path::default())
+        }
+    }
+
     pub(crate) fn reloading(store: Reloading, root: Path) -> Destination {
         Destination {
             store: Arc::new(store),
@@ -173,36 +108,37 @@ impl Destination {
 
     /// Creates the directory of a timeline, which other users must not read.
     pub(crate) async fn prepare(&self, timeline: Timeline) -> Result<()> {
-        let Some(directory) = &self.directory else {
-            return Ok(());
-        };
-        let path = directory.join(timeline.to_string());
-        let create = move || match std::fs::DirBuilder::new().mode(0o700).create(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => Err(Error::Destination(
-                format!("cannot create {}: {error}", path.display()),
-            )),
-            _ => Ok(()),
-        };
-        tokio::task::spawn_blocking(create)
-            .await
-            .map_err(std::io::Error::from)?
+        match &self.directory {
+            Some(root) => directory::create_private(root.join(timeline.to_string())).await,
+            None => Ok(()),
+        }
     }
 
-    /// Returns the paths and sizes of all objects.
+    /// Returns the paths and sizes of all objects. Repeats a listing that fails.
     pub async fn list(&self) -> Result<Vec<(String, u64)>> {
-        let mut objects = self.store.get().list(Some(&self.root));
-        let mut listed = Vec::new();
-        let stalled = |_| Error::Destination("the destination does not respond to a listing".to_owned());
-        while let Some(object) = timeout(LIST_TIMEOUT, objects.try_next())
-            .await
-            .map_err(stalled)??
-        {
-            listed.push(object);
-        }
-        Ok(listed
-            .into_iter()
-            .filter_map(|object| Some((self.relative(&object.location)?, object.size)))
-            .collect())
+        let rows = retry(|| async {
+            let progress = Progress::default();
+            let mut listing = std::pin::pin!(self.list_rows(None, &progress));
+            loop {
+                match timeout(LIST_TIMEOUT, &mut listing).await {
+                    Ok(rows) => return rows,
+                    Err(_) if progress.has_advanced() => {}
+                    Err(_) => {
+                        return Err(Error::Destination(
+                            "the destination does not respond to a listing".to_owned(),
+                        ));
+                    }
+                }
+            }
+        });
+        // An unfinished upload to a directory has the name of its object, `#` and a number.
+        let is_partial = |row: &Row| {
+            row.path
+                .rsplit_once('#')
+                .is_some_and(|(_, end)| end.parse::<u64>().is_ok())
+        };
+        let objects = rows.await?.into_iter().filter(|row| !is_partial(row));
+        Ok(objects.map(|row| (row.path, row.bytes)).collect())
     }
 
     /// Lists everything, or the objects of a timeline that sort after its log segments before an index.
@@ -211,27 +147,45 @@ impl Destination {
         tail: Option<(Timeline, u64)>,
         progress: &Progress,
     ) -> Result<Vec<Listed>> {
+        let parse = |row: Row| {
+            Some(Listed {
+                item: Item::parse(&row.path)?,
+                bytes: row.bytes,
+                stored_ms: row.stored_ms,
+            })
+        };
+        Ok(self
+            .list_rows(tail, progress)
+            .await?
+            .into_iter()
+            .filter_map(parse)
+            .collect())
+    }
+
+    async fn list_rows(&self, tail: Option<(Timeline, u64)>, progress: &Progress) -> Result<Vec<Row>> {
+        let tail = tail.map(|(timeline, index)| (timeline, format!("{timeline}/log/{index:016x}")));
+        if let Some(root) = &self.directory {
+            return directory::list(root, tail, progress).await;
+        }
         let mut objects = match tail {
             None => self.store.get().list(Some(&self.root)),
-            Some((timeline, index)) => {
-                let offset = self.path(&format!("{timeline}/log/{index:016x}"));
+            Some((timeline, after)) => {
                 let folder = self.path(&timeline.to_string());
-                self.store.get().list_with_offset(Some(&folder), &offset)
+                self.store
+                    .get()
+                    .list_with_offset(Some(&folder), &self.path(&after))
             }
         };
-        let mut listed = Vec::new();
+        let mut rows = Vec::new();
         while let Some(object) = objects.try_next().await? {
             progress.advance();
-            let item = self
-                .relative(&object.location)
-                .and_then(|path| Item::parse(&path));
-            listed.extend(item.map(|item| Listed {
-                item,
+            rows.extend(self.relative(&object.location).map(|path| Row {
+                path,
                 bytes: object.size,
                 stored_ms: object.last_modified.timestamp_millis().max(0) as u64,
             }));
         }
-        Ok(listed)
+        Ok(rows)
     }
 
     /// Writes a small object.
@@ -285,6 +239,19 @@ impl Destination {
             .await?)
     }
 
+    /// Reads the header of an object. Returns no bytes if it is missing.
+    pub(crate) async fn get_header(&self, item: Item) -> Result<Bytes> {
+        match self
+            .store
+            .get()
+            .get_range(&self.path(&item.path()), 0..HEADER_BYTES)
+            .await
+        {
+            Err(object_store::Error::NotFound { .. }) => Ok(Bytes::new()),
+            header => Ok(header?),
+        }
+    }
+
     /// Writes a large object in parts. It exists only after the last one. Calls `read` once the destination has accepted
     /// the upload. Returns the size.
     pub(crate) async fn upload(
@@ -294,7 +261,15 @@ impl Destination {
         progress: &Progress,
     ) -> Result<u64> {
         let mut guard = AbortOnDrop(None);
-        let upload = self.store.get().put_multipart(&self.path(&object.path())).await?;
+        #[cfg(feature = "cloud")]
+        let options = crate::cloud::upload_options();
+        #[cfg(not(feature = "cloud"))]
+        let options = object_store::PutMultipartOptions::default();
+        let upload = self
+            .store
+            .get()
+            .put_multipart_opts(&self.path(&object.path()), options)
+            .await?;
         let upload = guard.0.insert(upload);
         let (mut parts, mut bytes) = (read(), 0);
         loop {
@@ -304,7 +279,9 @@ impl Destination {
                 break;
             }
             bytes += part.len() as u64;
-            upload.put_part(part.into()).await?;
+            progress
+                .sending(part.len() as u64, upload.put_part(part.into()))
+                .await?;
         }
         upload.complete().await?;
         guard.0 = None;
@@ -325,7 +302,8 @@ impl Destination {
     /// objects counts only in a new bucket.
     pub(crate) async fn exists(&self) -> Result<bool> {
         let store = self.store.get();
-        if self.directory.is_some() || store.list(Some(&self.root)).try_next().await?.is_some() {
+        let first = || async { Ok(store.list(Some(&self.root)).try_next().await?) };
+        if self.directory.is_some() || retry(first).await?.is_some() {
             return Ok(true);
         }
         // The credentials may be limited to the path.
@@ -339,6 +317,13 @@ impl Destination {
     }
 
     pub(crate) async fn delete_items(&self, items: &[Item]) -> Result<()> {
+        let (partial, items): (Vec<Item>, Vec<Item>) = items.iter().partition(|item| item.kind.is_partial());
+        // `object_store` refuses the names of its own temporary files.
+        if let Some(root) = &self.directory {
+            for item in partial {
+                directory::remove(root.join(item.path())).await?;
+            }
+        }
         let paths: Vec<_> = items.iter().map(|item| Ok(self.path(&item.path()))).collect();
         let mut deleted = self
             .store
@@ -365,38 +350,5 @@ impl Destination {
             .map(|part| part.as_ref().to_owned())
             .collect();
         Some(parts.join("/"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn locations_are_paths_or_urls() {
-        let parse = |text: &str| Location::parse(text).map_err(|error| error.to_string());
-        assert_eq!(parse("/backup"), Ok(Location::Directory("/backup".into())));
-        assert_eq!(parse("file:///a/b"), Ok(Location::Directory("/a/b".into())));
-        for (text, reason) in [
-            ("ftp://a/b", "unknown kind of storage"),
-            ("s3:///a", "the bucket is missing"),
-            ("s3://", "the bucket is missing"),
-        ] {
-            let error = parse(text).unwrap_err();
-            assert!(
-                error.contains(reason) && error.contains("s3://BUCKET/PATH"),
-                "{error}"
-            );
-        }
-    }
-
-    /// Fault: a disk that is not mounted fills the root file system with backups.
-    #[test]
-    fn a_missing_directory_is_not_created() {
-        let dir = tempfile::tempdir().unwrap();
-        let missing = dir.path().join("missing");
-        let error = Location::Directory(missing.clone()).open().unwrap_err();
-        assert!(error.to_string().contains("mount its disk"), "{error}");
-        assert!(!missing.exists());
     }
 }

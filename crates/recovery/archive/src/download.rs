@@ -118,7 +118,7 @@ async fn unless_stalled<T>(path: &Path, read: impl Future<Output = object_store:
     }
 }
 
-fn is_permanent(error: &Error) -> bool {
+pub(crate) fn is_permanent(error: &Error) -> bool {
     use object_store::Error::{NotFound, PermissionDenied, Unauthenticated};
     matches!(
         error,

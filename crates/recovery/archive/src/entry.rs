@@ -1,4 +1,4 @@
-//! Encoding of log entries, and the checksum that proves that two logs are the same.
+//! Encoding of log entries.
 
 use crate::{Error, Result};
 use bytes::Bytes;
@@ -67,15 +67,6 @@ pub(crate) fn decode(bytes: &Bytes, at: &mut usize) -> Option<Entry> {
         time_ms,
         command,
     })
-}
-
-/// Returns the checksum of the log at an entry. Equal checksums at the same index mean the same log: commands contain
-/// unique IDs. Entries without a command do not, so that their checksum continues that of the entry before.
-pub(crate) fn link(previous: u32, index: u64, term: u64, command: Option<&[u8]>) -> u32 {
-    let start = if command.is_some() { 0 } else { previous };
-    let sum = crc32c::crc32c_append(start, &index.to_le_bytes());
-    let sum = crc32c::crc32c_append(sum, &term.to_le_bytes());
-    crc32c::crc32c_append(sum, command.unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
-//! Does the I/O of the operations of the state machine. It decides nothing, and has no time limits of its own.
+//! Does the I/O of the operations of the state machine. It decides nothing, and ends none of them.
 
 use crate::claim::Claim;
-use crate::destination::Created;
+use crate::destination::{Created, transfer_time};
 use crate::download::collect;
 use crate::inventory::Verdict;
 use crate::item::{Item, Kind};
 use crate::machine::{Lane, Operation, Outcome};
 use crate::metrics::Metrics;
-use crate::snapshot_parts::{read_snapshot, read_snapshot_inline};
+use crate::snapshot_parts::{Layout, part_bytes, read_snapshot, read_snapshot_inline};
+use crate::trailer::{read_trailer, write_trailer};
 use crate::{Destination, DestinationOpener, Error, Key, Member, Object, Opener, Result, Sealer, Snapshot};
 use bytes::{Buf, Bytes};
 use futures::TryStreamExt;
@@ -49,6 +50,11 @@ impl Progress {
         self.has_advanced.store(true, Relaxed);
     }
 
+    /// Returns whether the operation has advanced since the last call.
+    pub fn has_advanced(&self) -> bool {
+        self.has_advanced.swap(false, Relaxed) || self.is_local.load(Relaxed)
+    }
+
     /// Waits for work of this member. The hash of a large store can take longer than any request.
     pub async fn locally<T>(&self, work: impl Future<Output = T>) -> T {
         self.is_local.store(true, Relaxed);
@@ -56,6 +62,18 @@ impl Progress {
         self.is_local.store(false, Relaxed);
         self.advance();
         result
+    }
+
+    /// Waits for an upload. The time that a slow link needs for its bytes does not count as a stall.
+    pub async fn sending<T>(&self, bytes: u64, upload: impl Future<Output = T>) -> T {
+        let mut upload = std::pin::pin!(upload);
+        match self
+            .locally(tokio::time::timeout(transfer_time(bytes), &mut upload))
+            .await
+        {
+            Ok(result) => result,
+            Err(_) => upload.await,
+        }
     }
 }
 
@@ -75,8 +93,7 @@ impl Executor {
 
     /// Returns whether the operation of a lane has advanced since the last call.
     pub fn has_advanced(&self, lane: Lane) -> bool {
-        let progress = &self.progress[lane as usize];
-        progress.has_advanced.swap(false, Relaxed) || progress.is_local.load(Relaxed)
+        self.progress[lane as usize].has_advanced()
     }
 
     /// Cleans up after a lane was cancelled.
@@ -86,7 +103,7 @@ impl Executor {
             *self.snapshot.lock() = None;
         }
         // Later requests then wait in `open`, and do not queue their data behind a mount that hangs.
-        if was_running {
+        if was_running && lane != Lane::Barrier {
             *self.destination.lock() = None;
         }
     }
@@ -100,19 +117,31 @@ impl Executor {
     }
 
     async fn execute(&self, operation: Operation, progress: &Progress) -> Result<Outcome> {
-        let destination = self.open().await?;
+        let destination = match operation {
+            // The times of the entries matter most while the destination is away.
+            Operation::Barrier => return self.read_barrier().await,
+            _ => self.open().await?,
+        };
         match operation {
+            Operation::Barrier => {}
             Operation::List => return destination.list_items(None, progress).await.map(Outcome::Listed),
             Operation::ListTail(timeline, index) => {
                 let listed = destination.list_items(Some((timeline, index)), progress).await;
                 return listed.map(Outcome::Listed);
             }
-            Operation::Claim(item, claim) => return self.claim(&destination, item, &claim).await,
-            Operation::Put(item, parts) => {
+            Operation::Claim(item, claim, mark) => {
+                if let Some(&mark) = mark.as_deref() {
+                    destination.prepare(mark.timeline).await?;
+                    destination.put_item(mark, seal(mark, &[], None, None)?).await?;
+                }
+                return self.claim(&destination, item, &claim).await;
+            }
+            Operation::CheckKeys(items) => return self.check_keys(&destination, items, progress).await,
+            Operation::Put(item, parts, link) => {
                 destination.prepare(item.timeline).await?;
-                let bytes = seal(item, &parts, self.key.as_ref())?;
+                let bytes = seal(item, &parts, self.key.as_ref(), link)?;
                 let len = bytes.len() as u64;
-                destination.put_item(item, bytes).await?;
+                progress.sending(len, destination.put_item(item, bytes)).await?;
                 self.metrics.log_bytes.inc_by(len);
             }
             Operation::TakeSnapshot => {
@@ -121,14 +150,20 @@ impl Executor {
                 *self.snapshot.lock() = Some(snapshot);
                 return Ok(Outcome::Taken { index, revision });
             }
-            Operation::UploadSnapshot(timeline, name) => {
+            Operation::UploadSnapshot(timeline, name, link) => {
                 let snapshot = self.snapshot.lock().take();
                 let snapshot = snapshot.ok_or_else(|| io::Error::other("no snapshot was taken"))?;
                 destination.prepare(timeline).await?;
                 let object = Object::Snapshot(timeline, name);
+                let layout = Layout {
+                    path: object.path(),
+                    key: self.key.clone(),
+                    link,
+                    part_bytes: part_bytes(self.member.snapshot_bytes()),
+                };
                 let read = || match self.access {
-                    Access::Threads(_) => read_snapshot(snapshot, object.path(), self.key.clone()),
-                    Access::Inline(_) => read_snapshot_inline(snapshot, &object.path(), self.key.as_ref()),
+                    Access::Threads(_) => read_snapshot(snapshot, layout),
+                    Access::Inline(_) => read_snapshot_inline(snapshot, &layout),
                 };
                 let bytes = destination.upload(&object, read, progress).await?;
                 self.metrics.snapshot_bytes.inc_by(bytes);
@@ -146,6 +181,31 @@ impl Executor {
             Operation::Delete(items) => destination.delete_items(&items).await?,
         }
         Ok(Outcome::Done)
+    }
+
+    async fn read_barrier(&self) -> Result<Outcome> {
+        let Some(barrier) = self.member.read_barrier() else {
+            return Ok(Outcome::Confirmed(None));
+        };
+        barrier.await.map_err(Error::Destination)?;
+        Ok(Outcome::Confirmed(Some(self.member.applied())))
+    }
+
+    async fn check_keys(
+        &self,
+        destination: &Destination,
+        items: Vec<Item>,
+        progress: &Progress,
+    ) -> Result<Outcome> {
+        let mut unreadable = Vec::new();
+        for item in items {
+            let header = destination.get_header(item).await?;
+            if judge(&header[..], &item.path(), self.key.as_slice()) == Verdict::Unreadable {
+                unreadable.push(item);
+            }
+            progress.advance();
+        }
+        Ok(Outcome::Unreadable(unreadable))
     }
 
     async fn open(&self) -> Result<Destination> {
@@ -168,7 +228,7 @@ impl Executor {
         }
         destination.prepare(item.timeline).await?;
         // Not encrypted: the names of segments show times too, and members have different keys during a change.
-        let bytes = seal(item, &[claim.encode().into()], None)?;
+        let bytes = seal(item, &[claim.encode().into()], None, None)?;
         let found = match destination.create(item, bytes).await? {
             Created::Yes => return Ok(Outcome::Done),
             Created::Exists => destination.get_item(item).await,
@@ -229,9 +289,13 @@ impl Executor {
 }
 
 /// Reads a sealed object to its end.
-fn judge(sealed: impl Read, path: &str, keys: &[Key]) -> Verdict {
-    let read = Opener::new(sealed, path, keys).and_then(|mut opener| io::copy(&mut opener, &mut io::sink()));
-    match read.map_err(|error| error.to_string()) {
+fn judge(mut sealed: impl Read, path: &str, keys: &[Key]) -> Verdict {
+    let read =
+        Opener::new(&mut sealed, path, keys).and_then(|mut opener| io::copy(&mut opener, &mut io::sink()));
+    match read
+        .and_then(|_| read_trailer(sealed, path))
+        .map_err(|error| error.to_string())
+    {
         Ok(_) => Verdict::Intact,
         Err(text) if text.starts_with("it is encrypted") || text.starts_with("it has format") => {
             Verdict::Unreadable
@@ -240,12 +304,14 @@ fn judge(sealed: impl Read, path: &str, keys: &[Key]) -> Verdict {
     }
 }
 
-fn seal(item: Item, parts: &[Bytes], key: Option<&Key>) -> io::Result<Bytes> {
+fn seal(item: Item, parts: &[Bytes], key: Option<&Key>, link: Option<u32>) -> io::Result<Bytes> {
     let mut sealer = Sealer::new(Vec::new(), &item.path(), key)?;
     for part in parts {
         sealer.write_all(part)?;
     }
-    Ok(sealer.finish()?.into())
+    let mut bytes = sealer.finish()?;
+    write_trailer(&mut bytes, &item.path(), link)?;
+    Ok(bytes.into())
 }
 
 /// The parts of a download, and the rest of the present one.

@@ -52,7 +52,13 @@ pub fn expired_objects(
             age.saturating_add(between(name.time_ms, time_ms).min(stored).min(snapshot_interval))
         });
         let age = derived.max(found.seen_for);
-        newer = Some((name.time_ms, found.stored_ms, age));
+        // Two snapshots of one state can be stored in another order than their names have. No time counts twice.
+        let next_ms = newer.and_then(|(_, stored_ms, _)| stored_ms).unwrap_or(u64::MAX);
+        newer = Some((
+            name.time_ms,
+            found.stored_ms.map(|stored_ms| stored_ms.min(next_ms)),
+            age,
+        ));
         (age >= retention || UploadBug::ExpiresByOwnClock.is_on())
             && between(name.time_ms, now_ms) >= retention
             && !found.is_unreadable

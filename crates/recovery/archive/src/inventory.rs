@@ -1,9 +1,9 @@
-//! The objects of one cluster that a member knows, from listings and from its own uploads.
+//! The objects that a member knows, from listings and from its own uploads.
 
 use crate::bugs::UploadBug;
 use crate::clock::SKEW_MAX_MS;
 use crate::item::{Item, Kind, Listed, MembersName};
-use crate::{RestorableRange, SegmentName, SnapshotName, Timeline, TimelineObjects};
+use crate::{Extent, RestorableRange, SegmentName, SnapshotName, Timeline, TimelineObjects, Usage};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -28,6 +28,8 @@ pub(crate) struct Known {
     /// Size and time at the destination; `None` until a listing shows it.
     pub listed: Option<(u64, u64)>,
     pub read: Option<(Verdict, Duration)>,
+    /// Whether the key of this member can read it; `None` until that is checked.
+    pub has_key: Option<bool>,
     /// Start of the last listing that showed it.
     confirmed: Duration,
 }
@@ -40,11 +42,14 @@ pub(crate) struct Contents {
     pub tail: Option<SegmentName>,
     /// Newest unbroken range.
     pub range: Option<RestorableRange>,
-    pub foundings: Vec<u128>,
+    /// Includes damaged objects, because the selection of a restore does.
+    pub extent: Option<Extent>,
+    /// The key of this member cannot read all objects of the newest state.
+    pub lacks_key: bool,
+    /// Objects of the newest state whose key is unknown, oldest first.
+    pub unchecked: Vec<Item>,
     /// Newest list of the members.
     pub members: Option<MembersName>,
-    /// Highest index of a claim; 0 if there is none.
-    pub claimed: u64,
     /// Newest base snapshot, even a damaged one.
     pub newest: Option<SnapshotName>,
     /// An operator waits for a base snapshot.
@@ -59,6 +64,9 @@ pub(crate) struct Contents {
 pub(crate) struct Inventory {
     pub items: BTreeMap<Item, Known>,
     pub timelines: BTreeMap<Timeline, Contents>,
+    pub usage: Usage,
+    /// The timelines, lowest rank first.
+    pub ranked: Vec<Timeline>,
 }
 
 impl Known {
@@ -67,6 +75,7 @@ impl Known {
             seen: now,
             listed: None,
             read: None,
+            has_key: None,
             confirmed: Duration::ZERO,
         }
     }
@@ -80,6 +89,13 @@ impl Contents {
     /// Returns the index of the last entry in the log; 0 if there is none.
     pub fn last(&self) -> u64 {
         self.tail.map_or(0, |tail| tail.last)
+    }
+
+    /// Returns the highest index of a segment or snapshot.
+    pub fn end(&self) -> Option<u64> {
+        self.tail
+            .map(|tail| tail.last)
+            .max(self.newest.map(|name| name.index))
     }
 
     /// Returns the time below which later entries must not be.
@@ -98,6 +114,13 @@ impl Inventory {
             if known.listed.is_some_and(|(bytes, _)| bytes != row.bytes) {
                 known.read = None;
             }
+            // A late request of another member can replace an object.
+            if known
+                .listed
+                .is_some_and(|(_, stored_ms)| stored_ms != row.stored_ms)
+            {
+                known.has_key = None;
+            }
             known.listed = Some((row.bytes, row.stored_ms));
             known.confirmed = known.confirmed.max(started);
         }
@@ -110,7 +133,14 @@ impl Inventory {
 
     /// Adds an object whose upload the destination has confirmed.
     pub fn stored(&mut self, now: Duration, item: Item) {
-        self.items.insert(item, Known::new(now));
+        let has_key = Some(true);
+        self.items.insert(
+            item,
+            Known {
+                has_key,
+                ..Known::new(now)
+            },
+        );
         self.summarize();
     }
 
@@ -128,9 +158,18 @@ impl Inventory {
         self.summarize();
     }
 
+    pub fn keys_checked(&mut self, items: &[Item], unreadable: &[Item]) {
+        for item in items {
+            if let Some(known) = self.items.get_mut(item) {
+                known.has_key = Some(!unreadable.contains(item));
+            }
+        }
+        self.summarize();
+    }
+
     fn summarize(&mut self) {
         self.timelines.clear();
-        let mut requests = Vec::new();
+        let (mut requests, mut oldest) = (Vec::new(), BTreeMap::new());
         for (item, known) in &self.items {
             let contents = self.timelines.entry(item.timeline).or_default();
             let is_usable = known.verdict() != Some(Verdict::Damaged);
@@ -138,8 +177,6 @@ impl Inventory {
                 contents.stored_ms = contents.stored_ms.max(stored_ms);
             }
             match item.kind {
-                Kind::Claim(index) => contents.claimed = index,
-                Kind::Founding(id) => contents.foundings.push(id),
                 Kind::Members(name) => contents.members = Some(name),
                 Kind::Segment(name) => {
                     if name.last > contents.last() {
@@ -149,9 +186,11 @@ impl Inventory {
                 }
                 Kind::Request(name) => requests.push((item.timeline, Some(name))),
                 Kind::Snapshot(name) => {
+                    oldest.entry(item.timeline).or_insert(name);
                     contents.newest = Some(name);
                     contents.objects.snapshots.extend(is_usable.then_some(name));
                 }
+                _ => {}
             }
         }
         for (timeline, contents) in &mut self.timelines {
@@ -162,7 +201,38 @@ impl Inventory {
                 .last()
                 .is_some_and(|name| goes_back(contents, name));
             contents.is_requested = requests.contains(&(*timeline, contents.newest));
+            let ends = TimelineObjects {
+                snapshots: oldest
+                    .get(timeline)
+                    .copied()
+                    .into_iter()
+                    .chain(contents.newest)
+                    .collect(),
+                segments: contents.tail.into_iter().collect(),
+                bytes: 0,
+            };
+            contents.extent = Extent::new(*timeline, &ends);
+            let Some(base) = contents.objects.snapshots.last() else {
+                continue;
+            };
+            let log = contents
+                .objects
+                .segments
+                .iter()
+                .filter(|name| name.last > base.index);
+            for kind in [Kind::Snapshot(*base)]
+                .into_iter()
+                .chain(log.copied().map(Kind::Segment))
+            {
+                match self.items[&kind.of(*timeline)].has_key {
+                    None => contents.unchecked.push(kind.of(*timeline)),
+                    Some(has_key) => contents.lacks_key |= !has_key,
+                }
+            }
         }
+        self.usage = Usage::of(self.items.keys().copied());
+        self.ranked = self.timelines.keys().copied().collect();
+        self.ranked.sort_by_key(|timeline| self.usage.rank(*timeline));
     }
 }
 

@@ -9,6 +9,7 @@
 
 mod backlog;
 mod bugs;
+mod checksums;
 mod claim;
 mod expiry;
 mod inventory;
@@ -17,6 +18,7 @@ mod machine;
 #[cfg(test)]
 mod sim;
 mod state;
+mod timing;
 
 mod entry;
 mod log_buffer;
@@ -27,45 +29,51 @@ mod catalog;
 mod clock;
 mod restorable;
 mod schedule;
+mod usage;
 
 mod compress;
 mod key;
 mod seal;
+mod trailer;
 
 #[cfg(feature = "cloud")]
 mod cloud;
 #[cfg(feature = "cloud")]
 mod credentials;
 mod destination;
+mod directory;
 mod download;
 mod error;
 mod executor;
 #[cfg(feature = "cloud")]
 mod https;
+mod location;
 mod memory;
 mod metrics;
 mod pieces;
 mod reload;
 mod request;
+mod retry;
 mod snapshot;
 mod snapshot_parts;
 mod uploader;
 
 mod reader;
 
-pub use bugs::UploadBug;
+pub use bugs::{HistoryBug, UploadBug};
 pub use catalog::{Catalog, Object, Plan, PlanError, Target, TimelineObjects};
-pub use destination::{Destination, Location};
+pub use destination::Destination;
 pub use entry::{Entry, decode_entries};
 pub use error::{Error, Result};
 pub use expiry::{Expiry, SnapshotEvidence, expired_objects};
 pub use key::Key;
+pub use location::Location;
 pub use log_buffer::{LogBuffer, Segment};
 #[doc(hidden)]
 pub use memory::MemoryDestination;
 pub use names::{SegmentName, SnapshotName, Timeline};
 pub use point::{Point, format_time};
-pub use reader::Reader;
+pub use reader::{Linked, Reader};
 pub use request::request_snapshot;
 pub use restorable::{PruneBug, RestorableRange};
 pub use schedule::{Role, Schedule, Step, Tail};
@@ -73,3 +81,4 @@ pub use seal::{Opener, Sealer};
 pub use snapshot::{KvHash, Snapshot, WriteDatabase};
 pub use state::RestorablePoint;
 pub use uploader::{Archive, DestinationOpener, Member, Options, Uploader};
+pub use usage::{Conflict, Extent, Usage};

@@ -1,12 +1,16 @@
 //! The newest applied entries, in memory, until they are in the destination.
 
 use crate::backlog::Backlog;
-use crate::entry::{decode, encode, link};
+use crate::checksums::Checksums;
+use crate::entry::{decode, encode};
 use bytes::Bytes;
 use std::collections::VecDeque;
 
 /// Size at which a block is closed. Whole blocks are uploaded and released.
 const BLOCK_BYTES: usize = 64 << 10;
+/// A buffer of 64 MiB keeps a million checksums, in 4 MiB.
+const BYTES_PER_CHECKSUM: usize = 64;
+const CHECKSUMS_MIN: usize = 200;
 
 /// Applied entries that the destination may still need. Holds at most `bytes_max` bytes: if the destination is slow or
 /// unreachable, the oldest entries are dropped, and a new base snapshot must replace them.
@@ -24,6 +28,7 @@ pub struct LogBuffer {
     time_ms: u64,
     /// Index up to which the destination has the log.
     covered: u64,
+    pub(crate) checksums: Checksums,
     pub(crate) backlog: Backlog,
 }
 
@@ -97,6 +102,7 @@ impl LogBuffer {
             last: 0,
             time_ms: 0,
             covered: 0,
+            checksums: Checksums::new((bytes_max / BYTES_PER_CHECKSUM).max(CHECKSUMS_MIN)),
             backlog: Backlog::default(),
         }
     }
@@ -120,7 +126,10 @@ impl LogBuffer {
         encode(&mut self.open.bytes, index, term, self.time_ms, command);
         self.bytes += self.open.bytes.len() - before;
         self.open.revision = revision;
-        self.link = link(self.link, index, term, command);
+        self.link = lineage::checksum(self.link, index, term, command);
+        let oldest = self.blocks.front().map_or(self.open.first, |block| block.first);
+        self.checksums
+            .push((index, term), self.link, command.is_some(), oldest);
         self.last = index;
         if self.open.bytes.len() >= BLOCK_BYTES {
             self.close_block();
@@ -211,11 +220,16 @@ impl LogBuffer {
         let (mut sum, mut at) = (block.link_before, 0);
         loop {
             let entry = decode(&block.bytes, &mut at)?;
-            sum = link(sum, entry.index, entry.term, entry.command.as_deref());
+            sum = lineage::checksum(sum, entry.index, entry.term, entry.command.as_deref());
             if entry.index == index {
                 return Some(sum);
             }
         }
+    }
+
+    /// Returns the checksum of the log at `index`, if it is known and unique to this history.
+    pub(crate) fn checksum(&self, index: u64) -> Option<u32> {
+        self.checksums.at(index)
     }
 
     /// Records that the destination has the log up to `index`, and releases it. Keeps the block with the entry at

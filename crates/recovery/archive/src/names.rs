@@ -143,12 +143,12 @@ impl FromStr for SegmentName {
     }
 }
 
-fn fields<const N: usize>(text: &str) -> Result<[&str; N], ParseNameError> {
+pub(crate) fn fields<const N: usize>(text: &str) -> Result<[&str; N], ParseNameError> {
     let fields: Vec<&str> = text.split('-').collect();
     fields.try_into().map_err(|_| ParseNameError)
 }
 
-fn hex(text: &str) -> Result<u64, ParseNameError> {
+pub(crate) fn hex(text: &str) -> Result<u64, ParseNameError> {
     u64::from_str_radix(text, 16).map_err(|_| ParseNameError)
 }
 

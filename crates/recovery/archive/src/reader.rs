@@ -3,9 +3,10 @@
 use crate::download::{PARALLEL_REQUESTS, Task};
 use crate::item::{Item, Kind};
 use crate::snapshot::read_hash;
+use crate::trailer::read_trailer;
 use crate::{
-    Catalog, Destination, Entry, Error, Key, KvHash, Object, Opener, Result, SegmentName, SnapshotName,
-    Timeline, decode_entries,
+    Catalog, Destination, Entry, Error, Key, KvHash, Object, Opener, PlanError, Result, SegmentName,
+    SnapshotName, Timeline, TimelineObjects, Usage, decode_entries,
 };
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
@@ -17,6 +18,16 @@ const THREADS: usize = 2;
 const BUFFER_BYTES: usize = 256 << 10;
 /// Path of the mark of a new cluster.
 const NEW_CLUSTER: &str = "new-cluster";
+
+/// The content of an object, and the evidence of its history.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Linked<T> {
+    /// The content.
+    pub content: T,
+    /// Checksum of the log before a segment, or at the last entry of a snapshot. Earlier versions store none.
+    pub link: Option<u32>,
+}
 
 /// Reader of a destination.
 ///
@@ -74,17 +85,43 @@ impl Reader {
         let lists = items.filter(|item| item.timeline == timeline && matches!(item.kind, Kind::Members(_)));
         let read = |item: Item| {
             let sealed = self.runtime.block_on(self.destination.get_item(item))?;
-            self.unseal(&item.path(), &sealed)
+            Ok(self.unseal(&item.path(), &sealed)?.content)
         };
         lists.max().map(read).transpose()
     }
 
-    fn unseal(&self, path: &str, sealed: &[u8]) -> Result<Vec<u8>> {
+    /// Returns the marks of all timelines.
+    pub fn usage(&self) -> Result<Usage> {
+        Ok(Usage::new(self.listing()?.iter().map(|(path, _)| &path[..])))
+    }
+
+    /// Makes a timeline the one that restores use. Another one competes with it again only if its cluster runs on.
+    pub fn choose(&self, timeline: Timeline) -> Result<()> {
+        let listing = self.listing()?;
+        let catalog = Catalog::new(listing.iter().map(|(path, bytes)| (&path[..], *bytes)));
+        if catalog
+            .timelines
+            .get(&timeline)
+            .is_none_or(|objects| objects.snapshots.is_empty())
+        {
+            return Err(Error::Destination(PlanError::NoTimeline(timeline).to_string()));
+        }
+        let newest_ms = catalog.timelines.values().map(TimelineObjects::newest_ms).max();
+        let usage = Usage::new(listing.iter().map(|(path, _)| &path[..]));
+        let mark = usage.choice(timeline, newest_ms.unwrap_or_default());
+        // Its name is the message. Some storage takes an empty object for a folder.
+        self.runtime
+            .block_on(self.destination.put_item(mark, Bytes::from_static(b"\n")))
+    }
+
+    fn unseal(&self, path: &str, mut sealed: &[u8]) -> Result<Linked<Vec<u8>>> {
         let mut bytes = Vec::with_capacity(sealed.len());
-        Opener::new(sealed, path, &self.keys)
-            .and_then(|mut opener| opener.read_to_end(&mut bytes))
+        let read =
+            Opener::new(&mut sealed, path, &self.keys).and_then(|mut opener| opener.read_to_end(&mut bytes));
+        let link = read
+            .and_then(|_| read_trailer(sealed, path))
             .map_err(|error| Error::object(path, error))?;
-        Ok(bytes)
+        Ok(Linked { content: bytes, link })
     }
 
     /// Returns whether the path of the destination exists. A path in a bucket without any objects does.
@@ -118,11 +155,12 @@ impl Reader {
     /// larger ones.
     pub fn entries(&self, timeline: Timeline, name: &SegmentName) -> Result<Option<Vec<Entry>>> {
         let object = Object::Segment(timeline, *name);
-        self.decode(
+        let segment = self.decode(
             timeline,
             name,
             self.runtime.block_on(self.destination.get(&object)),
-        )
+        )?;
+        Ok(segment.map(|segment| segment.content))
     }
 
     /// Returns [`Reader::entries`] for each segment in order, and downloads the next ones meanwhile.
@@ -131,6 +169,16 @@ impl Reader {
         timeline: Timeline,
         names: &'a [SegmentName],
     ) -> impl Iterator<Item = (SegmentName, Result<Option<Vec<Entry>>>)> + 'a {
+        let segments = self.linked_segments(timeline, names);
+        segments.map(|(name, read)| (name, read.map(|found| found.map(|segment| segment.content))))
+    }
+
+    /// Like [`Reader::segments`], with the checksum of the log before each one.
+    pub fn linked_segments<'a>(
+        &'a self,
+        timeline: Timeline,
+        names: &'a [SegmentName],
+    ) -> impl Iterator<Item = (SegmentName, Result<Option<Linked<Vec<Entry>>>>)> + 'a {
         let start = move |name: &SegmentName| {
             let (destination, object) = (self.destination.clone(), Object::Segment(timeline, *name));
             Task::spawn(async move { destination.get(&object).await }).join()
@@ -147,13 +195,14 @@ impl Reader {
         timeline: Timeline,
         name: &SegmentName,
         sealed: Result<Bytes>,
-    ) -> Result<Option<Vec<Entry>>> {
+    ) -> Result<Option<Linked<Vec<Entry>>>> {
         let path = Object::Segment(timeline, *name).path();
         let sealed = match sealed {
             Err(error) if is_missing(&error) => return Ok(None),
             sealed => sealed?,
         };
-        let entries = decode_entries(&path, &self.unseal(&path, &sealed)?.into())?;
+        let Linked { content, link } = self.unseal(&path, &sealed)?;
+        let entries = decode_entries(&path, &content.into())?;
         let range = (
             entries.first().map(|entry| entry.index),
             entries.last().map(|entry| entry.index),
@@ -164,7 +213,10 @@ impl Reader {
                 "it contains other entries than its name says",
             ));
         }
-        Ok(Some(entries))
+        Ok(Some(Linked {
+            content: entries,
+            link,
+        }))
     }
 
     /// Writes the database of a base snapshot to `out`. Returns the hash of its keys, if the snapshot has one.
@@ -185,6 +237,17 @@ impl Reader {
         out: &mut impl Write,
         progress: &dyn Fn(u64, u64),
     ) -> Result<Option<KvHash>> {
+        Ok(self.linked_snapshot(timeline, name, out, progress)?.content)
+    }
+
+    /// Like [`Reader::snapshot_with_progress`], with the checksum of the log at its last entry.
+    pub fn linked_snapshot(
+        &self,
+        timeline: Timeline,
+        name: &SnapshotName,
+        out: &mut impl Write,
+        progress: &dyn Fn(u64, u64),
+    ) -> Result<Linked<Option<KvHash>>> {
         let object = Object::Snapshot(timeline, *name);
         let path = object.path();
         let missing = |error| match is_missing(&error) {
@@ -205,17 +268,24 @@ impl Reader {
         download.error.map_or(copied, |error| Err(missing(error)))
     }
 
-    fn copy_snapshot(&self, path: &str, sealed: impl Read, out: &mut impl Write) -> Result<Option<KvHash>> {
+    fn copy_snapshot(
+        &self,
+        path: &str,
+        mut sealed: impl Read,
+        out: &mut impl Write,
+    ) -> Result<Linked<Option<KvHash>>> {
         let damaged = |error: io::Error| Error::object(path, error);
-        let mut opener = Opener::new(sealed, path, &self.keys).map_err(damaged)?;
+        let mut opener = Opener::new(&mut sealed, path, &self.keys).map_err(damaged)?;
         let hash = read_hash(path, &mut opener)?;
         let mut buffer = vec![0; BUFFER_BYTES];
         loop {
             match opener.read(&mut buffer).map_err(damaged)? {
-                0 => return Ok(hash),
+                0 => break,
                 len => out.write_all(&buffer[..len])?,
             }
         }
+        let link = read_trailer(sealed, path).map_err(damaged)?;
+        Ok(Linked { content: hash, link })
     }
 }
 

@@ -18,6 +18,7 @@ use std::io::{self, ErrorKind, Read, Write};
 const MAGIC: &[u8; 8] = b"QRTARCH2";
 /// The format without compression.
 const MAGIC_1: &[u8; 8] = b"QRTARCH1";
+pub(crate) const HEADER_BYTES: u64 = (MAGIC.len() + 8 + SALT_BYTES) as u64;
 const FRAME_BYTES: usize = 256 << 10;
 const LAST: u32 = 1 << 31;
 const COMPRESSED: u32 = 1 << 30;

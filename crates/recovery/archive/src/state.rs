@@ -3,11 +3,12 @@
 use crate::bugs::UploadBug;
 use crate::clock::SteadyClock;
 use crate::machine::LISTING_INTERVAL_MAX;
+use crate::timing::Timing;
 use crate::{LogBuffer, Timeline};
 use parking_lot::Mutex;
 use std::time::Duration;
 
-/// Age of the oldest missing write from which a member reports a problem.
+/// Age of the oldest missing write from which a member reports a problem, with the default interval.
 pub(crate) const PENDING_MAX: Duration = Duration::from_secs(60);
 /// Reason of a problem without a failed request.
 pub(crate) const INCOMPLETE: &str = "the destination lacks a base snapshot or a part of the log";
@@ -34,6 +35,10 @@ pub(crate) struct Health {
     pub broken_since: Option<Duration>,
     /// Age of the gap at `broken_since`, from the names of the objects behind it.
     pub broken_before: Duration,
+    /// Timelines between which a restore asks for a choice, and the time since which it does.
+    pub contest: Option<([Timeline; 2], Duration)>,
+    /// Time between two uploads, for which a write waits even if all works.
+    pub interval: Duration,
     /// Start of the last complete listing that succeeded.
     pub listed: Duration,
     pub is_uploading: bool,
@@ -48,6 +53,7 @@ pub(crate) struct Health {
 pub(crate) struct State {
     pub buffer: Mutex<LogBuffer>,
     pub clock: Mutex<SteadyClock>,
+    pub timing: Mutex<Timing>,
     pub health: Mutex<Health>,
 }
 
@@ -56,6 +62,7 @@ impl State {
         State {
             buffer: Mutex::new(LogBuffer::new(buffer_bytes_max)),
             clock: Mutex::default(),
+            timing: Mutex::default(),
             health: Mutex::new(Health {
                 broken_since: Some(Duration::ZERO),
                 ..Health::default()
@@ -74,11 +81,17 @@ impl State {
         let time_ms = self.clock.lock().read(now, time_ms);
         let mut buffer = self.buffer.lock();
         buffer.follow_clock(time_ms);
+        let mut first = None;
         for (index, term, command) in entries {
+            first.get_or_insert(index);
             buffer.append(index, term, command, revision, time_ms);
         }
         let last = buffer.last();
         buffer.backlog.applied(now, last);
+        // The buffer stays locked, so that the uploader cannot read an entry without knowing whether it is late.
+        if let Some(first) = first {
+            self.timing.lock().applied(now, first, last);
+        }
     }
 
     /// Returns for how long a write has not been restorable, or the destination has not been checked.
@@ -94,13 +107,20 @@ impl State {
         let unchecked = age(Some(health.listed + LISTING_INTERVAL_MAX));
         age(waiting)
             .max(age(health.broken_since) + health.broken_before)
+            .max(age(health.contest.map(|(_, since)| since)))
             .max(unchecked)
     }
 
     /// Returns a message for operators if the backup is not up to date.
     pub fn problem(&self, now: Duration) -> Option<String> {
         let (pending, health) = (self.pending(now), self.health.lock().clone());
-        if pending < PENDING_MAX {
+        if let Some(([one, other], _)) = health.contest {
+            return Some(format!(
+                "continuous backup has two timelines that a restore could mean, {one} and {other}: stop the cluster \
+                 that should not use this destination, and run `quorateutl backup choose` for the right timeline"
+            ));
+        }
+        if pending < PENDING_MAX.saturating_add(health.interval.saturating_sub(Duration::from_secs(1))) {
             let error = health.snapshot_error?;
             return Some(format!(
                 "continuous backup cannot upload a base snapshot: {error}"

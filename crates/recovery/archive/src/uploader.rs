@@ -57,6 +57,19 @@ pub trait Member: Send + Sync + 'static {
     fn members(&self) -> Option<Vec<u8>> {
         None
     }
+    /// Returns a future that resolves once [`Member::applied`] includes everything that was committed before the call.
+    /// It shows which entries were applied late. Without it, the time of applying always counts as that of the write.
+    fn read_barrier(&self) -> Option<BoxFuture<'_, Result<(), String>>> {
+        None
+    }
+    /// Returns whether a command can change the data. The time of another command does not matter.
+    fn is_write(&self, _command: &[u8]) -> bool {
+        true
+    }
+    /// Returns the approximate size of a snapshot in bytes; 0 if it is unknown.
+    fn snapshot_bytes(&self) -> u64 {
+        0
+    }
 }
 
 /// The applied log on its way to the destination, and the state of the backup.
@@ -146,9 +159,15 @@ impl Uploader {
             options.key.clone(),
             archive.metrics.clone(),
         );
+        let tick = (options.interval / 4).clamp(TICK.0, TICK.1);
+        let (mut machine, commands) = (
+            Machine::new(member.ids(), options, archive.state.clone()),
+            member.clone(),
+        );
+        machine.is_write = Box::new(move |command| commands.is_write(command));
         Uploader {
-            tick: (options.interval / 4).clamp(TICK.0, TICK.1),
-            machine: Machine::new(member.ids(), options, archive.state.clone()),
+            tick,
+            machine,
             executor: Arc::new(executor),
             archive,
             member,

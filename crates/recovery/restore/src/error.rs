@@ -22,7 +22,8 @@ pub enum Error {
     /// Two timelines have different states for the request.
     #[error(
         "timeline {newer} does not continue timeline {older}: it begins at {begin}, but the older one reaches {end}. \
-         This happens when a cluster starts empty, or from an older state. Select one with --timeline"
+         This happens when a cluster starts empty, or from an older state. Select one with --timeline, or for all \
+         restores with `quorateutl backup choose`"
     )]
     Choice {
         /// The timeline that began first.
@@ -34,6 +35,27 @@ pub enum Error {
         /// Its oldest state.
         begin: Point,
     },
+    /// Two timelines with different histories were both in use.
+    #[error(
+        "timelines {older} and {newer} have different histories, and both were in use: the first reaches {older_end}, \
+         the second {newer_end}. This happens when a cluster returns to older data, or a copy of it uses the same \
+         destination. Select one with --timeline, or for all restores with `quorateutl backup choose`"
+    )]
+    Contested {
+        /// The timeline that was in use first.
+        older: Timeline,
+        /// Its newest state.
+        older_end: Point,
+        /// The other timeline.
+        newer: Timeline,
+        /// Its newest state.
+        newer_end: Point,
+    },
+    /// The segment with this path does not belong to the history of the objects before it or beside it.
+    #[error(
+        "{0}: the timeline has objects of two histories here, as after a start of a copied data directory"
+    )]
+    Mixed(String),
     /// Only an earlier state can be restored.
     #[error("{0}. Add --accept-loss to restore that state")]
     Incomplete(Box<Shortfall>),

@@ -1,8 +1,15 @@
 //! The objects of a destination that is in use, without those that turned out to be unusable.
 
-use crate::{Context, Error, Event, Replay, Result};
-use archive::{Catalog, Object, SegmentName, Target, Timeline, TimelineObjects};
+use crate::continuity::{Names, is_other_history};
+use crate::{Context, Error, Event, MarkBug, Replay, Result};
+use archive::{Catalog, Object, SegmentName, Target, Timeline, TimelineObjects, Usage};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Parses the paths and sizes of a listing.
+pub(crate) fn parse(sizes: &BTreeMap<String, u64>) -> (Catalog, Usage) {
+    let catalog = Catalog::new(sizes.iter().map(|(path, bytes)| (&path[..], *bytes)));
+    (catalog, Usage::new(sizes.keys().map(String::as_str)))
+}
 
 /// The newest listing, and the objects that could not be read.
 pub(crate) struct Inventory<'a> {
@@ -45,6 +52,10 @@ impl<'a> Inventory<'a> {
         )
     }
 
+    pub fn usage(&self) -> Usage {
+        Usage::new(self.sizes.keys().map(String::as_str))
+    }
+
     pub fn objects(&self, timeline: Timeline) -> TimelineObjects {
         self.catalog().timelines.remove(&timeline).unwrap_or_default()
     }
@@ -75,7 +86,8 @@ impl<'a> Inventory<'a> {
         let (context, timeline) = (self.context, replay.timeline());
         let mut is_fresh = false;
         while replay.applied() < last {
-            let (mut chain, _) = self.objects(timeline).chain(replay.applied());
+            let objects = self.objects(timeline);
+            let ((mut chain, _), names) = (objects.chain(replay.applied()), Names::new(&objects.segments));
             chain.truncate(chain.partition_point(|segment| segment.last < last) + 1);
             if chain.is_empty() {
                 if std::mem::replace(&mut is_fresh, true) {
@@ -86,7 +98,7 @@ impl<'a> Inventory<'a> {
             }
             let progress = (context.progress)("replaying");
             let (mut done, all) = (0, chain.iter().map(|name| self.size(timeline, name)).sum());
-            for (name, entries) in context.reader.segments(timeline, &chain) {
+            for (name, entries) in context.reader.linked_segments(timeline, &chain) {
                 let path = Object::Segment(timeline, name).path();
                 let Some(entries) = self.unless_damaged(entries.map_err(Error::from))? else {
                     break;
@@ -96,8 +108,11 @@ impl<'a> Inventory<'a> {
                     is_fresh = false;
                     break;
                 };
-                self.read.insert(path);
-                if replay.apply(&entries, target, last)? {
+                self.read.insert(path.clone());
+                if is_other_history(replay.head(), &entries, &names) && !MarkBug::JoinsAnyHistory.is_on() {
+                    return Err(Error::Mixed(path));
+                }
+                if replay.apply(&entries.content, target, last)? {
                     return Ok(true);
                 }
                 done += self.size(timeline, &name);

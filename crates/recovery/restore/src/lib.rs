@@ -5,6 +5,7 @@
 //! log with the state machine of the members. The restorable ranges come from
 //! [`archive::TimelineObjects::restorable_ranges`].
 
+mod continuity;
 mod error;
 mod inventory;
 mod prune;
@@ -18,7 +19,7 @@ pub use error::{Error, Result};
 pub use prune::{expired, whole_timeline};
 pub use replay::Replay;
 pub use run::restore;
-pub use select::{Request, Shortfall, select, shortfall};
+pub use select::{Request, Shortfall, select, select_in, shortfall};
 pub use verify::{Depth, Verified, verify};
 
 use archive::{Reader, SnapshotName, Timeline};
@@ -86,5 +87,19 @@ seeded_bugs::declare! {
         IgnoresIdleSnapshot,
         /// A target after the end of the backup gives its last state.
         AssumesIdleCluster,
+    }
+}
+
+seeded_bugs::declare! {
+    /// Bugs in the use of marks and checksums, which this crate's tests must find.
+    pub enum MarkBug {
+        /// A segment with the next index counts as the continuation of a state.
+        JoinsAnyHistory,
+        /// The timeline that began last is restored although another one was in use.
+        IgnoresUse,
+        /// The times of entries that were applied late count as those of the writes.
+        TrustsLateTimes,
+        /// The log counts as complete although claims show later entries.
+        IgnoresClaims,
     }
 }

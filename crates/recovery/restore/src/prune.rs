@@ -2,9 +2,13 @@
 //!
 //! Snapshots come first in each result, so that an interrupted deletion leaves no gap.
 
-use crate::{Error, Request, RestoreBug, Result, select};
-use archive::{Catalog, Object, PlanError, Reader, SegmentName, SnapshotName, Target, Timeline};
-use std::collections::HashMap;
+use crate::inventory::parse;
+use crate::select::select_used;
+use crate::{Error, Request, RestoreBug, Result};
+use archive::{
+    Catalog, Conflict, Extent, Object, PlanError, Reader, SegmentName, SnapshotName, Target, Timeline, Usage,
+};
+use std::collections::BTreeMap;
 
 /// Returns the objects that no state within the retention needs, with their sizes. Considers only one timeline: `only`,
 /// or the one that a restore of the newest state would use.
@@ -19,7 +23,7 @@ pub fn expired(
     let listing = Listing::read(reader)?;
     let mut request = Request::new(Target::Latest);
     request.timeline = only;
-    let timeline = select(&listing.catalog, &request)?;
+    let timeline = select_used(&listing.catalog, &listing.usage, &request)?;
     let objects = &listing.catalog.timelines[&timeline];
     // History expires only if both clocks agree: that of this machine, and that of the newest restorable state.
     let ranges = objects.restorable_ranges();
@@ -52,11 +56,12 @@ pub fn whole_timeline(reader: &Reader, timeline: Timeline, accept_loss: bool) ->
     let objects = timelines.get(&timeline).ok_or(PlanError::NoTimeline(timeline))?;
     let needed = |reason: String| Error::Needed { timeline, reason };
     let Some((&newer, kept)) = timelines
-        .last_key_value()
+        .iter()
+        .max_by_key(|(timeline, _)| listing.usage.rank(**timeline))
         .filter(|(newer, _)| **newer != timeline)
     else {
         return Err(needed(
-            "it is the newest one, and members can be uploading to it".to_owned(),
+            "it is the newest or the chosen one, and members can be uploading to it".to_owned(),
         ));
     };
     let (Some(range), Some(base)) = (kept.restorable_to_end(), kept.base(Target::Latest)) else {
@@ -64,8 +69,17 @@ pub fn whole_timeline(reader: &Reader, timeline: Timeline, accept_loss: bool) ->
             "timeline {newer} lacks a base snapshot or a part of its log"
         )));
     };
+    let extents = Extent::new(timeline, objects).zip(Extent::new(newer, kept));
+    let conflict = extents.and_then(|(older, newer)| listing.usage.conflict(&older, &newer));
+    if conflict == Some(Conflict::BothInUse)
+        || listing.usage.outlives(timeline, newer) && objects.snapshots.is_empty()
+    {
+        return Err(needed(format!(
+            "it was in use beside timeline {newer}. Stop its cluster, and run `quorateutl backup choose` for the other one"
+        )));
+    }
     if let Some(end) = objects.listed_end() {
-        if end.time_ms > range.last_time_ms {
+        if end.time_ms > range.last_time_ms.max(listing.usage.rank(newer).0) {
             return Err(needed(format!(
                 "it reaches {end}, which is later than the end of timeline {newer}"
             )));
@@ -92,14 +106,19 @@ pub fn whole_timeline(reader: &Reader, timeline: Timeline, accept_loss: bool) ->
 
 struct Listing {
     catalog: Catalog,
-    sizes: HashMap<String, u64>,
+    usage: Usage,
+    sizes: BTreeMap<String, u64>,
 }
 
 impl Listing {
     fn read(reader: &Reader) -> Result<Listing> {
-        let sizes: HashMap<String, u64> = reader.listing()?.into_iter().collect();
-        let catalog = Catalog::new(sizes.iter().map(|(path, bytes)| (&path[..], *bytes)));
-        Ok(Listing { catalog, sizes })
+        let sizes = reader.listing()?.into_iter().collect();
+        let (catalog, usage) = parse(&sizes);
+        Ok(Listing {
+            catalog,
+            usage,
+            sizes,
+        })
     }
 
     fn with_sizes<'a>(

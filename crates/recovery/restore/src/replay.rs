@@ -1,5 +1,6 @@
 //! A temporary store: a base snapshot, and then log entries, as a member applies them.
 
+use crate::continuity::{Head, link_after};
 use crate::{Context, Error, Event, Point, RestoreBug, Result, Steps};
 use apply::{Client, StateMachine};
 use archive::{Entry, KvHash, Object, SnapshotName, Target, Timeline};
@@ -20,6 +21,8 @@ pub struct Replay {
     timeline: Timeline,
     version: String,
     time_ms: u64,
+    /// Checksum of the log at the last applied entry, if it is known.
+    link: Option<u32>,
     /// Declared after the store, which must be closed first.
     _dir: TempDir,
 }
@@ -44,12 +47,12 @@ impl Replay {
         let dir = tempfile::tempdir_in(context.dir).map_err(local)?;
         let path = dir.path().join("snapshot.db");
         let mut file = BufWriter::new(File::create_new(&path).map_err(local)?);
-        let hash = {
+        let read = {
             let progress = (context.progress)("downloading");
             let reader = context.reader;
-            reader.snapshot_with_progress(timeline, snapshot, &mut file, &progress)
+            reader.linked_snapshot(timeline, snapshot, &mut file, &progress)
         };
-        let hash = hash.map_err(|error| match error {
+        let read = read.map_err(|error| match error {
             archive::Error::Io(error) => local(error),
             error => error.into(),
         })?;
@@ -83,9 +86,10 @@ impl Replay {
             timeline,
             version: version.unwrap_or_default(),
             time_ms: snapshot.time_ms,
+            link: read.link,
             _dir: dir,
         };
-        Ok((replay, hash))
+        Ok((replay, read.content))
     }
 
     /// Returns the timeline of the state.
@@ -96,6 +100,14 @@ impl Replay {
     /// Returns the index of the last applied entry.
     pub fn applied(&self) -> u64 {
         self.machine.applied().index.0
+    }
+
+    pub(crate) fn head(&self) -> Head {
+        Head {
+            index: self.applied(),
+            term: self.machine.applied().term.0,
+            link: self.link,
+        }
     }
 
     /// Returns the newest revision.
@@ -154,6 +166,7 @@ impl Replay {
                 Err(_) => return Err(Error::UnknownEntry(entry.index)),
             }
             self.time_ms = self.time_ms.max(entry.time_ms);
+            self.link = link_after(self.link, entry);
             if entry.index.is_multiple_of(BATCH_ENTRIES) {
                 self.machine.commit()?;
             }

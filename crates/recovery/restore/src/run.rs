@@ -1,20 +1,31 @@
 //! A restore: the newest usable snapshot before the target, and the log after it.
 
 use crate::inventory::Inventory;
-use crate::{Context, Error, Event, Point, Replay, Request, RestoreBug, Result, select, shortfall};
-use archive::Catalog;
+use crate::select::{select_used, shortfall_used, untimed};
+use crate::{Context, Error, Event, Point, Replay, Request, RestoreBug, Result};
+use archive::{Catalog, Target};
+
+/// A crash of the uploader and a lost object leave the same claim behind.
+const UNFINISHED: &str =
+    "the last segment of the log was claimed, but its upload did not finish or it was lost";
 
 /// Restores the requested state into a temporary store.
 pub fn restore(context: &Context<'_>, request: &Request) -> Result<Replay> {
     let mut inventory = Inventory::list(context)?;
     // The first listing defines the newest state. Later ones would chase a running cluster.
-    let known = inventory.catalog();
-    let timeline = select(&known, request)?;
+    let (known, usage) = (inventory.catalog(), inventory.usage());
+    let timeline = select_used(&known, &usage, request)?;
     let check = |inventory: &Inventory<'_>, reached: Point, cause: Option<String>| {
         let usable: Option<Catalog> = RestoreBug::ForgetsDamagedObject
             .is_on()
             .then(|| inventory.catalog());
-        let mut shortfall = shortfall(usable.as_ref().unwrap_or(&known), timeline, request, reached)?;
+        let mut shortfall = shortfall_used(
+            usable.as_ref().unwrap_or(&known),
+            &usage,
+            timeline,
+            request,
+            reached,
+        )?;
         shortfall.faults = inventory.faults().into_iter().chain(cause).collect();
         Some(Error::Incomplete(Box::new(shortfall)))
     };
@@ -51,24 +62,42 @@ pub fn restore(context: &Context<'_>, request: &Request) -> Result<Replay> {
     };
 
     let last = known.timelines[&timeline].listed_end().map_or(0, |end| end.index);
-    let cause = match inventory.replay(&mut replay, request.target, last) {
-        Ok(true) if replay.applied() < last => return Ok(replay),
-        Ok(_) => None,
-        Err(error @ Error::UnknownEntry(_)) => Some(error.to_string()),
+    let last = last.max(usage.claimed(timeline).saturating_sub(1));
+    let error = match inventory.replay(&mut replay, request.target, last) {
+        Ok(true) if replay.applied() < last => None,
+        Ok(_) => check(&inventory, replay.point(), None),
+        Err(error @ (Error::UnknownEntry(_) | Error::Mixed(_))) => {
+            check(&inventory, replay.point(), Some(error.to_string()))
+        }
         Err(error) => return Err(error),
     };
-    match check(&inventory, replay.point(), cause) {
+    let untimed = untimed(&inventory.usage(), timeline, request.target, replay.point());
+    match untimed
+        .map(|untimed| Error::Incomplete(Box::new(untimed)))
+        .or(error)
+    {
         Some(Error::Incomplete(shortfall)) if request.accept_loss => {
             (context.report)(Event::Problem(shortfall.to_string()));
             Ok(replay)
         }
         Some(error) => Err(error),
+        None if replay.applied() < last => Ok(replay),
         None => {
+            if request.target == Target::Latest && usage.claimed(timeline) > last {
+                inventory.refresh()?;
+                if inventory
+                    .objects(timeline)
+                    .listed_end()
+                    .is_some_and(|end| end.index <= last)
+                {
+                    (context.report)(Event::Problem(UNFINISHED.to_owned()));
+                }
+            }
             let exact = Request {
                 idle_ms: 0,
                 ..*request
             };
-            if let Some(assumed) = shortfall(&known, timeline, &exact, replay.point()) {
+            if let Some(assumed) = shortfall_used(&known, &usage, timeline, &exact, replay.point()) {
                 (context.report)(Event::Problem(assumed.to_string()));
             }
             Ok(replay)

@@ -1,7 +1,8 @@
 //! The decisions of a restore, without I/O: the timeline and the snapshot to use, and whether a state is the requested one.
 
-use crate::{Error, Point, RangeBug, RestoreBug, Result, format_time};
-use archive::{Catalog, PlanError, Target, Timeline, TimelineObjects};
+use crate::inventory::parse;
+use crate::{Error, MarkBug, Point, RangeBug, RestoreBug, Result, format_time};
+use archive::{Catalog, Conflict, Extent, PlanError, Reader, Target, Timeline, TimelineObjects, Usage};
 use std::fmt;
 
 /// The state to restore.
@@ -46,6 +47,10 @@ enum Cause {
     Gap(Point),
     /// The target is after the end of the timeline, and this one follows.
     LaterTimeline(Timeline),
+    /// The log lacks the entries before this index, which has a claim.
+    Claimed(u64),
+    /// The target is between these two times, and the times of the writes in between are unknown.
+    Untimed(u64, u64),
     /// The target is after the end of the backup.
     End,
 }
@@ -67,6 +72,18 @@ impl fmt::Display for Shortfall {
                  that state",
                 format_time(later.started_ms)
             )?,
+            Cause::Claimed(index) => write!(
+                f,
+                "the end of the log is missing: members have claimed entries up to {}",
+                index - 1
+            )?,
+            Cause::Untimed(from_ms, to_ms) => write!(
+                f,
+                "the backup lacks the times of the writes between {} and {}, because their uploader was restarted or \
+                 cut off; --to-revision reaches each of them",
+                format_time(*from_ms),
+                format_time(*to_ms)
+            )?,
             Cause::End => write!(
                 f,
                 "the backup ends before the requested state, and cannot show whether writes followed"
@@ -84,22 +101,36 @@ impl fmt::Display for Shortfall {
 }
 
 /// Returns the timeline that has the requested state, or else the newest state before it.
+///
+/// A catalog does not show which timelines were in use. [`select_in`] also considers that.
 pub fn select(catalog: &Catalog, request: &Request) -> Result<Timeline> {
+    select_used(catalog, &Usage::default(), request)
+}
+
+/// Lists a destination, and returns the timeline that a restore would use.
+pub fn select_in(reader: &Reader, request: &Request) -> Result<Timeline> {
+    let (catalog, usage) = parse(&reader.listing()?.into_iter().collect());
+    select_used(&catalog, &usage, request)
+}
+
+pub(crate) fn select_used(catalog: &Catalog, usage: &Usage, request: &Request) -> Result<Timeline> {
     let is_wanted = |timeline: &Timeline| request.timeline.is_none_or(|wanted| wanted == *timeline);
     let spans = catalog
         .timelines
         .iter()
         .filter(|(timeline, _)| is_wanted(timeline));
-    let spans: Vec<Span> = spans
-        .filter_map(|(timeline, objects)| Span::new(*timeline, objects))
+    let mut spans: Vec<Extent> = spans
+        .filter_map(|(timeline, objects)| Extent::new(*timeline, objects))
         .collect();
-    let Some(oldest) = spans.first() else {
+    let oldest = spans.first().copied();
+    spans.sort_by_key(|span| usage.rank(span.timeline));
+    let Some(oldest) = oldest else {
         return Err(request
             .timeline
             .map_or(PlanError::Empty, PlanError::NoTimeline)
             .into());
     };
-    let mut rivals: Vec<&Span> = spans
+    let mut rivals: Vec<&Extent> = spans
         .iter()
         .filter(|span| catalog.timelines[&span.timeline].base(request.target).is_some())
         .collect();
@@ -111,21 +142,28 @@ pub fn select(catalog: &Catalog, request: &Request) -> Result<Timeline> {
     }
     let newest = rivals.pop().ok_or(Error::TooOld(oldest.begin))?;
     for older in rivals.iter().rev() {
-        if older.timeline.cluster != newest.timeline.cluster && newest.timeline.started_ms < older.end.time_ms
-        {
-            return Err(PlanError::SeveralClusters(older.timeline.cluster, newest.timeline.cluster).into());
-        }
-        // At one time, a cluster had only one state, even if that was empty.
-        let is_ambiguous =
-            !matches!(request.target, Target::Time(_)) && newest.begin.revision < older.end.revision;
-        if is_ambiguous && !RestoreBug::TrustsNewestTimeline.is_on() {
-            return Err(Error::Choice {
+        return Err(match usage.conflict(older, newest) {
+            None => continue,
+            Some(Conflict::SeveralClusters) => {
+                PlanError::SeveralClusters(older.timeline.cluster, newest.timeline.cluster).into()
+            }
+            // At one time, a cluster had only one state, even if that was empty.
+            Some(Conflict::LowerRevision) if matches!(request.target, Target::Time(_)) => continue,
+            Some(Conflict::LowerRevision) if RestoreBug::TrustsNewestTimeline.is_on() => continue,
+            Some(Conflict::LowerRevision) => Error::Choice {
                 older: older.timeline,
                 end: older.end,
                 newer: newest.timeline,
                 begin: newest.begin,
-            });
-        }
+            },
+            Some(_) if MarkBug::IgnoresUse.is_on() => continue,
+            Some(_) => Error::Contested {
+                older: older.timeline,
+                older_end: older.end,
+                newer: newest.timeline,
+                newer_end: newest.end,
+            },
+        });
     }
     Ok(newest.timeline)
 }
@@ -134,6 +172,34 @@ pub fn select(catalog: &Catalog, request: &Request) -> Result<Timeline> {
 /// the target.
 pub fn shortfall(
     catalog: &Catalog,
+    timeline: Timeline,
+    request: &Request,
+    reached: Point,
+) -> Option<Shortfall> {
+    shortfall_used(catalog, &Usage::default(), timeline, request, reached)
+}
+
+/// Returns the shortfall of a restore to a time that has stopped at an entry whose time is unknown.
+pub(crate) fn untimed(
+    usage: &Usage,
+    timeline: Timeline,
+    target: Target,
+    reached: Point,
+) -> Option<Shortfall> {
+    let Target::Time(time_ms) = target else {
+        return None;
+    };
+    let (from_ms, to_ms) = usage.untimed_at(timeline, reached.index, time_ms)?;
+    (!MarkBug::TrustsLateTimes.is_on()).then_some(Shortfall {
+        reached,
+        cause: Cause::Untimed(from_ms, to_ms),
+        faults: Vec::new(),
+    })
+}
+
+pub(crate) fn shortfall_used(
+    catalog: &Catalog,
+    usage: &Usage,
     timeline: Timeline,
     request: &Request,
     reached: Point,
@@ -160,11 +226,19 @@ pub fn shortfall(
     let later = catalog
         .timelines
         .keys()
-        .find(|later| **later > timeline && !is_chosen);
+        .filter(|later| {
+            usage.rank(**later) > usage.rank(timeline) && !usage.outlives(timeline, **later) && !is_chosen
+        })
+        .min_by_key(|later| usage.rank(**later));
+    // The segment of the newest claim can be on its way, but not the segments before it.
+    let claimed = usage.claimed(timeline);
     let end = objects.and_then(TimelineObjects::listed_end).unwrap_or(reached);
     let cause = match later {
         _ if is_reached => return None,
         _ if end.index > reached.index && !RestoreBug::IgnoresGap.is_on() => Cause::Gap(end),
+        _ if claimed > end.index.max(reached.index) + 1 && !MarkBug::IgnoresClaims.is_on() => {
+            Cause::Claimed(claimed)
+        }
         Some(later) if !RestoreBug::IgnoresLaterTimeline.is_on() => Cause::LaterTimeline(*later),
         _ if is_near_end || RangeBug::AssumesIdleCluster.is_on() => return None,
         _ => Cause::End,
@@ -174,21 +248,4 @@ pub fn shortfall(
         cause,
         faults: Vec::new(),
     })
-}
-
-/// The first and the last state that a timeline has objects of.
-struct Span {
-    timeline: Timeline,
-    begin: Point,
-    end: Point,
-}
-
-impl Span {
-    fn new(timeline: Timeline, objects: &TimelineObjects) -> Option<Span> {
-        Some(Span {
-            timeline,
-            begin: objects.restorable_ranges().first()?.begin(),
-            end: objects.listed_end()?,
-        })
-    }
 }

@@ -1,8 +1,9 @@
 //! Checks of a backup without a restore that is kept.
 
 use crate::inventory::Inventory;
-use crate::{Context, Error, Point, Replay, Request, RestoreBug, Result, select, shortfall};
-use archive::{Catalog, KvHash, Object, SegmentName, Target, Timeline};
+use crate::select::{select_used, shortfall_used};
+use crate::{Context, Error, Point, Replay, Request, RestoreBug, Result};
+use archive::{Catalog, KvHash, Object, SegmentName, Target, Timeline, Usage};
 
 /// The extent of a check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,17 +33,17 @@ pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Re
     let mut inventory = Inventory::list(context)?;
     let mut request = Request::new(Target::Latest);
     request.timeline = only;
-    let mut known = inventory.catalog();
-    let mut verified = check_names(&known, &request)?;
+    let (mut known, mut usage) = (inventory.catalog(), inventory.usage());
+    let mut verified = check_names(&known, &usage, &request)?;
     if !verified.problems.is_empty() || !verified.old_gaps.is_empty() {
         inventory.refresh()?;
-        known = inventory.catalog();
-        verified = check_names(&known, &request)?;
+        (known, usage) = (inventory.catalog(), inventory.usage());
+        verified = check_names(&known, &usage, &request)?;
     }
     if depth == Depth::Names {
         return Ok(verified);
     }
-    let newest = select(&known, &request).ok();
+    let newest = select_used(&known, &usage, &request).ok();
     let timelines = known.timelines.keys().copied();
     for timeline in timelines.filter(|timeline| only.is_none_or(|only| only == *timeline)) {
         let replay = check_contents(context, &mut inventory, &known, timeline, &mut verified.problems)?;
@@ -51,7 +52,7 @@ pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Re
             verified.hash = replay.as_ref().map(Replay::hash).transpose()?;
             let missing = verified
                 .newest
-                .and_then(|reached| shortfall(&known, timeline, &request, reached));
+                .and_then(|reached| shortfall_used(&known, &usage, timeline, &request, reached));
             if verified.problems.is_empty() {
                 verified
                     .problems
@@ -76,24 +77,26 @@ pub fn verify(context: &Context<'_>, only: Option<Timeline>, depth: Depth) -> Re
     Ok(verified)
 }
 
-fn check_names(catalog: &Catalog, request: &Request) -> Result<Verified> {
+fn check_names(catalog: &Catalog, usage: &Usage, request: &Request) -> Result<Verified> {
     let mut verified = Verified {
         newest: None,
         hash: None,
         problems: Vec::new(),
         old_gaps: Vec::new(),
     };
-    let selected = select(catalog, request);
+    let selected = select_used(catalog, usage, request);
     let newest = selected.as_ref().ok().copied();
     match selected {
-        Err(error @ Error::Choice { .. }) => verified.problems.push(error.to_string()),
+        Err(error @ (Error::Choice { .. } | Error::Contested { .. })) => {
+            verified.problems.push(error.to_string())
+        }
         Err(error) => return Err(error),
         Ok(timeline) => {
             let ranges = catalog.timelines[&timeline].restorable_ranges();
             verified.newest = ranges.last().map(|range| range.end());
             let missing = verified
                 .newest
-                .and_then(|reached| shortfall(catalog, timeline, request, reached));
+                .and_then(|reached| shortfall_used(catalog, usage, timeline, request, reached));
             verified
                 .problems
                 .extend(missing.map(|missing| missing.to_string()));
@@ -124,7 +127,7 @@ fn check_contents(
     let objects = &known.timelines[&timeline];
     let mut advance = |inventory: &mut Inventory<'_>, replay: &mut Replay, last: u64| {
         match inventory.replay(replay, Target::Latest, last) {
-            Err(error @ Error::UnknownEntry(_)) => problems.push(error.to_string()),
+            Err(error @ (Error::UnknownEntry(_) | Error::Mixed(_))) => problems.push(error.to_string()),
             result => drop(result?),
         }
         Ok::<_, Error>(())

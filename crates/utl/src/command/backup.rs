@@ -1,26 +1,29 @@
-//! `backup list` and `backup verify`
+//! `backup list`, `backup verify` and `backup choose`
 
-use crate::backup_cli::{Source, Verify};
+use crate::backup_cli::{Choose, Source, Verify};
 use crate::print::Format;
 use crate::{Result, log, source};
-use archive::{Timeline, TimelineObjects};
+use archive::{Catalog, Location, Reader, Timeline, TimelineObjects, Usage};
 use ctl::go::{self, Array, Object as JsonObject};
 use ctl::{Failure, write_out};
 use restore::{Depth, format_time as time};
 
 /// Prints the restorable ranges of each timeline, oldest first.
 pub fn list(source: &Source, format: Format) -> Result {
-    let catalog = source::open(source)?.catalog().map_err(Failure::error)?;
+    let listing = source::open(source)?.listing().map_err(Failure::error)?;
+    let catalog = Catalog::new(listing.iter().map(|(path, bytes)| (&path[..], *bytes)));
+    let usage = Usage::new(listing.iter().map(|(path, _)| &path[..]));
     let timelines = catalog
         .timelines
         .iter()
         .filter(|(timeline, _)| source.timeline.is_none_or(|wanted| wanted == **timeline));
     let rows: Vec<Row> = timelines
-        .flat_map(|(timeline, objects)| Row::all(*timeline, objects))
+        .flat_map(|(timeline, objects)| Row::all(*timeline, objects, &usage))
         .collect();
     let text = match format {
         Format::Json => rows.iter().map(Row::json).collect::<Vec<_>>(),
         Format::Simple | Format::Table | Format::Fields => {
+            rows.iter().for_each(Row::warn);
             let titles = ["timeline", "from", "to", "revisions", "snapshots", "size"];
             let table = go::table(&titles, &rows.iter().map(Row::cells).collect::<Vec<_>>());
             return write_out(table.as_bytes());
@@ -28,6 +31,17 @@ pub fn list(source: &Source, format: Format) -> Result {
         Format::Protobuf => return Err(Failure::feature("protobuf not supported as output format")),
     };
     write_out(format!("{}\n", Array::from(text).finish()).as_bytes())
+}
+
+/// Records which timeline is in use.
+pub fn choose(flags: &Choose) -> Result {
+    let choose = || Reader::new(Location::parse(&flags.from)?.open()?, Vec::new())?.choose(flags.timeline);
+    choose().map_err(Failure::error)?;
+    let text = format!(
+        "Restores now use timeline {}. Nothing was deleted.\n",
+        flags.timeline
+    );
+    write_out(text.as_bytes())
 }
 
 /// An unbroken range of a timeline.
@@ -39,11 +53,13 @@ struct Row {
     snapshots: usize,
     /// Size of the whole timeline.
     bytes: u64,
+    /// Spans within it whose writes have unknown times.
+    untimed: Vec<(u64, u64)>,
 }
 
 impl Row {
     /// Returns a row for each unbroken range.
-    fn all(timeline: Timeline, objects: &TimelineObjects) -> impl Iterator<Item = Row> {
+    fn all(timeline: Timeline, objects: &TimelineObjects, usage: &Usage) -> impl Iterator<Item = Row> {
         objects.restorable_ranges().into_iter().map(move |range| {
             let (begin, end) = (range.begin(), range.end());
             let snapshots = objects.snapshots.iter();
@@ -56,6 +72,10 @@ impl Row {
                     .filter(|name| (begin.index..=end.index).contains(&name.index))
                     .count(),
                 bytes: objects.bytes,
+                untimed: usage
+                    .untimed(timeline)
+                    .filter(|(from_ms, to_ms)| *to_ms > begin.time_ms && *from_ms < end.time_ms)
+                    .collect(),
             }
         })
     }
@@ -71,7 +91,26 @@ impl Row {
         ]
     }
 
+    fn warn(&self) {
+        for (from_ms, to_ms) in &self.untimed {
+            let (timeline, from, to) = (self.timeline.to_string(), time(*from_ms), time(*to_ms));
+            let fields = [("timeline", &timeline[..]), ("from", &from), ("to", &to)];
+            log(
+                "warn",
+                "the times of the writes in this span are unknown",
+                &fields,
+            );
+        }
+    }
+
     fn json(&self) -> String {
+        let span = |(from_ms, to_ms): &(u64, u64)| {
+            JsonObject::new()
+                .string("from", &time(*from_ms))
+                .string("to", &time(*to_ms))
+                .finish()
+        };
+        let untimed: Vec<String> = self.untimed.iter().map(span).collect();
         JsonObject::new()
             .string("timeline", &self.timeline.to_string())
             .string("from", &time(self.from_ms))
@@ -80,6 +119,7 @@ impl Row {
             .field("lastRevision", self.revisions.1)
             .field("snapshots", self.snapshots)
             .field("bytes", self.bytes)
+            .field("untimed", Array::from(untimed).finish())
             .finish()
     }
 }
@@ -104,8 +144,14 @@ pub fn verify(flags: &Verify) -> Result {
         }
     }
     let Some(newest) = verified.newest.filter(|_| problems.is_empty()) else {
+        // A new base snapshot does not replace a choice.
+        let advice =
+            match verified.newest.is_none() && problems.iter().any(|text| text.contains("--timeline")) {
+                true => "",
+                false => "\nKeep the cluster running until it has uploaded a new base snapshot.",
+            };
         return Err(Failure::error(format!(
-            "the backup is incomplete or damaged:\n- {}\nKeep the cluster running until it has uploaded a new base snapshot.",
+            "the backup is incomplete or damaged:\n- {}{advice}",
             problems.join("\n- ")
         )));
     };

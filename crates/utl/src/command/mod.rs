@@ -37,6 +37,7 @@ pub fn run(cli: Cli) -> Result {
         Command::Backup(Backup::Init(flags)) => init::run(flags),
         Command::Backup(Backup::Prune(flags)) => prune::run(flags),
         Command::Backup(Backup::Snapshot(flags)) => request_snapshot::run(flags),
+        Command::Backup(Backup::Choose(flags)) => backup::choose(flags),
         Command::Migrate(flags) => migrate::run(flags, timeout),
         Command::Downgrade(flags) => downgrade::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),

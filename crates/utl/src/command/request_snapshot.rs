@@ -7,11 +7,15 @@ use ctl::{Failure, write_out};
 use restore::{Request, format_time};
 
 pub fn run(flags: &RequestSnapshot) -> Result {
-    let catalog = source::open(&flags.source)?.catalog().map_err(Failure::error)?;
+    let reader = source::open(&flags.source)?;
     let mut request = Request::new(Target::Latest);
     request.timeline = flags.source.timeline;
-    let timeline = restore::select(&catalog, &request).map_err(source::failure)?;
-    let newest = catalog.timelines[&timeline].snapshots.last();
+    let timeline = restore::select_in(&reader, &request).map_err(source::failure)?;
+    let catalog = reader.catalog().map_err(Failure::error)?;
+    let newest = catalog
+        .timelines
+        .get(&timeline)
+        .and_then(|objects| objects.snapshots.last());
     let newest = newest.ok_or_else(|| Failure::error("the timeline has no base snapshot yet"))?;
     log(
         "info",

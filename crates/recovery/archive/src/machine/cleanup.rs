@@ -1,7 +1,7 @@
 //! Deletes objects, each only after its replacement was listed and read.
 
 use super::{Lane, Machine, Operation};
-use crate::bugs::UploadBug;
+use crate::bugs::{HistoryBug, UploadBug};
 use crate::inventory::{LISTING_DELAY, Verdict};
 use crate::item::{Item, Kind};
 use crate::{Catalog, SegmentName, SnapshotEvidence, Timeline, expired_objects};
@@ -16,6 +16,8 @@ const _: () = assert!(super::log::POSITION_VALID.as_secs() + LISTING_DELAY.as_se
 const READ_VALID: Duration = Duration::from_secs(60);
 /// Time between two deletions of replaced objects.
 const TIDY_INTERVAL: Duration = Duration::from_secs(10);
+/// Time without a change after which the file of an upload is the remainder of a crash.
+const PARTIAL_AGE_MS: u64 = 86_400_000;
 /// Objects of one deletion, which is the limit of one request to S3.
 const DELETE_MAX: usize = 1000;
 
@@ -29,11 +31,12 @@ pub(super) struct Cleanup {
 
 impl Machine {
     pub(super) fn poll_cleanup(&mut self) {
-        let (Some(position), Some(contents)) = (self.position, self.contents()) else {
+        let Some(position) = self.position.filter(|_| self.contents().is_some()) else {
             return;
         };
         // A member that does not know its founding cannot tell whether a marked timeline is its own.
-        if !self.is_uploading() || !(self.is_own(contents) || contents.foundings.is_empty()) {
+        let is_marked = !self.inventory.usage.marks(position.timeline).foundings.is_empty();
+        if !self.is_uploading() || (is_marked && !self.is_own(position.timeline)) {
             return;
         }
         for (at, lane) in [Lane::Expire, Lane::Tidy].into_iter().enumerate() {
@@ -65,24 +68,30 @@ impl Machine {
         Some(Operation::Verify(item))
     }
 
-    /// Returns whether this member may delete in a timeline.
-    fn owns(&self, timeline: Timeline, current: Timeline) -> bool {
-        let is_own = |contents| self.is_own(contents) || UploadBug::ExpiresOtherFounding.is_on();
-        timeline == current
-            || (timeline < current && self.inventory.timelines.get(&timeline).is_some_and(is_own))
+    /// Returns the timelines in which this member may delete. Another one can be in use until a restore needs no choice.
+    fn owned(&self, current: Timeline) -> Vec<Timeline> {
+        let is_undisputed = self.is_undisputed(current) || UploadBug::ExpiresOtherFounding.is_on();
+        let older = self
+            .inventory
+            .timelines
+            .range(..current)
+            .map(|(timeline, _)| *timeline);
+        let older =
+            older.filter(|timeline| self.is_own(*timeline) || UploadBug::ExpiresOtherFounding.is_on());
+        older.filter(|_| is_undisputed).chain([current]).collect()
     }
 
     fn expire(&self, current: Timeline) -> Option<Operation> {
         if !self.is_ready(Lane::Expire) {
             return None;
         }
-        let mut catalog = Catalog::default();
+        let (mut catalog, owned) = (Catalog::default(), self.owned(current));
         let listed = self
             .inventory
             .items
             .iter()
             .filter(|(_, known)| known.listed.is_some());
-        for (item, _) in listed.filter(|(item, _)| self.owns(item.timeline, current)) {
+        for (item, _) in listed.filter(|(item, _)| owned.contains(&item.timeline)) {
             let objects = catalog.timelines.entry(item.timeline).or_default();
             match item.kind {
                 Kind::Segment(name) => objects.segments.push(name),
@@ -114,7 +123,7 @@ impl Machine {
         Some(Operation::Delete(items[..count.min(DELETE_MAX)].to_vec()))
     }
 
-    /// Deletes merged pieces, old claims, answered requests, and the rest of timelines that have expired.
+    /// Deletes merged pieces, old claims, answered requests, files of unfinished uploads, and the rest of timelines that have expired.
     fn tidy(&self, current: Timeline) -> Option<Operation> {
         let contents = self.contents().filter(|_| self.is_ready(Lane::Tidy))?;
         let known = |name: &SegmentName| self.inventory.items[&Kind::Segment(*name).of(current)];
@@ -147,18 +156,21 @@ impl Machine {
             }
         }
         let covered = settled.segments.iter().map(|name| name.last).max().unwrap_or(0);
-        for item in self
+        let owned = self.owned(current);
+        for (item, known) in self
             .inventory
             .items
-            .keys()
-            .filter(|item| self.owns(item.timeline, current))
+            .iter()
+            .filter(|(item, _)| owned.contains(&item.timeline))
         {
             let found = &self.inventory.timelines[&item.timeline];
             let is_over = item.timeline < current && found.tail.is_none() && found.newest.is_none();
             let index = match item.kind {
                 // The newest claim shows the end of the log even if its segment is lost.
                 Kind::Claim(index)
-                    if item.timeline == current && index <= covered && index < found.claimed =>
+                    if item.timeline == current
+                        && index <= covered
+                        && index < self.inventory.usage.claimed(current) =>
                 {
                     index
                 }
@@ -166,9 +178,25 @@ impl Machine {
                 Kind::Members(name) if self.is_replaced(*item, found.members.map(Kind::Members)) => {
                     name.index
                 }
-                Kind::Claim(_) | Kind::Members(_) | Kind::Request(_) if is_over => 0,
+                Kind::Untimed(span) if found.extent.is_some_and(|extent| span.last <= extent.begin.index) => {
+                    span.last
+                }
+                // Only the clock of the destination counts.
+                kind if kind.is_partial() => match known.listed {
+                    Some((_, stored_ms))
+                        if stored_ms.saturating_add(PARTIAL_AGE_MS) <= contents.stored_ms =>
+                    {
+                        0
+                    }
+                    _ if HistoryBug::DeletesRunningUpload.is_on() => 0,
+                    _ => continue,
+                },
+                // A choice still holds for the timelines that follow.
+                Kind::Chosen(_) => continue,
                 // The ID goes last, because it permits the other deletions.
-                Kind::Founding(_) if is_over && found.claimed == 0 && found.members.is_none() => 0,
+                Kind::Founding(_) if is_over && !self.has_leftovers(item.timeline) => 0,
+                Kind::Founding(_) => continue,
+                _ if is_over => 0,
                 _ => continue,
             };
             doomed.push((index, *item));
@@ -181,6 +209,13 @@ impl Machine {
             .map(|(_, item)| item)
             .collect();
         (!items.is_empty()).then_some(Operation::Delete(items))
+    }
+
+    fn has_leftovers(&self, timeline: Timeline) -> bool {
+        let mut items = self.inventory.items.keys();
+        items.any(|item| {
+            item.timeline == timeline && !matches!(item.kind, Kind::Founding(_) | Kind::Chosen(_))
+        })
     }
 
     /// Returns whether listings have shown the newest object of the kind of `item` for long enough to delete `item`.

@@ -1,13 +1,15 @@
 //! Claims, uploads and merges log segments.
 
+use super::history::Standing;
 use super::{Lane, Machine, Operation, Position};
-use crate::bugs::UploadBug;
+use crate::bugs::{HistoryBug, UploadBug};
 use crate::claim::Claim;
 use crate::clock::SKEW_MAX_MS;
-use crate::item::{Item, Kind};
+use crate::inventory::Verdict;
+use crate::item::{Item, Kind, Untimed};
 use crate::pieces::{Merged, Pieces};
 use crate::schedule::SEGMENT_BYTES_MAX;
-use crate::{Segment, SegmentName};
+use crate::{Segment, SegmentName, Timeline};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -43,25 +45,37 @@ impl Machine {
             return;
         };
         if let Some(upload) = &self.log.upload {
-            // Even if a listing shows it: the upload that failed may have left only a part.
-            let item = Kind::Segment(upload.name).of(position.timeline);
-            return self.start(Lane::Log, Operation::Put(item, vec![upload.content.clone()]));
+            let parts = vec![upload.content.clone()];
+            return self.put_segment(Lane::Log, position.timeline, upload.name, parts);
         }
         self.log.proposed = None;
         if !self.is_uploading() {
             self.lanes[Lane::Log as usize].error = None;
             return;
         }
-        if let Some(kind) = self.missing_founding() {
-            return self.start(Lane::Log, Operation::Put(kind.of(position.timeline), Vec::new()));
+        if let Some(kind) = self
+            .missing_founding(position.timeline)
+            .or_else(|| self.missing_fork(position.timeline))
+        {
+            return self.start(
+                Lane::Log,
+                Operation::Put(kind.of(position.timeline), Vec::new(), None),
+            );
         }
         if let Some(operation) = self.store_members(position.timeline) {
             return self.start(Lane::Log, operation);
         }
         let is_due = self.now >= self.log.due || self.stopped.is_some() || self.snapshots.taken.is_some();
+        if position.proven.0 + 1 < position.next {
+            return;
+        }
+        if position.next > 1 && self.has_gap(position) && !self.can_bridge(position) {
+            return self.leave("this member cannot prove that its log continues it");
+        }
         if is_due
+            && !self.awaits_barrier()
             && self.now < position.checked + POSITION_VALID * 3 / 4
-            && let Some(claim) = self.propose(position)
+            && let Some((claim, untimed)) = self.propose(position)
         {
             let is_full = self
                 .log
@@ -75,8 +89,44 @@ impl Machine {
                     self.options.interval
                 };
             let item = Kind::Claim(position.next).of(position.timeline);
-            self.start(Lane::Log, Operation::Claim(item, claim));
+            // A claim that exists has its own times.
+            let is_new = self.inventory.usage.claimed(position.timeline) != position.next;
+            let mark = untimed.map(|span| Kind::Untimed(span).of(position.timeline));
+            let mark = mark.filter(|mark| is_new && !self.inventory.items.contains_key(mark));
+            self.start(Lane::Log, Operation::Claim(item, claim, mark.map(Box::new)));
         }
+    }
+
+    /// Starts the upload of a segment. After a failure, every second attempt reads it instead, if a listing shows it:
+    /// the failed upload may have left only a part, but some storage refuses to replace a complete object.
+    fn put_segment(&mut self, lane: Lane, timeline: Timeline, name: SegmentName, parts: Vec<Bytes>) {
+        let item = Kind::Segment(name).of(timeline);
+        let is_unread = self
+            .inventory
+            .items
+            .get(&item)
+            .is_some_and(|known| known.verdict() != Some(Verdict::Damaged));
+        if is_unread
+            && self.lanes[lane as usize].failures % 2 == 1
+            && !HistoryBug::RepeatsRefusedWrite.is_on()
+        {
+            return self.start(lane, Operation::Verify(item));
+        }
+        let before = self.state.buffer.lock().checksum(name.first - 1);
+        self.start(lane, Operation::Put(item, parts, before));
+    }
+
+    /// Returns whether the entries after a gap provably continue the timeline. After an installed snapshot, they do not.
+    fn can_bridge(&self, position: Position) -> bool {
+        let is_installed = self.snapshots.taken.is_some_and(|taken| {
+            self.state.buffer.lock().last() < taken.index
+                && self.now >= taken.at + super::snapshots::APPEND_WAIT
+        });
+        !is_installed
+            && matches!(
+                self.compare_log([position.proven].into_iter()),
+                Standing::Proven(_)
+            )
     }
 
     /// Returns whether entries are missing between the position and the buffer. A new timeline begins with such a gap.
@@ -92,7 +142,7 @@ impl Machine {
         }
     }
 
-    fn propose(&mut self, position: Position) -> Option<Claim> {
+    fn propose(&mut self, position: Position) -> Option<(Claim, Option<Untimed>)> {
         let floor_ms = self.floor_ms(position);
         // The log after a gap is useless before a base snapshot. It begins with the last entry of that snapshot, whose
         // checksum lets other members continue.
@@ -115,15 +165,16 @@ impl Machine {
                 link: 0,
                 member: self.own,
             };
-            return Some(Claim {
-                name,
-                times: Vec::new(),
-            });
+            let times = Vec::new();
+            return Some((Claim { name, times }, None));
         };
         segment.skip_to(from);
+        segment.link = self.state.buffer.lock().checksum(segment.last).unwrap_or(0);
         let claim = Claim::new(&segment, self.own, floor_ms, self.now_ms);
+        // A restore does not replay the last entry of the snapshot.
+        let untimed = self.untimed(&claim, &segment, from + u64::from(has_gap), floor_ms);
         self.log.proposed = Some(segment);
-        Some(claim)
+        Some((claim, untimed))
     }
 
     /// Returns the earliest time for the next entry. Times go back only if the log is provably in the future: the clock
@@ -155,6 +206,16 @@ impl Machine {
         if let Some(segment) = proposed.as_ref().filter(|_| UploadBug::IgnoresClaim.is_on()) {
             claim = Claim::new(segment, self.own, position.floor_ms, self.now_ms);
         }
+        let end = (claim.name.last, claim.name.link);
+        if created.is_some() {
+            position.proven = position.proven.max(end);
+        } else {
+            // A copy of this member has the same ID, so only the checksum shows whose claim it is.
+            self.history.claim = Some(end);
+            self.prove();
+            let Some(proven) = self.position else { return };
+            position = proven;
+        }
         let is_own = claim.name.member == self.own;
         match &mut self.takeover.term {
             Some(term) if is_own => term.first = term.first.or(Some(position.next)),
@@ -166,24 +227,22 @@ impl Machine {
         }
         let content = match proposed.filter(|_| created.is_some()) {
             Some(segment) => claim.content(&segment),
+            // The member that made the claim has applied more. The next attempt reads the claim again.
+            None if position.proven.0 < claim.name.last => {
+                self.takeover
+                    .term
+                    .iter_mut()
+                    .for_each(|term| term.has_adopted = false);
+                return self.pause(Lane::Log, self.options.interval);
+            }
             None => {
-                let mut buffer = self.state.buffer.lock();
-                // The member that made the claim has applied more. The next attempt reads the claim again.
-                if self.view.applied.max(buffer.last()) < claim.name.last {
-                    drop(buffer);
-                    self.takeover
-                        .term
-                        .iter_mut()
-                        .for_each(|term| term.has_adopted = false);
-                    return self.pause(Lane::Log, self.options.interval);
-                }
-                let is_same = buffer.link_at(claim.name.last) == Some(claim.name.link);
-                let segment = buffer.read(claim.name.first, SEGMENT_BYTES_MAX * 2);
-                drop(buffer);
                 self.log.due = self.now;
-                segment
-                    .filter(|_| is_same)
-                    .and_then(|segment| claim.content(&segment))
+                let segment = self
+                    .state
+                    .buffer
+                    .lock()
+                    .read(claim.name.first, SEGMENT_BYTES_MAX * 2);
+                segment.and_then(|segment| claim.content(&segment))
             }
         };
         if claim.name.time_ms < position.floor_ms {
@@ -203,12 +262,21 @@ impl Machine {
 
     /// Records a stored object.
     pub(super) fn put(&mut self, lane: Lane, item: Item) {
-        self.inventory.stored(self.now, item);
         if lane == Lane::Merge {
             self.log.merges.pop_front();
+        }
+        if lane != Lane::Log {
             return;
         }
-        self.listings.probe.get_or_insert((item, self.now_ms));
+        // An object that an earlier attempt has stored says nothing about the clocks.
+        if self
+            .inventory
+            .items
+            .get(&item)
+            .is_some_and(|known| known.listed.is_none())
+        {
+            self.listings.probe.get_or_insert((item, self.now_ms));
+        }
         if let Some(upload) = self.log.upload.take() {
             self.takeover.progress = self.now;
             let merged = self
@@ -227,8 +295,7 @@ impl Machine {
         if let (Some(position), Some(merged)) = (self.position, self.log.merges.front())
             && self.is_ready(Lane::Merge)
         {
-            let item = Kind::Segment(merged.name).of(position.timeline);
-            self.start(Lane::Merge, Operation::Put(item, merged.parts.clone()));
+            self.put_segment(Lane::Merge, position.timeline, merged.name, merged.parts.clone());
         }
     }
 }

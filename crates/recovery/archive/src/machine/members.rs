@@ -26,6 +26,10 @@ impl Machine {
             serial: newest.map_or(0, |newest| newest.serial.saturating_add(1)),
             sum,
         };
-        Some(Operation::Put(Kind::Members(name).of(timeline), vec![members]))
+        Some(Operation::Put(
+            Kind::Members(name).of(timeline),
+            vec![members],
+            None,
+        ))
     }
 }

@@ -2,20 +2,25 @@
 //! results. `now` is the monotonic time since the start of the member.
 
 mod cleanup;
+mod history;
+mod keys;
 mod listing;
 mod log;
 mod members;
 mod operation;
+mod report;
+mod rivals;
 mod snapshots;
 mod takeover;
+mod times;
 
 pub(crate) use listing::LISTING_INTERVAL_MAX;
 pub(crate) use operation::{Action, Lane, Operation, Outcome, View};
 
 use crate::bugs::UploadBug;
-use crate::inventory::{Contents, Inventory};
+use crate::inventory::{Contents, Inventory, Verdict};
 use crate::item::Kind;
-use crate::state::{Health, INCOMPLETE, RestorablePoint, State};
+use crate::state::{INCOMPLETE, State};
 use crate::{Options, Role, Timeline};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -45,6 +50,9 @@ pub(crate) struct Machine {
     inventory: Inventory,
     /// `None` until a timeline is proven to have the log of this member.
     position: Option<Position>,
+    pub is_write: times::IsWrite,
+    history: history::History,
+    rivals: rivals::Rivals,
     listings: listing::Listings,
     takeover: takeover::Takeover,
     log: log::Log,
@@ -61,7 +69,9 @@ struct Position {
     timeline: Timeline,
     /// Index of the next claim.
     next: u64,
-    /// Time of the entry before it.
+    /// The timeline has the history of this member up to here.
+    proven: history::Checkpoint,
+    /// Time of the entry before `next`.
     floor_ms: u64,
     /// Time at which the destination had no entry from `next` on.
     checked: Duration,
@@ -85,6 +95,7 @@ struct Running {
 
 impl Machine {
     pub fn new((cluster, own): (u64, u64), options: Options, state: Arc<State>) -> Machine {
+        state.health.lock().interval = options.interval;
         Machine {
             cluster,
             own,
@@ -104,6 +115,9 @@ impl Machine {
             actions: Vec::new(),
             inventory: Inventory::default(),
             position: None,
+            is_write: Box::new(|_| true),
+            history: Default::default(),
+            rivals: Default::default(),
             listings: Default::default(),
             takeover: Default::default(),
             log: Default::default(),
@@ -120,7 +134,10 @@ impl Machine {
         let before = std::mem::replace(&mut self.view, view);
         self.state.buffer.lock().backlog.applied(now, view.applied);
         self.end_stalled();
+        self.poll_barrier();
+        self.prove();
         self.find_timeline();
+        self.poll_rivals();
         self.judge();
         self.decide_takeover(before.leader);
         self.poll_snapshot();
@@ -128,6 +145,7 @@ impl Machine {
         self.poll_listings();
         if self.stopped.is_none() {
             self.poll_merge();
+            self.poll_keys();
             self.poll_cleanup();
         }
         self.state.health.lock().is_uploading = self.is_uploading();
@@ -157,7 +175,9 @@ impl Machine {
             Err(error) => return self.fail(lane, error),
         };
         // The first steps of a lane can succeed although its purpose fails each time.
-        if !matches!(operation, Operation::TakeSnapshot | Operation::Verify(_)) {
+        let is_upload_found = matches!(lane, Lane::Log | Lane::Merge)
+            && matches!(outcome, Outcome::Verified(Verdict::Intact | Verdict::Unreadable));
+        if is_upload_found || !matches!(operation, Operation::TakeSnapshot | Operation::Verify(_)) {
             if state.error.take().is_some() {
                 tracing::info!(task = ?lane, "continuous backup works again");
             }
@@ -167,11 +187,17 @@ impl Machine {
             (operation, Outcome::Listed(rows)) => {
                 self.listed(started, matches!(operation, Operation::List), rows)
             }
-            (Operation::Claim(item, _), Outcome::Claimed(claim)) => self.claimed(item, claim, None),
-            (Operation::Claim(item, claim), _) => self.claimed(item, claim, Some(started)),
-            (Operation::Put(item, _), _) => self.put(lane, item),
+            (Operation::Claim(item, ..), Outcome::Claimed(claim)) => self.claimed(item, claim, None),
+            (Operation::Claim(item, claim, _), _) => self.claimed(item, claim, Some(started)),
+            (Operation::Put(item, ..), _) => {
+                self.inventory.stored(self.now, item);
+                self.put(lane, item);
+            }
+            (Operation::Verify(item), _) if is_upload_found => self.put(lane, item),
+            (Operation::CheckKeys(items), Outcome::Unreadable(found)) => self.keys_checked(&items, &found),
+            (_, Outcome::Confirmed(index)) => self.confirmed(started, index),
             (_, Outcome::Taken { index, revision }) => self.snapshot_taken(index, revision),
-            (Operation::UploadSnapshot(timeline, name), _) => {
+            (Operation::UploadSnapshot(timeline, name, _), _) => {
                 self.snapshot_uploaded(Kind::Snapshot(name).of(timeline))
             }
             (Operation::Verify(item), Outcome::Verified(verdict)) => self.verified(item, verdict),
@@ -197,7 +223,7 @@ impl Machine {
         let health = self.state.health.lock();
         let is_broken = health.broken_since.is_some();
         let can_heal = is_broken && self.is_running(Lane::Snapshot);
-        let can_upload = is_pending && self.position.is_some();
+        let can_upload = (is_pending && self.position.is_some()) || self.is_running(Lane::Mark);
         let is_over = health.listed >= stopped && !can_upload && !can_heal;
         if !is_over && self.now < stopped + STOP_TIMEOUT && !UploadBug::StopsAtOnce.is_on() {
             return None;
@@ -249,6 +275,10 @@ impl Machine {
     }
 
     fn fail(&mut self, lane: Lane, error: String) {
+        // A member without a quorum is not a failure of the backup.
+        if lane == Lane::Barrier {
+            return self.pause(lane, times::RETRY);
+        }
         self.failures += 1;
         let state = &mut self.lanes[lane as usize];
         // Each retry would repeat the same message.
@@ -265,6 +295,11 @@ impl Machine {
                         "cannot remove expired objects of the continuous backup"
                     );
                 }
+                Lane::Keys => tracing::warn!(
+                    destination,
+                    error,
+                    "cannot check the key of the continuous backup"
+                ),
                 _ => tracing::warn!(destination, error, "continuous backup failed; retrying"),
             }
         }
@@ -274,7 +309,7 @@ impl Machine {
         let pause = match lane {
             _ if self.stopped.is_some() => STOP_RETRY,
             Lane::Snapshot => snapshots::RETRY,
-            Lane::Expire | Lane::Tidy => {
+            Lane::Expire | Lane::Tidy | Lane::Keys => {
                 (cleanup::RETRY * factor).min(self.options.snapshot_interval.max(cleanup::RETRY))
             }
             _ => self.options.interval.saturating_mul(factor).min(BACKOFF_MAX),
@@ -297,7 +332,8 @@ impl Machine {
         self.state.buffer.lock().backlog.since()
     }
 
-    /// Returns whether the newest unbroken range ends before the log that should be in the destination.
+    /// Returns whether the newest unbroken range ends before the log that should be in the destination, or needs
+    /// another key.
     fn is_broken(&self) -> bool {
         let (Some(position), Some(contents)) = (self.position, self.contents()) else {
             return true;
@@ -308,65 +344,12 @@ impl Machine {
             .as_ref()
             .map_or(position.next, |upload| upload.claim);
         let end = contents.last().max(next - 1);
-        contents.range.is_none_or(|range| range.last_index < end)
+        contents.lacks_key || contents.range.is_none_or(|range| range.last_index < end)
     }
 
-    /// Releases the entries that the destination has, and publishes what it can restore.
-    fn judge(&mut self) {
-        let was_due = self.listings.was_due.take().unwrap_or(self.now);
-        let (contents, is_broken) = (self.contents(), self.is_broken());
-        let range = contents.and_then(|contents| contents.range);
-        let end = range.map_or(0, |range| range.last_index);
-        // Entries that are skipped by a gap keep their age, and so does the alert for a late listing that shows a loss.
-        let waiting = self.pending_since().unwrap_or(self.now).min(was_due);
-        if let Some(contents) = contents {
-            let mut buffer = self.state.buffer.lock();
-            buffer.release(contents.last());
-            buffer.backlog.stored(contents.last().max(end));
-        }
-        let is_complete = !is_broken && self.pending_since().is_none();
-        let mut health = self.state.health.lock();
-        let before = health.restorable.filter(|_| !is_broken);
-        let listed_ms = self
-            .now_ms
-            .saturating_sub((self.now - health.listed).as_millis() as u64);
-        let idle_ms = if is_complete {
-            listed_ms
-        } else {
-            before.map_or(0, |point| point.time_ms)
-        };
-        let restorable = self.position.zip(range).map(|(position, range)| RestorablePoint {
-            timeline: position.timeline,
-            index: range.last_index,
-            revision: range.last_revision,
-            time_ms: range.last_time_ms.max(idle_ms).min(self.now_ms),
-        });
-        let broken_since = is_broken.then(|| health.broken_since.unwrap_or(waiting).min(waiting));
-        // The first segment behind the gap shows its age to a member that has just started.
-        let behind = contents
-            .filter(|_| is_broken && !UploadBug::RestartResetsGap.is_on())
-            .and_then(|contents| contents.objects.segments.iter().find(|name| name.last > end));
-        let age = Duration::from_millis(behind.map_or(0, |name| self.now_ms.saturating_sub(name.time_ms)));
-        let error = |lane: Lane| self.lanes[lane as usize].error.clone();
-        *health = Health {
-            restorable,
-            broken_since,
-            broken_before: age.saturating_sub(self.now - broken_since.unwrap_or(self.now)),
-            listed: health.listed,
-            is_uploading: health.is_uploading,
-            error: error(Lane::Log)
-                .or_else(|| error(Lane::List))
-                .or_else(|| error(Lane::Tail)),
-            snapshot_error: error(Lane::Snapshot),
-            updated: self.now,
-        };
-    }
-
-    /// Returns whether the destination lacks the object that names the founding of this member's timeline.
-    fn missing_founding(&self) -> Option<Kind> {
-        let is_missing = self
-            .contents()
-            .is_none_or(|contents| contents.foundings.is_empty());
+    /// Returns the object that names the founding of this member's timeline, if the destination lacks it.
+    fn missing_founding(&self, timeline: Timeline) -> Option<Kind> {
+        let is_missing = self.inventory.usage.marks(timeline).foundings.is_empty();
         self.view.founding.filter(|_| is_missing).map(Kind::Founding)
     }
 }

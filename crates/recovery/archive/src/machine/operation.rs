@@ -30,10 +30,13 @@ pub(crate) enum Lane {
     Merge,
     Expire,
     Tidy,
+    Mark,
+    Keys,
+    Barrier,
 }
 
 impl Lane {
-    pub const ALL: [Lane; 7] = [
+    pub const ALL: [Lane; 10] = [
         Lane::Log,
         Lane::List,
         Lane::Tail,
@@ -41,6 +44,9 @@ impl Lane {
         Lane::Merge,
         Lane::Expire,
         Lane::Tidy,
+        Lane::Mark,
+        Lane::Keys,
+        Lane::Barrier,
     ];
 }
 
@@ -55,18 +61,23 @@ pub(crate) enum Action {
 pub(crate) enum Operation {
     /// Lists all objects.
     List,
-    /// Lists the segments of a timeline from this index on, its requests and its snapshots.
+    /// Lists the segments of a timeline from this index on, and the objects that sort after them.
     ListTail(Timeline, u64),
-    /// Creates a claim, or reads the one that exists.
-    Claim(Item, Claim),
-    Put(Item, Vec<Bytes>),
+    /// Creates a claim, or reads the one that exists. Before that, stores the mark for its late entries.
+    Claim(Item, Claim, Option<Box<Item>>),
+    /// Stores an object, with the checksum of the log before it.
+    Put(Item, Vec<Bytes>, Option<u32>),
     /// Takes a snapshot that includes everything that is committed, and keeps it.
     TakeSnapshot,
-    /// Uploads the snapshot that was taken.
-    UploadSnapshot(Timeline, SnapshotName),
+    /// Uploads the snapshot that was taken, with the checksum of the log at its last entry.
+    UploadSnapshot(Timeline, SnapshotName, Option<u32>),
     /// Reads an object and checks its checksums.
     Verify(Item),
+    /// Reads the headers of objects.
+    CheckKeys(Vec<Item>),
     Delete(Vec<Item>),
+    /// Waits until the member has applied all that is committed.
+    Barrier,
 }
 
 #[derive(Clone, Debug)]
@@ -80,6 +91,10 @@ pub(crate) enum Outcome {
         revision: i64,
     },
     Verified(Verdict),
+    /// The objects that the key of this member cannot read.
+    Unreadable(Vec<Item>),
+    /// The applied index after a barrier; `None` if the member has no barriers.
+    Confirmed(Option<u64>),
 }
 
 impl Operation {
@@ -87,7 +102,12 @@ impl Operation {
     pub fn timeout(&self) -> Duration {
         Duration::from_secs(match self {
             Operation::ListTail(..) | Operation::Claim(..) | Operation::TakeSnapshot => 30,
-            Operation::List | Operation::Put(..) | Operation::Verify(_) | Operation::Delete(_) => 120,
+            Operation::Barrier => 2,
+            Operation::CheckKeys(_)
+            | Operation::List
+            | Operation::Put(..)
+            | Operation::Verify(_)
+            | Operation::Delete(_) => 120,
             // Longer than the limit of one request to cloud storage, whose error says more.
             Operation::UploadSnapshot(..) => 200,
         })

@@ -17,6 +17,8 @@ const LOG_WAIT: Duration = Duration::from_secs(60);
 pub(super) struct Snapshots {
     /// A snapshot that waits until the log up to its index has times, because it must not be older than these.
     pub taken: Option<Taken>,
+    /// Start of the last timeline that this member has begun. Listings may not show it yet.
+    begun_ms: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -66,11 +68,12 @@ impl Machine {
             if self.state.buffer.lock().last() < taken.index && self.now < taken.at + APPEND_WAIT {
                 return;
             }
-            self.begin_timeline();
+            self.begin_timeline(taken.index);
         }
         let Some(position) = self.position else { return };
         let is_needed = self.needs_snapshot();
-        let has_times = position.next > taken.index || UploadBug::SnapshotBeforeEntry.is_on();
+        let has_times = (position.next > taken.index && position.proven.0 >= taken.index)
+            || UploadBug::SnapshotBeforeEntry.is_on();
         if is_needed && !has_times && self.now < taken.at + LOG_WAIT {
             return;
         }
@@ -95,25 +98,36 @@ impl Machine {
             time_ms: taken.time_ms.max(floor_ms).max(same_ms),
             member: self.own,
         };
-        self.start(Lane::Snapshot, Operation::UploadSnapshot(position.timeline, name));
+        let link = self.state.buffer.lock().checksum(taken.index);
+        self.start(
+            Lane::Snapshot,
+            Operation::UploadSnapshot(position.timeline, name, link),
+        );
     }
 
-    fn begin_timeline(&mut self) {
-        // The newest timeline is the valid one, even if the clocks of the members differ.
-        let newest = self
+    /// Begins a timeline with a snapshot at `index`.
+    fn begin_timeline(&mut self, index: u64) {
+        // It must begin after the timelines that it replaces, even if the clocks of the members differ.
+        let others = self
             .inventory
             .timelines
-            .keys()
-            .next_back()
-            .copied()
-            .max(self.listings.given_up);
+            .iter()
+            .filter(|(timeline, _)| !self.is_own(**timeline));
+        let ends = others.map(|(_, contents)| contents.end_ms());
+        let earliest_ms = self
+            .inventory
+            .usage
+            .next_rank_ms()
+            .max(self.snapshots.begun_ms + 1);
+        let started_ms = ends.fold(self.now_ms.max(earliest_ms), u64::max);
+        self.snapshots.begun_ms = started_ms;
+        let forks = self.find_forks(index);
         self.enter(Some(Timeline {
-            started_ms: self
-                .now_ms
-                .max(newest.map_or(0, |newest| newest.started_ms.saturating_add(1))),
+            started_ms,
             cluster: self.cluster,
             member: self.own,
         }));
+        self.set_forks(forks);
         self.position
             .iter_mut()
             .for_each(|position| position.checked = self.now);

@@ -18,6 +18,8 @@ const LEADER_RANK: u32 = 2;
 const STANDBY_RANK: u32 = 4;
 /// Added to the rank of a member that would leave a gap.
 const GAP_RANKS: u32 = 5;
+/// Added to the rank of a member that lacks the times of the entries.
+const LATE_RANKS: u32 = 3;
 /// Time for which each rank lets a base snapshot wait, in an idle cluster and while another member uploads the log.
 const SNAPSHOT_PATIENCE_IDLE: Duration = Duration::from_secs(30);
 const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(600);
@@ -69,7 +71,15 @@ impl Machine {
         let continues = self
             .position
             .is_some_and(|position| buffer.reaches_back_to(position.next));
-        let rank = self.rank() + if continues { 0 } else { GAP_RANKS };
+        let is_late = self
+            .position
+            .is_some_and(|position| self.is_late_from(position.next));
+        let rank = self.rank()
+            + if continues {
+                LATE_RANKS * u32::from(is_late)
+            } else {
+                GAP_RANKS
+            };
         self.options.interval + PATIENCE + PATIENCE_PER_RANK * rank
     }
 
@@ -124,7 +134,13 @@ impl Machine {
             }
             _ => false,
         };
-        is_heir || (is_overdue && self.can_take_snapshot())
+        // Other members have seen the entries that this one has missed, and know their times.
+        let has_times = self.view.leader == self.own
+            || (self.state.timing.lock().is_current(self.now)
+                && self
+                    .position
+                    .is_some_and(|position| !self.is_late_from(position.next)));
+        (is_heir && has_times) || (is_overdue && self.can_take_snapshot())
     }
 
     /// Returns whether this member, which has found no timeline to continue, should begin one.
@@ -132,8 +148,8 @@ impl Machine {
         let (Some(listed), Some(since)) = (self.listings.last, self.takeover.needed_since) else {
             return false;
         };
-        let mut timelines = self.inventory.timelines.values();
-        let is_first = self.rank() == 0 && timelines.all(|contents| self.is_foreign(contents));
+        let mut timelines = self.inventory.timelines.keys();
+        let is_first = self.rank() == 0 && timelines.all(|timeline| self.is_foreign(*timeline));
         // Two members that begin at once would make two timelines. The first needs time for its first object.
         let has_waited = listed >= since + (self.stall() + PATIENCE * 2) * (self.rank() + 1);
         let is_barred = self.view.role == Role::Standby && UploadBug::LeaderNeverUploads.is_on();

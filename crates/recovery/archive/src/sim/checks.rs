@@ -1,7 +1,8 @@
 //! The rules of the backup, checked against the objects that the destination really has.
 
+use super::operator::Latest;
 use super::store::{Content, time_ms};
-use super::world::{Checked, Who, World, seconds};
+use super::world::{Checked, Who, World};
 use crate::item::{Item, Kind};
 use crate::state::PENDING_MAX;
 use crate::{Target, Timeline};
@@ -12,19 +13,31 @@ use std::time::Duration;
 const STALE: Duration = Duration::from_secs(20);
 /// Time after which a member must report a write that cannot be restored.
 const ALERT_AFTER: Duration = Duration::from_secs(60 + 120 + 20);
+/// Greatest error of an entry's time: the delay of its uploader, the error of its clock, and one step.
+const TIME_ERROR: Duration = Duration::from_secs(3 + 3 + 1);
 
 #[derive(Default)]
 pub struct Checks {
     /// Time at which an object was last deleted or damaged from outside.
     pub tampered: Option<Duration>,
     pub has_wrong_clock: bool,
+    pub was_locked: bool,
     /// Timelines whose claims were deleted from outside, or to which an old member has uploaded.
     pub unclaimed: BTreeSet<Timeline>,
     /// Merged segments of running members that are not stored yet.
     pub failed_merges: BTreeSet<(Who, Item)>,
     /// Time at which a member last deleted a snapshot.
     expired: Option<Duration>,
-    owners: BTreeMap<Timeline, usize>,
+    /// The cluster whose history each timeline has.
+    pub owners: BTreeMap<Timeline, usize>,
+    /// Highest index that was stored in each timeline.
+    pub ends: BTreeMap<Timeline, u64>,
+    /// For each timeline, the other history in use that its member knew of at the beginning.
+    pub forks: BTreeMap<Timeline, Option<Timeline>>,
+    /// The operator has done something after which two timelines can be meant.
+    pub needs_choice: bool,
+    /// The result of `restore --latest`, and the time of its last change.
+    pub latest: (Latest, Duration),
     times: BTreeMap<(Timeline, u64), u64>,
     /// Restores to a time, and their results.
     probes: Vec<(Timeline, u64, u64)>,
@@ -39,14 +52,14 @@ macro_rules! ensure {
         }
     };
 }
+pub(super) use ensure;
 
 impl World {
     /// Stores an object, which must agree with the log of its cluster and with the times of earlier objects.
     pub fn put_checked(&mut self, who: Who, item: Item, content: Content, is_damaged: bool) -> Checked {
         self.trace(|| format!("{who:?} stores {}, damaged: {is_damaged}", item.path()));
+        self.check_history(who, item)?;
         let (log, timeline) = (&self.clusters[who.0].log, item.timeline);
-        let owner = *self.checks.owners.entry(timeline).or_insert(who.0);
-        ensure!(owner == who.0, "two foundings write to {timeline}");
         let is_claimed = !self.checks.unclaimed.contains(&timeline);
         if let (Kind::Segment(name), Content::Entries(entries)) = (item.kind, &content) {
             let indexes = entries.iter().map(|entry| entry.index);
@@ -87,23 +100,54 @@ impl World {
         Ok(())
     }
 
+    /// Checks the checksum that lets a restore prove that an object continues the log.
+    pub fn check_link(&self, who: Who, index: u64, link: Option<u32>) -> Checked {
+        let log = &self.clusters[who.0].log[..=index as usize];
+        let start = log.iter().rposition(|entry| entry.command.is_some()).unwrap_or(0);
+        let expected = (start..log.len()).fold(0, |sum, at| {
+            lineage::checksum(
+                sum,
+                at as u64,
+                1,
+                log[at].command.as_ref().map(|command| &command[..]),
+            )
+        });
+        ensure!(
+            link.is_none_or(|link| link == expected),
+            "wrong checksum of entry {index}"
+        );
+        Ok(())
+    }
+
     /// Returns for each index whether any timeline of a cluster restores it.
     fn restorable(&self, cluster: usize) -> Vec<bool> {
         let mut all = vec![false; self.clusters[cluster].log.len()];
         for (timeline, states) in self.store.restorable(false) {
-            if self.checks.owners[&timeline] == cluster {
-                all.iter_mut().zip(states).for_each(|(all, state)| *all |= state);
-            }
+            let own = states
+                .into_iter()
+                .take(self.shared(timeline, cluster).saturating_add(1) as usize);
+            all.iter_mut().zip(own).for_each(|(all, state)| *all |= state);
         }
         all
     }
 
     /// Deletes objects, which must not take a state within the retention away.
     pub fn delete_checked(&mut self, who: Who, items: &[Item], evidence: Duration) -> Checked {
-        let before = self.restorable(who.0);
+        // A copy that still runs must keep the states in its own timelines, too.
+        let is_hit = |at: usize| items.iter().any(|item| self.checks.owners[&item.timeline] == at);
+        let running = (0..self.clusters.len())
+            .filter(|at| *at == who.0 || (self.now < self.clusters[*at].end && is_hit(*at)));
+        let before: Vec<(usize, Vec<bool>)> = running.map(|at| (at, self.restorable(at))).collect();
         for item in items {
             self.trace(|| format!("{who:?} deletes {}", item.path()));
-            let is_own = self.checks.owners[&item.timeline] == who.0;
+            let content = self.store.objects.get(item).map(|stored| &stored.content);
+            let is_running = item.kind.is_partial() && matches!(content, Some(Content::Other));
+            ensure!(
+                !is_running,
+                "rule 2: the running upload {} is deleted",
+                item.path()
+            );
+            let is_own = self.shared(item.timeline, who.0) > 0;
             ensure!(is_own, "rule 2: {} of another founding is deleted", item.path());
             if matches!(item.kind, Kind::Snapshot(_)) {
                 self.checks.expired = Some(self.now);
@@ -113,31 +157,44 @@ impl World {
         if self.checks.tampered.is_some_and(|then| then + STALE >= evidence) {
             return Ok(());
         }
-        let (cluster, after) = (&self.clusters[who.0], self.restorable(who.0));
-        for index in (0..before.len()).filter(|index| before[*index] && !after[*index]) {
-            let ended = cluster.log.get(index + 1).map_or(self.now, |next| next.at);
-            let has_expired = ended + cluster.options.retention <= self.now;
-            ensure!(
-                has_expired,
-                "rule 2: state {index} is lost by deleting {}",
-                items[0].path()
-            );
+        for (at, before) in before {
+            let (cluster, after) = (&self.clusters[at], self.restorable(at));
+            for index in (0..before.len()).filter(|index| before[*index] && !after[*index]) {
+                let ended = cluster.log.get(index + 1).map_or(self.now, |next| next.at);
+                let has_expired = ended + cluster.options.retention <= self.now;
+                ensure!(
+                    has_expired,
+                    "rule 2: state {index} is lost by deleting {}",
+                    items[0].path()
+                );
+            }
         }
         Ok(())
     }
 
     /// Returns the highest index that the objects of a cluster restore.
     pub fn reach(&self, cluster: usize) -> u64 {
-        let timelines = self.checks.listed.1.iter();
-        let own = timelines.filter(|(timeline, _)| self.checks.owners[timeline] == cluster);
-        own.filter_map(|(_, states)| states.iter().rposition(|state| *state))
+        let timelines = self.checks.listed.1.keys();
+        timelines
+            .map(|timeline| self.reach_in(*timeline, cluster))
             .max()
-            .unwrap_or(0) as u64
+            .unwrap_or(0)
+    }
+
+    /// Returns the index up to which the newest state of a timeline has the entries of a cluster.
+    fn reach_in(&self, timeline: Timeline, cluster: usize) -> u64 {
+        let states = self.checks.listed.1.get(&timeline);
+        let last = states.and_then(|states| states.iter().rposition(|state| *state));
+        (last.unwrap_or(0) as u64).min(self.shared(timeline, cluster))
     }
 
     pub fn check_step(&mut self) -> Checked {
         if self.checks.listed.0 != self.store.version {
             self.checks.listed = (self.store.version, self.store.restorable(true));
+            let latest = self.latest();
+            if latest != self.checks.latest.0 {
+                self.checks.latest = (latest, self.now);
+            }
         }
         for who in self.everyone() {
             self.check_report(who)
@@ -170,13 +227,30 @@ impl World {
                 "reports health without entry {last}"
             );
         }
+        let returned = match checks.latest.0 {
+            Latest::Timeline(timeline) => self.reach_in(timeline, who.0),
+            Latest::Nothing | Latest::Choice => 0,
+        };
+        if let Some((last, applied)) = process.batches.iter().find(|(last, _)| *last > returned) {
+            let since = checks
+                .tampered
+                .unwrap_or_default()
+                .max(*applied)
+                .max(checks.latest.1)
+                .max(process.leaderless);
+            ensure!(
+                is_alerting || health.contest.is_some() || self.now < since + ALERT_AFTER,
+                "reports health although a restore of {:?} lacks entry {last}",
+                checks.latest.0
+            );
+        }
         let Some(point) = health.restorable else {
             return Ok(());
         };
         let (timeline, index, listed) = (point.timeline, point.index, process.started + health.listed);
         ensure!(
-            checks.owners[&timeline] == who.0,
-            "reports the backup of another founding"
+            index <= self.shared(timeline, who.0),
+            "reports the backup of another history"
         );
         ensure!(
             point.revision == cluster.log[index as usize].revision,
@@ -229,136 +303,24 @@ impl World {
                 "rule 3: time {target_ms} has restored {index}, and restores {found}"
             );
         }
+        let (usage, log) = (self.usage(), &self.clusters[0].log);
+        for target_ms in (1..20).map(|step| now_ms - step * 10_000 - 500) {
+            let exact =
+                restore(target_ms).filter(|index| usage.untimed_at(timeline, *index, target_ms).is_none());
+            let next = exact.and_then(|index| {
+                log.iter()
+                    .skip(index as usize + 1)
+                    .find(|next| next.command.is_some())
+            });
+            let is_missing = next.is_some_and(|next| time_ms(next.at + TIME_ERROR) < target_ms);
+            ensure!(
+                !is_missing || !is_claimed || self.checks.has_wrong_clock || self.checks.tampered.is_some(),
+                "rule 3: time {target_ms} restores {exact:?}, and lacks an earlier entry"
+            );
+        }
         let target_ms = now_ms - self.random.below(20_000);
         let probe = restore(target_ms).map(|index| (timeline, target_ms, index));
         self.checks.probes.extend(probe);
-        Ok(())
-    }
-
-    /// Restores the newest timeline of a cluster, which must have all entries up to `index`.
-    fn check_restore(&self, cluster: usize, target: Target, index: u64) -> Checked<Timeline> {
-        let timelines = self.store.objects.keys().map(|item| item.timeline);
-        let newest = timelines
-            .rev()
-            .find(|timeline| self.checks.owners[timeline] == cluster);
-        let timeline = newest.ok_or("rule 4: the destination is empty")?;
-        let reached = self.store.restore(&self.store.catalog(timeline), target);
-        let is_complete = reached.is_some_and(|(reached, _)| reached >= index);
-        ensure!(
-            is_complete,
-            "rule 4: {target:?} of {timeline} restores {reached:?}, not {index}"
-        );
-        Ok(timeline)
-    }
-
-    /// Checks that the backup heals without faults, that old objects go, and that an orderly stop loses nothing.
-    pub fn check_recovery(&mut self) -> Checked {
-        let options = self.clusters[0].options.clone();
-        let expires = options.snapshot_interval < options.retention;
-        self.run(seconds(if expires { 680 } else { 360 }))?;
-        // Damage from outside shows only when a snapshot is read, so an operator who finds it asks for a new one.
-        if !expires && self.checks.tampered.is_some() {
-            let snapshots = self.store.objects.iter().filter(|(_, stored)| stored.is_damaged);
-            for (item, _) in snapshots
-                .map(|(item, stored)| (*item, stored.at))
-                .collect::<Vec<_>>()
-            {
-                if let Kind::Snapshot(name) = item.kind {
-                    self.store.put(
-                        self.now,
-                        Kind::Request(name).of(item.timeline),
-                        Content::Other,
-                        false,
-                    );
-                }
-            }
-            self.run(seconds(120))?;
-        }
-        let committed: Vec<u64> = self.clusters.iter().map(|cluster| cluster.committed()).collect();
-        self.run(seconds(30))?;
-        for (at, cluster) in self.clusters.iter().enumerate() {
-            let timeline = self.check_restore(at, Target::Latest, committed[at])?;
-            for member in cluster.members.iter().filter(|member| !member.lacks_backup) {
-                let process = member.process.as_ref().ok_or("a member is down")?;
-                let problem = process.state.problem(self.now - process.started);
-                ensure!(
-                    problem.is_none(),
-                    "rule 4: member {} reports {problem:?}",
-                    member.id
-                );
-            }
-            let unmerged = self
-                .checks
-                .failed_merges
-                .iter()
-                .find(|(_, item)| item.timeline == timeline);
-            ensure!(unmerged.is_none(), "a merge was not repeated: {unmerged:?}");
-            self.check_rest(at, timeline)?;
-        }
-        self.write_percent = 60;
-        self.run(seconds(60))?;
-        let committed = self.clusters[0].committed();
-        self.run(seconds(30))?;
-        let uploaders = self.uploaders(0);
-        ensure!(uploaders.len() == 1, "rule 4: the uploaders are {uploaders:?}");
-        // A member whose clock was wrong needs uploads to learn the time of the destination.
-        if self.checks.has_wrong_clock {
-            self.run(seconds(90))?;
-        }
-        self.check_restore(0, Target::Time(time_ms(self.now)), committed)?;
-        self.write_percent = 100;
-        self.step()?;
-        self.write_percent = 0;
-        let committed = self.clusters[0].committed();
-        for at in 0..self.clusters[0].members.len() {
-            self.clusters[0].members[at].restart = Duration::MAX;
-            self.stop((0, at));
-        }
-        self.run(seconds(6))?;
-        ensure!(
-            self.clusters[0]
-                .members
-                .iter()
-                .all(|member| member.process.is_none()),
-            "a stop does not end"
-        );
-        self.check_restore(0, Target::Latest, committed).map(drop)
-    }
-
-    /// Checks that a cluster has no objects left that it should have deleted.
-    fn check_rest(&self, at: usize, current: Timeline) -> Checked {
-        let (options, objects) = (&self.clusters[at].options, &self.store.objects);
-        let can_expire = options.snapshot_interval < options.retention && !self.checks.has_wrong_clock;
-        let oldest = self
-            .now
-            .saturating_sub(options.retention + options.snapshot_interval * 2 + seconds(120));
-        let last_claim = objects
-            .keys()
-            .rfind(|item| item.timeline == current && matches!(item.kind, Kind::Claim(_)));
-        for (item, stored) in objects
-            .iter()
-            .filter(|(item, _)| self.checks.owners[&item.timeline] == at)
-        {
-            let founding = self.clusters[at]
-                .founding
-                .map(|id| Kind::Founding(id).of(item.timeline));
-            let is_provable =
-                item.timeline == current || founding.is_some_and(|item| objects.contains_key(&item));
-            let must_go = match item.kind {
-                Kind::Snapshot(_) => can_expire && is_provable,
-                Kind::Request(_) => item.timeline == current,
-                Kind::Claim(_) => {
-                    item.timeline == current && Some(item) != last_claim && self.write_percent > 0
-                }
-                _ => false,
-            };
-            let oldest = if can_expire {
-                oldest
-            } else {
-                self.now - seconds(300)
-            };
-            ensure!(!must_go || stored.at >= oldest, "{} is not deleted", item.path());
-        }
         Ok(())
     }
 }

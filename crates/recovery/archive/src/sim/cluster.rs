@@ -26,6 +26,10 @@ pub struct Cluster {
     pub log: Vec<Committed>,
     pub members: Vec<Member>,
     pub leader: u64,
+    /// The key that members get at their start; 0 for none.
+    pub key: u8,
+    /// Time at which it is shut down for good.
+    pub end: Duration,
 }
 
 #[derive(Default)]
@@ -54,6 +58,9 @@ pub struct Process {
     /// Last index and time of each applied batch.
     pub batches: Vec<(u64, Duration)>,
     pub is_stopping: bool,
+    pub key: u8,
+    /// Last time without a leader.
+    pub leaderless: Duration,
 }
 
 impl Cluster {
@@ -68,6 +75,8 @@ impl Cluster {
                 at: Duration::ZERO,
             }],
             leader: members.start,
+            key: 0,
+            end: Duration::MAX,
             members: members
                 .map(|id| Member {
                     id,
@@ -117,6 +126,8 @@ impl Cluster {
                 .then(|| Schedule::new(member.id, self.options.snapshot_interval)),
             batches: Vec::new(),
             is_stopping: false,
+            key: self.key,
+            leaderless: now,
         });
         let applied = member.applied;
         self.apply(now, at, applied.saturating_sub(recovered) + 1, applied);

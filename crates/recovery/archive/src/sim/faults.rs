@@ -57,6 +57,14 @@ enum Fault {
     SecondCluster,
     Request,
     Idle,
+    NoOverwriting,
+    CrashInUpload,
+    RestartsInOutage,
+    KeyChange,
+    CloneDisks,
+    RollBackDisks,
+    Restore,
+    RestoreAndUndo,
 }
 
 const FAULTS: &[Fault] = {
@@ -85,8 +93,20 @@ const FAULTS: &[Fault] = {
         SecondCluster,
         Request,
         Idle,
+        NoOverwriting,
+        CrashInUpload,
+        RestartsInOutage,
+        KeyChange,
     ]
 };
+
+/// Actions that create a second history. A run has at most one.
+const HISTORIES: &[Fault] = &[
+    Fault::CloneDisks,
+    Fault::RollBackDisks,
+    Fault::Restore,
+    Fault::RestoreAndUndo,
+];
 
 pub fn options(interval: u64, snapshot_interval: u64, retention: u64) -> Options {
     Options {
@@ -102,7 +122,9 @@ pub fn options(interval: u64, snapshot_interval: u64, retention: u64) -> Options
 pub fn simulate(seed: u64) -> Checked<Duration> {
     let mut random = SplitMix64(!seed);
     let count = random.pick(&[3, 5, 8, 20]);
-    let faults: Vec<Fault> = (0..count).map(|_| random.pick(FAULTS)).collect();
+    let mut faults: Vec<Fault> = (0..count).map(|_| random.pick(FAULTS)).collect();
+    let has_operator = random.one_in(2);
+    faults.extend(has_operator.then(|| random.pick(HISTORIES)));
     let options = options(2, random.pick(&[80, 80, 5000]), 200);
     let founding = (!random.one_in(5)).then_some(1);
     let mut world = World::new(seed, random.pick(&[1, 3, 3, 3]), founding, options);
@@ -112,7 +134,7 @@ pub fn simulate(seed: u64) -> Checked<Duration> {
     for member in members.iter_mut() {
         member.offset_ms = random.below(6000) as i64 - 3000;
         member.lacks_backup = mix == 0 && member.id > 1;
-        member.is_old = mix == 1 && member.id > 1 && !faults.contains(&Fault::SecondCluster);
+        member.is_old = mix == 1 && member.id > 1 && !has_operator && !faults.contains(&Fault::SecondCluster);
     }
     let mut run = || {
         while world.now < STORM {
@@ -148,7 +170,7 @@ impl World {
             Fault::NoLargeObjects => conditions.no_large_objects = spell,
             Fault::PartialUploads => conditions.partial = until,
             Fault::StaleListings => conditions.stale = until,
-            Fault::ObjectLock => conditions.locked = until + seconds(200),
+            Fault::ObjectLock => (conditions.locked, self.checks.was_locked) = (until + seconds(200), true),
             Fault::Full => conditions.full = (until, self.store.objects.len()),
             Fault::LostObject | Fault::DamagedSnapshot | Fault::Emptied => self.tamper(fault),
             Fault::Crash => {
@@ -187,9 +209,15 @@ impl World {
                     second.log = self.clusters[0].log.clone();
                 }
                 self.clusters.push(second);
+                self.checks.needs_choice = true;
             }
             Fault::Request => {
-                let newest = self.store.objects.keys().next_back().copied();
+                let newest = self
+                    .store
+                    .objects
+                    .keys()
+                    .rfind(|item| matches!(item.kind, Kind::Snapshot(_)))
+                    .copied();
                 if let Some(Item {
                     timeline,
                     kind: Kind::Snapshot(name),
@@ -200,7 +228,41 @@ impl World {
                 }
             }
             Fault::Idle => self.write_percent = random.pick(&[0, 0, 60]),
-            Fault::LeaderChange | Fault::SecondCluster => {}
+            Fault::NoOverwriting => (self.forbids_overwriting, conditions.lost_responses) = (true, spell),
+            Fault::CrashInUpload => {
+                let newest = self.store.objects.keys().rev().find_map(|item| match item.kind {
+                    Kind::Snapshot(name) => Some((item.timeline, name)),
+                    _ => None,
+                });
+                if let Some((timeline, name)) = newest {
+                    for (number, content) in [(1, Content::Abandoned), (2, Content::Other)] {
+                        self.store.put(
+                            now,
+                            Kind::PartialSnapshot(name, number).of(timeline),
+                            content,
+                            false,
+                        );
+                    }
+                }
+            }
+            Fault::RestartsInOutage if now < conditions.down.0 => self.halt(0, now),
+            Fault::RestartsInOutage => conditions.down = (now + seconds(70), None),
+            Fault::KeyChange => {
+                self.clusters[0].key = random.pick(&[0, 1, 2]);
+                self.stop(who);
+            }
+            Fault::CloneDisks | Fault::RestoreAndUndo if self.clusters.len() == 1 => {
+                self.start_beside(fault == Fault::CloneDisks, until);
+            }
+            Fault::RollBackDisks | Fault::Restore if self.clusters.len() == 1 => {
+                self.replace(fault == Fault::RollBackDisks);
+            }
+            Fault::LeaderChange
+            | Fault::SecondCluster
+            | Fault::CloneDisks
+            | Fault::RollBackDisks
+            | Fault::Restore
+            | Fault::RestoreAndUndo => {}
         }
     }
 
@@ -240,17 +302,18 @@ impl World {
         }
     }
 
-    /// Ends all faults, and upgrades the old members.
+    /// Ends all faults, upgrades the old members, and completes a change of the key.
     fn calm_down(&mut self) {
         self.conditions = Conditions::default();
         for who in self.everyone() {
+            let key = self.clusters[who.0].key;
             let member = &mut self.clusters[who.0].members[who.1];
             (member.is_old, member.isolated, member.restart) = (false, self.now, self.now);
             member.offset_ms %= 10_000;
             if member
                 .process
                 .as_ref()
-                .is_some_and(|process| process.machine.is_none())
+                .is_some_and(|process| process.machine.is_none() || process.key != key)
             {
                 self.kill(who);
             }

@@ -5,18 +5,20 @@
 mod checks;
 mod cluster;
 mod faults;
+mod operator;
+mod recovery;
 mod requests;
 mod store;
 mod world;
 
-use crate::UploadBug;
+use crate::{HistoryBug, UploadBug};
 use faults::{options, simulate};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use world::{World, seconds};
 
 /// Seeds that have found a fault.
-const FAILED_SEEDS: &[u64] = &[67, 120, 135, 155, 190, 1_798_266_308];
+const FAILED_SEEDS: &[u64] = &[27, 67, 86, 120, 135, 155, 190, 332, 1_798_266_308];
 
 #[test]
 fn the_rules_hold_with_any_faults() {
@@ -30,6 +32,7 @@ fn the_rules_hold_with_any_faults() {
             let finding = UploadBug::ALL.iter().map(|bug| first_seed(*bug));
             (0..24)
                 .chain(finding)
+                .chain(HistoryBug::ALL.iter().map(|bug| first_history_seed(*bug)))
                 .chain(FAILED_SEEDS.iter().copied())
                 .collect()
         }
@@ -57,20 +60,43 @@ seeded_bugs::test_detection!(the_simulation_finds_seeded_bugs, UploadBug, || {
     found.is_some()
 });
 
+seeded_bugs::test_detection!(the_operator_finds_seeded_bugs, HistoryBug, || {
+    let bug = HistoryBug::ALL
+        .iter()
+        .find(|bug| bug.is_on())
+        .expect("a bug is on");
+    let first = first_history_seed(*bug);
+    let found = (first..first + 100).find_map(|seed| simulate(seed).err());
+    println!("{bug:?}: {found:?}");
+    found.is_some()
+});
+
+fn first_history_seed(bug: HistoryBug) -> u64 {
+    match bug {
+        HistoryBug::DeletesRunningUpload => 4,
+        HistoryBug::IndexMeansSameHistory => 8,
+        HistoryBug::LateEntriesKeepTimes => 10,
+        HistoryBug::RepeatsRefusedWrite => 15,
+        HistoryBug::ForkReplacesParent => 25,
+        HistoryBug::IgnoresOtherKey => 28,
+        HistoryBug::LastStartedIsCurrent => 32,
+    }
+}
+
 /// Returns a seed that finds the bug, to save time. If a change ends that, the search continues from there.
 fn first_seed(bug: UploadBug) -> u64 {
     match bug {
-        UploadBug::IgnoresClaim => 0,
-        UploadBug::IgnoresLostObjects => 1,
-        UploadBug::RestartResetsGap | UploadBug::StopsAtOnce => 2,
-        UploadBug::NoTimeout => 4,
-        UploadBug::ExpiresByOwnClock | UploadBug::SnapshotBeforeEntry | UploadBug::FutureTimeSticks => 10,
-        UploadBug::PendingFreezes => 12,
-        UploadBug::LeaderNeverUploads => 16,
-        UploadBug::ExpiresOtherFounding => 17,
-        UploadBug::GapStays => 21,
-        UploadBug::TrustsReplacement => 53,
-        UploadBug::DropsFailedMerge => 5,
+        UploadBug::IgnoresClaim | UploadBug::StopsAtOnce => 2,
+        UploadBug::IgnoresLostObjects => 6,
+        UploadBug::SnapshotBeforeEntry => 10,
+        UploadBug::NoTimeout => 13,
+        UploadBug::PendingFreezes | UploadBug::ExpiresOtherFounding | UploadBug::FutureTimeSticks => 18,
+        UploadBug::GapStays => 24,
+        UploadBug::ExpiresByOwnClock => 27,
+        UploadBug::LeaderNeverUploads => 44,
+        UploadBug::RestartResetsGap => 51,
+        UploadBug::TrustsReplacement => 89,
+        UploadBug::DropsFailedMerge => 184,
     }
 }
 

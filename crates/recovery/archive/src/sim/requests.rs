@@ -10,7 +10,8 @@ use bytes::Bytes;
 use std::time::Duration;
 
 pub struct Request {
-    who: Who,
+    pub who: Who,
+    key: u8,
     lane: Lane,
     operation: Operation,
     /// Time of the oldest listing or read that the member may have relied on.
@@ -27,10 +28,16 @@ pub struct Request {
 
 impl World {
     pub fn send(&mut self, who: Who, lane: Lane, operation: Operation) {
+        if let Operation::Put(item, ..) = &operation {
+            self.note_begin(who, item.timeline);
+        }
         let (now, conditions, random) = (self.now, &self.conditions, &mut self.random);
         let is_hit =
             |(until, member): (Duration, Option<Who>)| now < until && member.is_none_or(|hit| hit == who);
         let is_snapshot = matches!(operation, Operation::UploadSnapshot(..));
+        // These do not go to the destination.
+        let is_local = matches!(operation, Operation::Barrier | Operation::TakeSnapshot);
+        let is_hit = |spell| !is_local && is_hit(spell);
         let delay = match is_hit(conditions.slow) {
             true => random.pick(&[0, 1, 3, 8, 25]),
             false if is_snapshot => random.pick(&[0, 2, 15]),
@@ -58,6 +65,7 @@ impl World {
         let listed = process.started + process.state.health.lock().listed;
         let mut request = Request {
             who,
+            key: process.key,
             lane,
             operation,
             evidence: listed.min(now.saturating_sub(seconds(90))),
@@ -72,7 +80,13 @@ impl World {
             let next = *self.store.objects.keys().nth(skipped).expect("it exists");
             request.page = Some((self.store.list(now, |item| *item < next), next));
         }
-        if let (Lane::Merge, Operation::Put(item, _)) = (lane, &request.operation) {
+        if let (Lane::Merge, Operation::Put(item, ..)) = (lane, &request.operation)
+            && self
+                .store
+                .objects
+                .get(item)
+                .is_none_or(|stored| stored.is_damaged)
+        {
             self.checks.failed_merges.insert((who, *item));
         }
         self.requests.push(request);
@@ -124,7 +138,7 @@ impl World {
     }
 
     fn execute(&mut self, request: &mut Request) -> Checked<Result<Outcome, String>> {
-        let (now, who) = (self.now, request.who);
+        let (now, who, key) = (self.now, request.who, request.key);
         let is_stale = now < self.conditions.stale;
         let then = now.saturating_sub(seconds(if is_stale { self.random.below(9) } else { 0 }));
         let is_full = now < self.conditions.full.0 && self.store.objects.len() >= self.conditions.full.1;
@@ -142,22 +156,35 @@ impl World {
                 Outcome::Listed(self.store.list(then, |item| match item.kind {
                     _ if item.timeline != *timeline => false,
                     Kind::Segment(name) => name.first >= *index,
-                    kind => matches!(kind, Kind::Members(_) | Kind::Request(_) | Kind::Snapshot(_)),
+                    kind => kind > Kind::Founding(u128::MAX),
                 }))
             }
-            Operation::TakeSnapshot => {
+            Operation::TakeSnapshot | Operation::Barrier => {
                 let cluster = &self.clusters[who.0];
                 let index = cluster.members[who.1].applied;
                 if cluster.view(now, who.1).leader == 0 || index < cluster.committed() {
                     return Ok(Err("no quorum".to_owned()));
                 }
                 let revision = cluster.log[index as usize].revision;
-                Outcome::Taken { index, revision }
+                match request.operation {
+                    Operation::Barrier => Outcome::Confirmed(Some(index)),
+                    _ => Outcome::Taken { index, revision },
+                }
             }
             Operation::Verify(item) => Outcome::Verified(match self.store.objects.get(item) {
+                Some(stored) if !stored.is_readable(key) => Verdict::Unreadable,
                 Some(stored) if !stored.is_damaged => Verdict::Intact,
                 _ => Verdict::Damaged,
             }),
+            Operation::CheckKeys(items) => {
+                let is_unreadable = |item: &Item| {
+                    self.store
+                        .objects
+                        .get(item)
+                        .is_some_and(|stored| !stored.is_readable(key))
+                };
+                Outcome::Unreadable(items.iter().copied().filter(is_unreadable).collect())
+            }
             Operation::Delete(items) => {
                 let is_locked = |item: &Item| {
                     let stored = self.store.objects.get(item);
@@ -172,27 +199,53 @@ impl World {
                 Outcome::Done
             }
             _ if is_full => return Ok(Err("no space left".to_owned())),
-            Operation::Claim(item, claim) => match self.store.objects.get(item).map(|stored| &stored.content)
-            {
-                Some(Content::Claim(claim)) => Outcome::Claimed(claim.clone()),
-                _ => {
-                    self.put_checked(who, *item, Content::Claim(claim.clone()), false)?;
-                    Outcome::Done
+            Operation::Claim(item, claim, mark) => {
+                if let Some(mark) = mark {
+                    self.put_checked(who, **mark, Content::Other, false)?;
                 }
-            },
-            Operation::Put(item, parts) => {
+                match self.store.objects.get(item).map(|stored| &stored.content) {
+                    Some(Content::Claim(claim)) => Outcome::Claimed(claim.clone()),
+                    _ => {
+                        self.put_checked(who, *item, Content::Claim(claim.clone()), false)?;
+                        Outcome::Done
+                    }
+                }
+            }
+            Operation::Put(item, ..)
+                if self.forbids_overwriting
+                    && self
+                        .store
+                        .objects
+                        .get(item)
+                        .is_some_and(|stored| !stored.is_damaged) =>
+            {
+                return Ok(Err("status 403".to_owned()));
+            }
+            Operation::Put(item, parts, link) => {
+                if let Kind::Segment(name) = item.kind {
+                    self.check_link(who, name.first - 1, *link)?;
+                }
                 let is_cut = is_cut && request.lane == Lane::Merge && !self.store.objects.contains_key(item);
                 self.put_checked(who, *item, content(*item, parts)?, is_cut)?;
+                self.store
+                    .objects
+                    .entry(*item)
+                    .and_modify(|stored| stored.key = key);
                 Outcome::Done
             }
             // The parts are never joined, or one is missing in the object.
             Operation::UploadSnapshot(..) if is_cut && self.random.percent(50) => {
                 return Ok(Err("broken pipe".to_owned()));
             }
-            Operation::UploadSnapshot(timeline, name) => {
+            Operation::UploadSnapshot(timeline, name, link) => {
+                self.check_link(who, name.index, *link)?;
                 let item = Kind::Snapshot(*name).of(*timeline);
                 let is_cut = is_cut && !self.store.objects.contains_key(&item);
                 self.put_checked(who, item, Content::Other, is_cut)?;
+                self.store
+                    .objects
+                    .entry(item)
+                    .and_modify(|stored| stored.key = key);
                 Outcome::Done
             }
         }))

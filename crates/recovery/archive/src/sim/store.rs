@@ -12,6 +12,8 @@ pub const EPOCH_MS: u64 = 1_800_000_000_000;
 #[derive(Clone)]
 pub enum Content {
     Other,
+    /// The file of an upload that ended with a crash two days earlier.
+    Abandoned,
     Claim(Claim),
     Entries(Vec<Entry>),
 }
@@ -21,6 +23,8 @@ pub struct Stored {
     pub content: Content,
     pub at: Duration,
     pub is_damaged: bool,
+    /// 0 if it is not encrypted.
+    pub key: u8,
 }
 
 #[derive(Default)]
@@ -40,7 +44,16 @@ fn row(item: Item, stored: &Stored) -> Listed {
     Listed {
         item,
         bytes: if stored.is_damaged { 1 } else { 2 },
-        stored_ms: time_ms(stored.at),
+        stored_ms: match stored.content {
+            Content::Abandoned => time_ms(stored.at) - 2 * 86_400_000,
+            _ => time_ms(stored.at),
+        },
+    }
+}
+
+impl Stored {
+    pub fn is_readable(&self, key: u8) -> bool {
+        self.key == 0 || self.key == key
     }
 }
 
@@ -53,6 +66,7 @@ impl Store {
                 content,
                 at,
                 is_damaged,
+                key: 0,
             },
         );
     }
@@ -99,6 +113,20 @@ impl Store {
             (timeline, states)
         });
         states.collect()
+    }
+
+    /// Returns the objects that a tool lists.
+    pub fn listing(&self) -> Catalog {
+        let mut catalog = Catalog::default();
+        for item in self.objects.keys() {
+            let objects = catalog.timelines.entry(item.timeline).or_default();
+            match item.kind {
+                Kind::Snapshot(name) => objects.snapshots.push(name),
+                Kind::Segment(name) => objects.segments.push(name),
+                _ => {}
+            }
+        }
+        catalog
     }
 
     /// Returns the intact objects of a timeline.

@@ -27,6 +27,8 @@ pub struct World {
     pub checks: Checks,
     /// Probability of a write in each step.
     pub write_percent: u64,
+    /// The destination refuses to replace an object, even after the faults have ended.
+    pub forbids_overwriting: bool,
 }
 
 pub fn seconds(seconds: u64) -> Duration {
@@ -45,6 +47,7 @@ impl World {
             conditions: Conditions::default(),
             checks: Checks::default(),
             write_percent: 50,
+            forbids_overwriting: false,
         };
         world.clusters[0].commit(Duration::ZERO, Some(seed));
         world
@@ -74,10 +77,15 @@ impl World {
 
     pub fn step(&mut self) -> Checked {
         self.now += self.step;
+        if self.clusters.get(1).is_some_and(|second| second.end <= self.now) {
+            self.halt(1, Duration::MAX);
+        }
         let (now, random) = (self.now, &mut self.random);
         for cluster in &mut self.clusters {
             for at in 0..cluster.members.len() {
-                if cluster.members[at].process.is_none() && now >= cluster.members[at].restart {
+                if cluster.members[at].process.is_none()
+                    && (cluster.members[at].restart..cluster.end).contains(&now)
+                {
                     cluster.start(now, at, random.pick(&[0, 3, 100, 100]));
                 }
             }
@@ -119,9 +127,14 @@ impl World {
         let Some(process) = &mut self.clusters[who.0].members[who.1].process else {
             return;
         };
+        if view.leader == 0 {
+            process.leaderless = self.now;
+        }
         let Some(machine) = &mut process.machine else {
             return;
         };
+        // The members change with every hundredth entry.
+        machine.set_members(Some(vec![(view.applied / 100) as u8].into()));
         let actions = machine.poll(self.now - process.started, view);
         let has_stopped = machine.stop_result().is_some();
         for action in actions {

@@ -1,7 +1,7 @@
 //! Storage in memory whose requests fail on demand.
 
 use async_trait::async_trait;
-use futures::stream::BoxStream;
+use futures::stream::{self, BoxStream, StreamExt};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{
@@ -31,6 +31,8 @@ pub enum Fault {
     NoConditions,
     /// Claims are written, but log segments are not.
     NoSegments,
+    /// The next listing fails after its first object.
+    ListingBreaksOnce,
 }
 
 /// An upload whose parts get no response.
@@ -143,7 +145,12 @@ impl ObjectStore for FaultyStore {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.inner.list(prefix)
+        if *self.fault.lock() != Fault::ListingBreaksOnce {
+            return self.inner.list(prefix);
+        }
+        self.set(Fault::None);
+        let end = stream::iter([Err(failed("connection reset"))]);
+        self.inner.list(prefix).take(1).chain(end).boxed()
     }
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {

@@ -417,9 +417,9 @@ async fn a_claimed_segment_is_completed_with_its_times() {
     );
 }
 
-/// Fault: a damaged base snapshot counts as a base, or one with an earlier key as damaged.
+/// Fault: a damaged base snapshot counts as a base, or the newest state needs a key that no member has.
 #[tokio::test(start_paused = true)]
-async fn only_a_damaged_snapshot_is_replaced() {
+async fn a_damaged_snapshot_and_one_with_another_key_are_replaced() {
     let store = FaultyStore::new(Fault::None);
     let mut first = Setup::start(&store, Key::parse(&"7f".repeat(32)), 100);
     first.apply(4);
@@ -431,11 +431,9 @@ async fn only_a_damaged_snapshot_is_replaced() {
     assert_eq!(second.gauge("quorate_backup_uploading"), 1.0);
     let mut snapshots = objects(&store).await;
     snapshots.retain(|object| matches!(object, Object::Snapshot(..)));
-    assert_eq!(snapshots.len(), 1);
-    destination(&store)
-        .put(&snapshots[0], "QRT".into())
-        .await
-        .unwrap();
+    assert_eq!((snapshots.len(), second.restore().unwrap()), (2, (4, 4)));
+    let newest = snapshots[1];
+    destination(&store).put(&newest, "QRT".into()).await.unwrap();
     second.wait_restorable(4).await;
 }
 
@@ -515,4 +513,81 @@ fn a_run_in_memory_is_deterministic_and_stores_the_newest_members() {
     let lists = listing.iter().filter(|(path, _)| path.contains("/members/"));
     assert_eq!(lists.count(), 1, "earlier lists are deleted");
     assert_eq!(restore(reader).unwrap(), (1, 35));
+}
+
+/// Fault: a write that waits for the configured interval counts as a problem.
+#[tokio::test(start_paused = true)]
+async fn a_long_interval_is_not_a_problem() {
+    let member = Arc::new(Candidate {
+        id: 2,
+        started: Instant::now(),
+        applied: AtomicU64::new(0),
+        snapshot_bytes: 0,
+    });
+    let archive = Arc::new(Archive::new(&prometheus::Registry::new()).unwrap());
+    let (mut options, destination) = (options(None), MemoryDestination::new(|| 1_000_000));
+    options.interval = Duration::from_secs(120);
+    let uploader = Uploader::in_memory(options, &destination, archive.clone(), member.clone());
+    let writes = async {
+        for index in 1..=30 {
+            member.applied.store(index, Ordering::Relaxed);
+            archive.append([(index, 1, Some(COMMAND))], index as i64, member.time_ms());
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            assert_eq!(archive.problem(0), None);
+        }
+        destination.set_reachable(false);
+        tokio::time::sleep(Duration::from_secs(190)).await;
+        assert!(archive.problem(0).is_some());
+    };
+    uploader.run(writes).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listing_that_breaks_off_is_repeated() {
+    let store = FaultyStore::new(Fault::None);
+    let mut setup = Setup::start(&store, None, 100);
+    setup.apply(4);
+    setup.wait_restorable(4).await;
+    setup.stop().await;
+    let complete = destination(&store).list().await.unwrap();
+    store.set(Fault::ListingBreaksOnce);
+    assert_eq!(destination(&store).list().await.unwrap(), complete);
+}
+
+/// Fault: the file of a base snapshot that a crash has interrupted stays for ever.
+#[tokio::test(start_paused = true)]
+async fn an_old_unfinished_upload_is_deleted_from_a_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let location = archive::Location::Directory(dir.path().to_owned());
+    let member = Arc::new(Candidate {
+        id: 2,
+        started: Instant::now(),
+        applied: AtomicU64::new(1),
+        snapshot_bytes: 0,
+    });
+    let archive = Arc::new(Archive::new(&prometheus::Registry::new()).unwrap());
+    archive.append([(1, 1, Some(COMMAND))], 1, member.time_ms());
+    let uploader = Uploader::new(
+        options(None),
+        Arc::new(move || location.open()),
+        archive.clone(),
+        member,
+    );
+    let crash = async {
+        while archive.restorable().is_none() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+        let folder = dir
+            .path()
+            .join(format!("{}/snapshot", archive.restorable().unwrap().timeline));
+        let [old, new] = [1, 2].map(|number| folder.join(format!("0000000000000009-9-9-2#{number}")));
+        std::fs::write(&new, "part").unwrap();
+        std::fs::File::create(&old)
+            .unwrap()
+            .set_modified(std::time::UNIX_EPOCH)
+            .unwrap();
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert_eq!((old.exists(), new.exists()), (false, true));
+    };
+    uploader.run(crash).await;
 }

@@ -5,6 +5,7 @@ use archive::{Destination, Object, Opener, Reader, Sealer, SegmentName, Snapshot
 use bytes::Bytes;
 use model::pb::etcdserverpb::PutRequest;
 use model::{ClusterId, Command, LogIndex, Request, Term};
+use object_store::ObjectStoreExt;
 use object_store::memory::InMemory;
 use std::io::{Read, Write};
 use std::sync::Arc;
@@ -18,6 +19,8 @@ pub struct State {
     pub revision: i64,
     pub time_ms: u64,
     pub hash: u32,
+    /// Checksum of the log.
+    link: u32,
     /// The entry has a request of a newer version.
     pub is_unknown: bool,
 }
@@ -46,11 +49,20 @@ pub struct History {
     /// States by index. Index 0 is the empty store.
     pub states: Vec<State>,
     pub objects: Vec<Stored>,
+    /// Paths of other objects within the timeline.
+    pub marks: Vec<String>,
 }
 
 impl History {
     /// Creates a timeline whose first snapshot has at least `revision`, and loses or damages some of its objects.
     pub fn new(random: &mut SplitMix64, timeline: Timeline, revision: i64) -> History {
+        let mut history = History::intact(random, timeline, revision);
+        history.damage(random);
+        history
+    }
+
+    /// Creates a timeline with all its objects, as a version without checksums after the frames does.
+    pub fn intact(random: &mut SplitMix64, timeline: Timeline, revision: i64) -> History {
         let options = apply::Options {
             cluster: ClusterId(timeline.cluster),
             quota_bytes: None,
@@ -64,12 +76,14 @@ impl History {
             revision: 1,
             time_ms: timeline.started_ms,
             hash: 0,
+            link: 0,
             is_unknown: false,
         };
         let mut history = History {
             timeline,
             states: vec![empty],
             objects: Vec::new(),
+            marks: Vec::new(),
         };
         let (mut entries, mut first, mut remaining) = (vec![Vec::new()], None, 4 + random.below(10));
         while remaining > 0 {
@@ -95,8 +109,18 @@ impl History {
                 history.add_snapshot(&machine);
             }
         }
-        history.damage(random);
         history
+    }
+
+    /// Appends the checksum of the log to each object.
+    pub fn add_links(&mut self) {
+        for stored in &mut self.objects {
+            let link = self.states[stored.first - usize::from(!stored.is_snapshot())]
+                .link
+                .to_le_bytes();
+            let sum = crc32c::crc32c_append(crc32c::crc32c(stored.object.path().as_bytes()), &link);
+            stored.bytes.extend([link, sum.to_le_bytes()].concat());
+        }
     }
 
     /// Applies a random entry. Returns its encoding.
@@ -124,7 +148,9 @@ impl History {
         }
         machine.commit().unwrap();
         let time_ms = self.timeline.started_ms + 10 * index;
+        let link = lineage::checksum(self.states[index as usize - 1].link, index, 1, encoded.as_deref());
         self.states.push(State {
+            link,
             revision: machine.revision().0,
             time_ms,
             hash: machine.applied_state().store.view().hash_kv().unwrap().hash,
@@ -170,7 +196,7 @@ impl History {
             last: last as u64,
             revision: self.states[last].revision,
             time_ms: self.states[last].time_ms,
-            link: 0,
+            link: self.states[last].link,
             member: 1,
         };
         self.add(
@@ -232,7 +258,8 @@ impl History {
 
 /// Stores the objects of all histories.
 pub fn reader(histories: &[History]) -> Reader {
-    let destination = Destination::new(Arc::new(InMemory::new()), "backup".into());
+    let store = Arc::new(InMemory::new());
+    let destination = Destination::new(store.clone(), "backup".into());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build();
@@ -240,6 +267,12 @@ pub fn reader(histories: &[History]) -> Reader {
     for stored in histories.iter().flat_map(|history| &history.objects) {
         let put = destination.put(&stored.object, stored.bytes.clone().into());
         runtime.block_on(put).unwrap();
+    }
+    for History { timeline, marks, .. } in histories {
+        for mark in marks {
+            let path = format!("backup/{timeline}/{mark}").into();
+            runtime.block_on(store.put(&path, "\n".into())).unwrap();
+        }
     }
     Reader::new(destination, Vec::new()).unwrap()
 }

@@ -2,4 +2,5 @@
 
 mod decisions;
 mod history;
+mod marks;
 mod reported;

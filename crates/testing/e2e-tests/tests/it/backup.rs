@@ -359,6 +359,10 @@ async fn the_commands_of_the_manual_work() {
         let command = command
             .replace("s3://my-bucket/quorate", text(destination.path()))
             .replace("2026-12-18T16:45:00Z", &time)
+            .replace(
+                "TIMELINE",
+                list(destination.path())[0]["timeline"].as_str().unwrap(),
+            )
             .replace("/var/backups/quorate/backup.db", "latest.db")
             .replace("/var/lib/quorate", "data");
         if command.contains('$') {

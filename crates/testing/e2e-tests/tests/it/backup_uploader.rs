@@ -1,4 +1,4 @@
-//! The uploader of real members: requested snapshots, metrics, and the founding of a timeline.
+//! The uploader of real members: requested snapshots, metrics, and the timeline in use.
 
 use crate::restore::{ok, refused};
 use anyhow::ensure;
@@ -52,4 +52,50 @@ async fn a_base_snapshot_is_taken_on_request() {
     cluster.members.iter_mut().for_each(|member| member.kill());
     let (code, message) = refused(&["backup", "snapshot", "--from", from, "--wait=3s"]);
     assert!(code == 1 && message.contains("no new base snapshot"), "{message}");
+}
+
+/// Waits until the first member reports two timelines, or until it does not.
+async fn wait_contested(cluster: &Cluster, expected: bool) {
+    eventually(TIMEOUT, async || {
+        let status = cluster.status(0).await?;
+        let is_contested = status
+            .errors()
+            .iter()
+            .any(|error| error.contains("backup choose"));
+        ensure!(is_contested == expected, "{:?}", status.errors());
+        Ok(())
+    })
+    .await;
+}
+
+/// Fault: after a restore is undone, `restore --latest` returns the abandoned history, and the member reports health.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_returns_needs_a_choice() {
+    let destination = TempDir::new().unwrap();
+    let from = destination.path().to_str().unwrap();
+    let setup = || Setup::default().flag(&format!("--backup-destination={from}"));
+    let mut first = setup().start(1).await;
+    put_restorable(&first).await;
+    first.members[0].stop().await;
+    let newest = || {
+        let listed = ok(&["backup", "list", "--from", from, "-w", "json"]);
+        let rows: Vec<serde_json::Value> = serde_json::from_str(&listed).unwrap();
+        rows.last().unwrap()["timeline"].as_str().unwrap().to_owned()
+    };
+    let timeline = &newest();
+    let mut second = setup().start(1).await;
+    put_restorable(&second).await;
+    second.members[0].stop().await;
+    ok(&["backup", "choose", "--from", from, "--timeline", &newest()]);
+    ok(&["backup", "verify", "--from", from]);
+
+    first.start_all();
+    wait_contested(&first, true).await;
+    let (_, message) = refused(&["backup", "verify", "--from", from]);
+    assert!(message.contains(timeline), "{message}");
+    ok(&["backup", "choose", "--from", from, "--timeline", timeline]);
+    wait_contested(&first, false).await;
+    let revision = put_restorable(&first).await;
+    let printed = ok(&["backup", "verify", "--from", from]);
+    assert!(printed.contains(&format!("revision {revision},")), "{printed}");
 }

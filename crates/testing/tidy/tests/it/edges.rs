@@ -60,7 +60,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         ],
     ),
     // client: TLS for cloud storage.
-    ("archive", &["client", "seeded-bugs", "support"]),
+    ("archive", &["client", "lineage", "seeded-bugs", "support"]),
     // auth and lease: settings of the state machine that replays the log.
     (
         "restore",
@@ -70,6 +70,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "auth",
             "backup",
             "lease",
+            "lineage",
             "model",
             "mvcc",
             "seeded-bugs",
