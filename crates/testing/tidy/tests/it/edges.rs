@@ -65,7 +65,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     // Released paths of the items of startup.
     ("data-dir", &["startup"]),
     // client: TLS for cloud storage.
-    ("archive", &["client", "seeded-bugs", "support"]),
+    ("archive", &["client", "lineage", "seeded-bugs", "support"]),
     // auth and lease: settings of the state machine that replays the log.
     (
         "restore",
@@ -75,6 +75,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "auth",
             "backup",
             "lease",
+            "lineage",
             "model",
             "mvcc",
             "seeded-bugs",
