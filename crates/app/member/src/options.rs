@@ -1,9 +1,9 @@
 //! Translates the configuration into the options of the node and the gateway.
 
-use crate::etcd_database::backup_source;
 use crate::peer_bridge::PeerClient;
 use crate::{store, system_memory};
 use anyhow::Context;
+use archive_source::backup_source;
 use config::address::texts;
 use config::command_line::ETCD_VERSION;
 use config::{AutoCompaction, Config};

@@ -16,11 +16,10 @@ const REVISION_BUMP: u64 = 1_000_000_000;
 
 /// Returns the members of the cluster whose state [`stage`] would restore; none if the backup does not name them.
 pub fn backup_members(reader: &Reader) -> Result<Vec<Member>, Error> {
-    let catalog = reader.catalog()?;
-    if catalog.timelines.is_empty() {
+    if reader.catalog()?.timelines.is_empty() {
         return Ok(Vec::new());
     }
-    let timeline = restore::select(&catalog, &Request::new(Target::Latest))?;
+    let timeline = restore::select_in(reader, &Request::new(Target::Latest))?;
     match reader.members(timeline)? {
         Some(json) => Ok(serde_json::from_slice(&json).map_err(std::io::Error::from)?),
         None => Ok(Vec::new()),

@@ -204,9 +204,9 @@ impl Machine {
             tracer: None,
             registry: prometheus::Registry::new(),
         };
-        adapt(&mut options);
         let started = {
             let _guard = runtime.enter();
+            adapt(&mut options);
             Handle::start_single_threaded(options)
         };
         let (node, parts) = started?;

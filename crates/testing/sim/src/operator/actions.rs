@@ -1,5 +1,6 @@
 //! The operator's actions, right and wrong, and the faults between them.
 
+use super::backups::Backup;
 use super::host::{Flags, VOTERS, url_of};
 use super::site::{HOSTS, Site, text};
 use super::volume::Volume;
@@ -12,7 +13,7 @@ use std::sync::atomic::Ordering;
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 19] = [
+const ACTIONS: [(&str, Action); 24] = [
     ("restart", Site::restart),
     ("stop", |site, host| Ok(site.stop(host))),
     ("stop the others", Site::stop_others),
@@ -32,6 +33,11 @@ const ACTIONS: [(&str, Action); 19] = [
     ("lose a member that only some have met", Site::lose_young_member),
     ("remove a member", Site::remove),
     ("damage a store", Site::damage),
+    ("lose all disks", Site::lose_all_disks),
+    ("change the key", Site::change_key),
+    ("change the destination", Site::change_destination),
+    ("interrupt the destination", Site::interrupt_destination),
+    ("try a restore", |site, host| site.check_restore(host).map(drop)),
 ];
 
 pub fn initial_cluster(hosts: impl IntoIterator<Item = usize>) -> String {
@@ -47,6 +53,7 @@ impl Site {
     pub(super) fn install(&mut self) -> Result<(), Violation> {
         let (is_grown, replaces) = (self.rng.percent(50), self.rng.percent(40));
         self.record(&format!("grown: {is_grown}, automatic replacement: {replaces}"));
+        let backup = self.rng.percent(50).then(|| Backup::new(self.clock.clone(), 0));
         for (number, host) in self.hosts.iter_mut().enumerate() {
             host.flags = Flags {
                 name: format!("h{number}"),
@@ -54,6 +61,7 @@ impl Site {
                 token: "first".to_owned(),
                 // A cluster of one cannot be founded with three target voters.
                 replaces: replaces && !is_grown,
+                backup: backup.clone(),
                 ..Flags::default()
             };
         }
@@ -78,6 +86,15 @@ impl Site {
                     })?;
                 }
             }
+        }
+        // Later than the first start, which would need `backup init`.
+        let restore_on_start = self.rng.percent(60);
+        for backup in self
+            .hosts
+            .iter_mut()
+            .filter_map(|host| host.flags.backup.as_mut())
+        {
+            backup.restore_on_start = restore_on_start;
         }
         if replaces && self.rng.percent(50) {
             self.record("h3 starts as a standby");

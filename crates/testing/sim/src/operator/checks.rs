@@ -49,11 +49,23 @@ pub struct Checks {
     pub volume_changes: u64,
     /// Time since which two hosts with diverged histories have been in conflict.
     conflicts: BTreeMap<(usize, usize), Nanos>,
+    /// The members that the backup named when the process of a host restored it.
+    restored: [Option<Vec<membership::Member>>; HOSTS],
     /// The applied index at which the state of each host was last read.
     read_at: [u64; HOSTS],
 }
 
 impl Checks {
+    /// Returns a write that a state has without all writes before it. Such a state mixes two histories, or has a hole.
+    pub fn stray_write(&self, state: &Writes) -> Option<u32> {
+        let is_stray = |write: &u32| {
+            self.histories
+                .get(write)
+                .is_some_and(|before| !before.is_subset(state))
+        };
+        state.iter().copied().find(is_stray)
+    }
+
     /// Returns whether two hosts serve histories of which one must stop.
     pub fn has_conflicts(&self) -> bool {
         !self.conflicts.is_empty()
@@ -109,7 +121,14 @@ impl Site {
     }
 
     pub(super) fn on_started(&mut self, number: usize, started: &Started) {
-        let volume = &mut self.hosts[number].volume;
+        let host = &mut self.hosts[number];
+        let backup = host
+            .flags
+            .backup
+            .as_ref()
+            .filter(|_| host.was_blank && started.members.is_empty());
+        self.checks.restored[number] = backup.and_then(|backup| backup.members().ok());
+        let volume = &mut host.volume;
         let way = match (started.is_forced, started.is_joining, started.members.is_empty()) {
             (true, ..) => "starts: forced",
             (_, true, _) => "starts: joining",
@@ -185,8 +204,33 @@ impl Site {
         {
             volume.address = Some(number);
         }
-        match is_new && member.was_empty && !volume.has_joined {
-            true => self.check_founder(number),
+        let is_founder = (member.was_empty || self.checks.restored[number].is_some()) && !volume.has_joined;
+        match is_new && is_founder {
+            true => self
+                .check_founder(number)
+                .and_then(|()| self.check_restored(number)),
+            false => Ok(()),
+        }
+    }
+
+    /// Checks that a restore on start has not left voters of the lost cluster out, unless it has new machines instead.
+    fn check_restored(&self, number: usize) -> Result<(), Violation> {
+        let Some((named, node)) = self.checks.restored[number]
+            .as_ref()
+            .zip(self.hosts[number].node())
+        else {
+            return Ok(());
+        };
+        let named = named
+            .iter()
+            .filter(|it| !it.is_learner && !it.client_urls.is_empty());
+        let named: BTreeSet<Vec<String>> = named.map(|it| it.peer_urls.clone()).collect();
+        let founders: BTreeSet<Vec<String>> =
+            node.cluster().members().map(|it| it.peer_urls.clone()).collect();
+        match founders.is_subset(&named) && founders != named {
+            true => Err(format!(
+                "h{number} has restored the backup without the other voters of its cluster"
+            )),
             false => Ok(()),
         }
     }
@@ -243,6 +287,9 @@ impl Site {
                 "h{host} has yielded to another history, but acknowledges a write"
             ));
         }
+        if let Some(write) = self.checks.stray_write(&state) {
+            return Err(format!("h{host} has the write {write} without those before it"));
+        }
         let earlier = self.checks.acknowledged.entry(founding).or_default();
         let lost = earlier
             .iter()
@@ -251,17 +298,6 @@ impl Site {
             return Err(format!(
                 "h{host} acknowledges the write {number} without the acknowledged write {lost}"
             ));
-        }
-        // All members that have a write have the same writes before it.
-        let mixed = state
-            .iter()
-            .filter_map(|write| Some((write, self.checks.histories.get(write)?)));
-        if let Some((write, _)) = mixed
-            .into_iter()
-            .next_back()
-            .filter(|(_, before)| !before.is_subset(&state))
-        {
-            return Err(format!("h{host} has the write {write} without those before it"));
         }
         let before = state
             .iter()

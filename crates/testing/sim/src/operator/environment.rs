@@ -128,11 +128,12 @@ impl Environment for Surroundings {
     }
 
     async fn backup_members(&mut self) -> Result<Vec<Member>, String> {
-        Err("no backup".to_owned())
+        self.flags.backup.as_ref().ok_or("there is no backup")?.members()
     }
 
-    async fn restore(&mut self, _staging: Arc<Staging>, _founder: NewMember) -> Result<Restored, String> {
-        Err("no backup".to_owned())
+    async fn restore(&mut self, staging: Arc<Staging>, founder: NewMember) -> Result<Restored, String> {
+        let backup = self.flags.backup.as_ref().ok_or("there is no backup")?;
+        backup.stage(&self.open_store, &staging, &founder)
     }
 
     async fn fetch_store(

@@ -1,5 +1,6 @@
 //! A machine with an address, flags and a volume. It plays the part of the crate `member` and of a service manager.
 
+use super::backups::Backup;
 use super::environment::{Requests, Surroundings};
 use super::volume::Volume;
 use crate::config::SimConfig;
@@ -7,6 +8,7 @@ use crate::machine::{Machine, Process};
 use crate::rng::Rng;
 use crate::time::{Nanos, SECOND, SkewedClock};
 use crate::transport::Outbox;
+use archive::Archive;
 use membership::{Cluster, InitialCluster, ReplacementPolicy};
 use node::{Bootstrap, Handle, MemberReplacer};
 use parking_lot::Mutex;
@@ -34,6 +36,7 @@ pub struct Flags {
     pub is_existing: bool,
     pub force: bool,
     pub replaces: bool,
+    pub backup: Option<Backup>,
 }
 
 impl Flags {
@@ -59,6 +62,8 @@ pub struct Host {
     pub start_at: Option<Nanos>,
     /// Time of the last start.
     pub started_at: Nanos,
+    /// Whether the volume had no log then.
+    pub was_blank: bool,
     /// Disk operations of the start and the supervisor until the process is killed, if it is positive.
     pub crash_in: Arc<AtomicI64>,
     pub requests: Requests,
@@ -81,6 +86,7 @@ pub struct Starting {
 pub struct Member {
     pub started: Started,
     pub replacer: Option<Arc<MemberReplacer>>,
+    pub archive: Option<Arc<Archive>>,
     /// Hosts from which members have sent messages, by member ID.
     pub routes: BTreeMap<u64, usize>,
     /// Time at which its node started.
@@ -106,6 +112,7 @@ impl Host {
             shelf: Vec::new(),
             start_at: None,
             started_at: 0,
+            was_blank: false,
             crash_in: Arc::default(),
             requests: Requests::default(),
             outbox: Outbox::default(),
@@ -142,6 +149,7 @@ impl Host {
         settings.token.clone_from(&self.flags.token);
         settings.is_existing = self.flags.is_existing;
         settings.force_new_cluster = self.flags.force;
+        settings.restore_on_start = self.flags.backup.as_ref().is_some_and(|it| it.restore_on_start);
         settings.target_voters = self.flags.replaces.then_some(VOTERS);
         (settings.auto_repair, settings.campaigns_early) = (true, true);
         settings
@@ -165,6 +173,9 @@ impl Host {
         };
         let settings = self.settings();
         self.started_at = now;
+        self.was_blank = ["wal", "restoring/decided"]
+            .iter()
+            .all(|name| !self.volume.dir.join("member").join(name).exists());
         self.starting = Some(Starting {
             lobby: surroundings.lobby.clone(),
             future: Box::pin(
@@ -203,12 +214,19 @@ impl Host {
         let machine = &mut self.machine;
         (machine.id, machine.bootstrap) = (started.identity.member.0, Bootstrap::of(&started));
         (machine.dir, machine.stores) = (self.volume.dir.clone(), self.volume.stores.clone());
+        let mut archive = None;
         let running = machine.start_with(now, config, &self.outbox, |options| {
             options.wal_files = None;
             options.name.clone_from(&self.flags.name);
             options.client_urls = vec![self.url.replace("2380", "2379")];
             options.force_new_cluster = started.is_forced;
             options.learners_max = 2;
+            archive = self
+                .flags
+                .backup
+                .as_ref()
+                .and_then(|_| Archive::new(&options.registry).ok().map(Arc::new));
+            options.archive = archive.clone().map(archive_source::log_archive);
         });
         running.map_err(|error| Error::Failed(error.to_string()))?;
         started.directory.record_log()?;
@@ -226,7 +244,15 @@ impl Host {
                 .replaces
                 .then(|| MemberReplacer::start(&process.node, policy))
         });
+        if let Some((backup, archive)) = self.flags.backup.clone().zip(archive.clone()) {
+            let (supervisor, node) = (started.supervisor.clone(), process.node.clone());
+            process.spawn(async move {
+                supervisor.cleared().await;
+                backup.uploader(archive, node).await;
+            });
+        }
         self.member = Some(Member {
+            archive,
             was_empty: !started.members.is_empty(),
             started,
             replacer,

@@ -5,6 +5,7 @@
 //! the procedure of `docs/emergency.md`, after which the cluster must serve again.
 
 mod actions;
+mod backups;
 mod checks;
 mod environment;
 mod host;

@@ -97,7 +97,7 @@ impl Site {
     }
 
     /// Returns whether a host is a voter of the cluster at `host`, and works.
-    fn is_working_voter(&self, host: usize, other: usize) -> bool {
+    pub(super) fn is_working_voter(&self, host: usize, other: usize) -> bool {
         let nodes = self.hosts[host].serving().zip(self.hosts[other].serving());
         nodes
             .zip(self.listed(host, other))
@@ -114,6 +114,9 @@ impl Site {
     pub(super) fn recover(&mut self) -> Result<(), Violation> {
         self.record("the operator repairs the network, and starts all machines");
         self.heal();
+        for backup in self.hosts.iter().filter_map(|host| host.flags.backup.as_ref()) {
+            backup.destination.set_reachable(true);
+        }
         self.start_all();
         self.run_for(3 * SECOND)?;
         // Gives a fork the time to show.
@@ -125,6 +128,7 @@ impl Site {
         let host = self.choose_cluster()?;
         let kept = self.hosts[host].volume.writes.clone();
         self.replace_the_others(host)?;
+        self.check_backup(host)?;
         self.check_health(host, &kept)
     }
 

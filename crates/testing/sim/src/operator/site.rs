@@ -6,13 +6,14 @@ use super::volume::Volume;
 use crate::config::SimConfig;
 use crate::oracle::Violation;
 use crate::rng::Rng;
-use crate::time::{MILLI, Nanos, SECOND};
+use crate::time::{MILLI, Nanos, SECOND, SkewedClock};
 use crate::trace::EventTrace;
 use node::Handle;
 use startup::Error;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 pub const HOSTS: usize = 5;
@@ -31,6 +32,8 @@ pub struct Site {
     /// Time at which the last partition has ended.
     pub healed_at: Nanos,
     pub checks: Checks,
+    /// The clock of the backup destinations.
+    pub clock: Arc<SkewedClock>,
     /// Files that the operator has saved with `snapshot save`.
     pub snapshots: Vec<PathBuf>,
     pub trace: EventTrace,
@@ -66,6 +69,7 @@ impl Site {
             cut: 0,
             healed_at: 0,
             checks: Checks::default(),
+            clock: Arc::new(SkewedClock::new(0, Rng::new(0))),
             snapshots: Vec::new(),
             trace: EventTrace::default(),
             counts: BTreeMap::new(),
@@ -158,6 +162,7 @@ impl Site {
 
     fn step(&mut self) -> Result<(), Violation> {
         self.now += STEP;
+        self.clock.set(self.now);
         self.connect();
         self.write();
         if self.now.is_multiple_of(SECOND / 2) {
@@ -210,7 +215,7 @@ impl Site {
 
     fn on_failure(&mut self, number: usize, error: &Error) -> Result<(), Violation> {
         /// The outcomes that a member may report, by a part of their message.
-        const EXPECTED: [(&str, &str); 14] = [
+        const EXPECTED: [(&str, &str); 16] = [
             (CRASH, "crashes within a step"),
             ("was forced or restored without", "stops: replaced"),
             ("permanently removed", "stops: removed"),
@@ -225,6 +230,8 @@ impl Site {
             ("needs a data directory with data", "stops: nothing to force"),
             ("the flags lack this member", "stops: not in its flags"),
             ("the store is corrupt", "stops: corrupt"),
+            ("cannot found the cluster from its backup", "stops: no restore"),
+            ("have restored different states", "stops: different restores"),
         ];
         let message = error.to_string();
         self.record(&format!("h{number} stops: {message:.150}"));

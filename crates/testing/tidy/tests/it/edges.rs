@@ -62,6 +62,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "wal",
         ],
     ),
+    ("archive-source", &["archive", "backup", "model", "node"]),
     // Released paths of the items of startup.
     ("data-dir", &["startup"]),
     // client: TLS for cloud storage.
@@ -242,6 +243,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "member",
         &[
+            "archive-source",
             "archive",
             "auth",
             "backup",
@@ -284,6 +286,10 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "sim",
         &[
+            "archive",
+            "archive-source",
+            "restore",
+            "restore-cluster",
             "apply",
             "auth",
             "backup",
@@ -375,6 +381,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
         "tokio",
         &[
             "startup",
+            "archive-source",
             "restore-cluster",
             "utl",
             "archive",
