@@ -1,9 +1,10 @@
 //! Reads the state of a data directory for the plan, and writes the identity with which a member starts.
 
+use crate::data_dir::open::State;
 use crate::data_dir::{DataDir, Identity, Options, Staging, StoreOpener, placeholder};
 use crate::files::disk::open_existing;
 use crate::files::error::{At, fail};
-use crate::files::{Disk, Error, Result};
+use crate::files::{Disk, Error, Layout, Result};
 use crate::founding::{self, FoundingId, Record, Stage, Start};
 use crate::history::{History, Origin, Profile, Superseded, load_hints, overlap, unnamed};
 use crate::plan::{Directory, Empty, Entry, Stored};
@@ -117,6 +118,19 @@ pub(crate) fn inspect(
         ),
         record => record.ok().flatten(),
     };
+    let default_log = Layout::new(&settings.data_dir, None).wal;
+    let is_restored = matches!(locked.state, State::Quorate(None)) && stored.is_none();
+    if is_restored
+        && log.has_entries
+        && default_log != layout.wal
+        && read_log(&default_log)?.is_some_and(|it| !it.has_entries)
+    {
+        fail!(
+            "{} has the raft log of another member than the one restored in {}; move it aside, and restore again with --wal-dir",
+            layout.wal.display(),
+            layout.member.display()
+        );
+    }
     let (ids, has_history) = ((log.identity.cluster.0, log.identity.member.0), log.has_entries);
     let record = Record::at_start(stored.clone(), ids, Start::Restart { has_history }, random);
     let history = history
@@ -166,6 +180,10 @@ pub(crate) fn identity(
     let number = random as u64 ^ (random >> 64) as u64;
     let (record, history) = match (entry, directory) {
         (Entry::Restart, Directory::Stored(stored)) => {
+            (stored.profile.record().clone(), stored.history.clone())
+        }
+        // There is no member to remove, so the founding continues. The node still completes an interrupted force.
+        (Entry::Force, Directory::Stored(stored)) if stored.is_forced_alone(settings) => {
             (stored.profile.record().clone(), stored.history.clone())
         }
         (Entry::Force, Directory::Stored(stored)) => forced(settings, stored, random),
@@ -240,6 +258,8 @@ fn forced(settings: &Settings, stored: &Stored, random: u128) -> (Record, Histor
         lineage,
         members: own.own_entry().into_iter().cloned().collect(),
         former: former.cloned().collect(),
+        forced_at: settings.peer_urls.clone(),
+        size_before_force: own.members.len().max(stored.history.size_before_force),
         ..History::default()
     };
     (record, history)

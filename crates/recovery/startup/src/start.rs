@@ -2,7 +2,7 @@
 
 use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging};
 use crate::files::{self, Disk};
-use crate::history::{Origin, Profile, store_hints};
+use crate::history::{Origin, Profile, overlap, store_hints};
 use crate::plan::{Directory, Entry, Facts, Step, next_step};
 use crate::supervisor::yield_to;
 use crate::{
@@ -362,6 +362,21 @@ impl Run<'_> {
                 self.environment.check_version(url).await.map_err(Error::Failed)?;
                 info!(%member, %cluster, "joining the running cluster");
             }
+        }
+        let listed = history
+            .members
+            .iter()
+            .find(|it| it.id == member)
+            .map(|it| &it.peer_urls);
+        if matches!(entry, Entry::Force) && listed.is_some_and(|urls| !overlap(urls, &settings.peer_urls)) {
+            let command = format!(
+                "quoratectl member update {member} --peer-urls {}",
+                settings.peer_urls.join(",")
+            );
+            warn!(
+                command,
+                "the cluster lists this member at another address; correct that before you add members"
+            );
         }
         self.lobby.close();
         self.discard_staging()?;

@@ -252,7 +252,11 @@ impl Supervisor {
             let request = async {
                 match target.is_peer {
                     true => self.network.exchange(url, own).await,
-                    false => match self.network.probe(url, None).await {
+                    false => match self
+                        .network
+                        .probe(url, own.caller().filter(|_| target.is_called).as_ref())
+                        .await
+                    {
                         Answer::Running(other) => Some(*other),
                         Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
                     },
@@ -405,8 +409,9 @@ impl Poll {
         let interval = match self.delivered {
             // A connection attempt to a machine that was down can hang for seconds, and a process that starts there
             // listens for less time.
-            _ if self.is_running && target.is_peer && !is_connected => POLL_INTERVAL,
+            _ if self.is_running && target.is_called && !is_connected => POLL_INTERVAL,
             _ if self.is_running => return false,
+            _ if !target.is_peer && target.is_called => POLL_INTERVAL,
             _ if !target.is_peer => SLOW_POLL_INTERVAL,
             Some(delivered) if delivered != version => return true,
             Some(_) if is_connected && own.record().stage.id().is_some() => return false,

@@ -22,7 +22,7 @@ mod etcd_members;
 mod import;
 mod log;
 mod new_member;
-mod open;
+pub(crate) mod open;
 mod owner;
 pub(crate) mod placeholder;
 mod progress;

@@ -30,10 +30,9 @@ pub(crate) enum Conflict {
     Usurper(Vec<String>),
 }
 
-/// Judges the responses from the peer URLs of present and `former` members, and the profiles of callers.
+/// Judges the responses from the peer URLs of present and former members, and the profiles of callers.
 pub(crate) fn judge(
     own: &Profile,
-    former: &[Member],
     responses: &[(&String, &Profile)],
     callers: &[&Profile],
 ) -> Option<Conflict> {
@@ -47,7 +46,7 @@ pub(crate) fn judge(
     if urls(&|url, other| is_peer(url) && other.has_removed(id) && !own.is_foreign_to(other)).is_some() {
         return Some(Conflict::Removed);
     }
-    let is_former = |url: &String| former.iter().any(|member| member.peer_urls.contains(url));
+    let is_former = |url: &String| own.former().iter().any(|member| member.peer_urls.contains(url));
     let replaces_own = |url: &String, other: &Profile| match listed(url) {
         Some(member) => member.id.0 != id && replaces(own, member, other),
         None => is_former(url) && is_stronger_sibling(own, other),
@@ -73,7 +72,14 @@ pub(crate) fn judge(
             .map(Conflict::Outvoted)
     })
     .or_else(|| urls(&replaces_own).map(Conflict::Replaced))
-    .or_else(|| usurped().map(|caller| Conflict::Usurper(other_urls(caller, own))))
+    .or_else(|| {
+        let caller = usurped()?;
+        // In a restore of one machine after the other, the next ones must be able to join this one.
+        Some(match holds_majority(own, caller) {
+            true => Conflict::Outvoted(other_urls(caller, own)),
+            false => Conflict::Usurper(other_urls(caller, own)),
+        })
+    })
 }
 
 /// Returns whether the cluster of `holder` has the addresses of most voters of `other`.
@@ -86,7 +92,13 @@ fn holds_majority(holder: &Profile, other: &Profile) -> bool {
 
 /// Returns whether `other` is a second process of this member. A cluster of one may be copied, because the two never meet.
 fn is_twin(own: &Profile, other: &Profile) -> bool {
-    let ids = |profile: &Profile| (profile.record().cluster, profile.record().member);
+    let ids = |profile: &Profile| {
+        (
+            profile.record().cluster,
+            profile.record().member,
+            profile.record().stage,
+        )
+    };
     let process = |profile: &Profile| profile.details.as_ref().map(|it| it.process);
     own.members.len() > 1 && ids(own) == ids(other) && process(own) != process(other)
 }
@@ -144,9 +156,17 @@ fn has_usurped(own: &Profile, caller: &Profile) -> bool {
     let Some(entry) = own.own_entry() else {
         return false;
     };
-    let is_claimed = caller.member_at(&entry.peer_urls).is_some_and(|it| {
-        !it.client_urls.is_empty() && (it.name == entry.name || overlap(&it.client_urls, &entry.client_urls))
-    });
+    // A member that was started before `member add` has founded a cluster of one. A wrong URL in that command must not
+    // stop a larger cluster, or data that an operator has chosen.
+    let is_early = own.members.len() == 1
+        && matches!(own.origin(), Origin::Empty | Origin::Backup)
+        && caller.has_leader();
+    let is_claimed = caller
+        .member_at(&entry.peer_urls)
+        .is_some_and(|it| match it.client_urls.is_empty() {
+            true => is_early,
+            false => it.name == entry.name || overlap(&it.client_urls, &entry.client_urls),
+        });
     // Otherwise the caller is outvoted, and stops itself.
     let is_viable = !holds_majority(own, caller);
     let is_removed =
@@ -154,7 +174,7 @@ fn has_usurped(own: &Profile, caller: &Profile) -> bool {
     let yields = match own.origin() {
         // Its disk was rolled back to a time before the others had joined.
         _ if own.shares_founding(caller) => is_viable && own.has_diverged_from(caller),
-        Origin::Empty | Origin::Backup => is_viable || (!own.has_served() && caller.has_leader()),
+        Origin::Empty | Origin::Backup => is_viable || is_early || (!own.has_served() && caller.has_leader()),
         Origin::Restored => !own.has_served() && caller.has_leader(),
         Origin::Forced | Origin::Joined | Origin::Admitted | Origin::Unknown => false,
     };
@@ -180,7 +200,7 @@ impl Conflict {
     /// Returns the URLs to record, if the member could serve again without an answer from them.
     pub fn lasting_urls(&self, own: &Profile) -> Option<&[String]> {
         match self {
-            _ if !own.has_served() || StartBug::YieldForgotten.is_on() => None,
+            _ if own.record().is_empty() || StartBug::YieldForgotten.is_on() => None,
             Conflict::Replaced(urls) | Conflict::Usurper(urls) => Some(urls),
             Conflict::Removed | Conflict::Copy(_) | Conflict::LostDisk(_) | Conflict::Outvoted(_) => None,
         }

@@ -27,6 +27,10 @@ pub(crate) struct History {
     pub members: Vec<Member>,
     /// The members that `--force-new-cluster` has removed here, and whose addresses no member has taken since.
     pub former: Vec<Member>,
+    /// The peer URLs that this member advertised when it was forced.
+    pub forced_at: Vec<String>,
+    /// Number of members before `--force-new-cluster`.
+    pub size_before_force: usize,
 }
 
 impl History {
@@ -96,7 +100,7 @@ mod tests {
     use super::*;
 
     /// Later versions must read this text.
-    const STORED: &str = r#"{"directory":7,"origin":"forced","has_served":true,"had_force_flag":true,"lineage":{"head":9,"founding":"000000000000000100000000000000ff","ancestors":[{"founding":null,"index":5}],"base":null,"terms":[{"term":2,"first":4,"last":9,"is_whole":true,"command":[5,77]}],"checksums":{}},"members":[{"id":1,"peerURLs":["http://a:1"]}],"former":[]}"#;
+    const STORED: &str = r#"{"directory":7,"origin":"forced","has_served":true,"had_force_flag":true,"lineage":{"head":9,"founding":"000000000000000100000000000000ff","ancestors":[{"founding":null,"index":5}],"base":null,"terms":[{"term":2,"first":4,"last":9,"is_whole":true,"command":[5,77]}],"checksums":{}},"members":[{"id":1,"peerURLs":["http://a:1"]}],"former":[],"forced_at":[],"size_before_force":3}"#;
 
     #[test]
     fn any_damage_is_noticed_and_never_lifts_a_stop() {

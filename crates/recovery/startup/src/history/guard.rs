@@ -24,6 +24,8 @@ pub(crate) struct Target {
     pub urls: Vec<String>,
     /// Whether it gets this member's profile. Former members and a possible twin are only observed.
     pub is_peer: bool,
+    /// Whether a process without data at its address must hear from this member.
+    pub is_called: bool,
 }
 
 /// The state machine of one member. After each call, the caller must make a changed [`Guard::profile`] and
@@ -108,6 +110,7 @@ impl Guard {
         }
         if let Some(details) = &mut self.own.details {
             details.has_leader = view.has_leader;
+            details.former.clone_from(&history.former);
             details.removed = view.cluster.removed().take(REMOVED_MAX).map(|id| id.0).collect();
             details.lineage.head = view.lineage.head;
             details.lineage.terms.clone_from(&view.lineage.terms);
@@ -201,7 +204,7 @@ impl Guard {
     pub fn conflict(&self) -> Option<Conflict> {
         let responses: Vec<_> = self.responses.iter().map(|(url, (_, it))| (url, it)).collect();
         let callers: Vec<_> = self.callers.values().map(|(_, it)| it).collect();
-        judge(&self.own, &self.history.former, &responses, &callers)
+        judge(&self.own, &responses, &callers)
     }
 
     /// Returns the peer URLs of the members with another history that have this cluster's addresses, or claim this one's.
@@ -221,10 +224,13 @@ impl Guard {
     /// Returns the members to ask.
     pub fn targets(&self) -> Vec<Target> {
         let id = self.own.record().member;
+        // Until a forced cluster has its size again, the machines that it has lost may return without data.
+        let is_short = self.own.members.len() < self.history.size_before_force;
         let target = |member: &Member, is_peer| Target {
             id: member.id,
             urls: member.peer_urls.clone(),
             is_peer,
+            is_called: is_peer || (is_short && member.id.0 != id),
         };
         let members = &self.own.members;
         let peers = members.iter().filter(|it| it.id.0 != id);

@@ -57,6 +57,8 @@ pub(crate) struct Details {
     pub lineage: Lineage,
     /// IDs of the members that its cluster has removed.
     pub removed: BTreeSet<u64>,
+    /// The members that it has removed with `--force-new-cluster`, and whose addresses no member has taken since.
+    pub former: Vec<Member>,
 }
 
 /// The fields that follow those of the status in its JSON object.
@@ -84,6 +86,7 @@ impl Profile {
             peer_urls: peer_urls.to_vec(),
             origin: history.origin,
             has_served: history.has_served,
+            former: history.former.clone(),
             lineage,
             ..Details::default()
         });
@@ -190,6 +193,10 @@ impl Profile {
         self.details
             .as_ref()
             .is_some_and(|it| it.removed.contains(&member))
+    }
+
+    pub(crate) fn former(&self) -> &[Member] {
+        self.details.as_ref().map_or(&[], |it| &it.former)
     }
 
     /// Returns its own entry in its list of members.

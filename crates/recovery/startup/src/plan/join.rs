@@ -1,7 +1,7 @@
 //! The start of a member without data beside a running cluster. It never takes an ID that may have been in use, because the
 //! other members rely on the votes and the entries that it has forgotten.
 
-use super::{Empty, Entry, Facts, Step};
+use super::{Empty, Entry, Facts, HELD_BACK, Step};
 use crate::data_dir::NewMember;
 use crate::founding::{Candidate, EMPTY_REVISION, Seeds, Stage};
 use crate::history::{Origin, Profile, overlap};
@@ -28,7 +28,7 @@ pub(super) fn decide(
             None => Step::Wait(format!("the leader at {leader} does not respond")),
         };
     }
-    let cluster = match choose(settings, initial, own, &clusters) {
+    let cluster = match choose(settings, (initial, empty), own, &clusters) {
         Ok(cluster) => cluster,
         Err(_) if settings.is_existing && facts.aliases.is_none() && settings.target_voters.is_none() => {
             return Step::Resolve(Box::new(clusters[0].0[0].1.clone()));
@@ -48,6 +48,10 @@ pub(super) fn decide(
     let unused = listed
         .iter()
         .find(|(member, _)| is_unused(member.id) || StartBug::UsedIdReused.is_on());
+    let has_no_quorum = cluster
+        .0
+        .iter()
+        .all(|(_, other)| other.details.is_some() && !other.has_leader());
     let refusal = match (unused, listed.first()) {
         (Some((member, responder)), _) => match cluster.missing_witnesses(member.id, responder.1) {
             Some(silent) if !is_resumed(member.id) => Step::Wait(format!(
@@ -57,6 +61,12 @@ pub(super) fn decide(
             )),
             _ => return enter(settings, initial, member.id, *responder),
         },
+        (None, Some((member, _))) if has_no_quorum => Step::Stop(format!(
+            "member {} has already been bootstrapped: its data directory is lost or wrong. Mount the right one, or start the \
+             other members and replace this one with `quoratectl member remove` and `member add`. If they are lost for \
+             good, continue from a member with data with --force-new-cluster",
+            member.id
+        )),
         (None, Some((member, _))) => Step::Stop(format!(
             "member {id} has already been bootstrapped: its data directory is lost or wrong. Mount the right one, or \
              replace the member: run `quoratectl member remove {id}` and `quoratectl member add {} --learner \
@@ -68,6 +78,9 @@ pub(super) fn decide(
         (None, None) => not_listed(settings, &clusters),
     };
     match settings.target_voters {
+        Some(_) if has_no_quorum => Step::Wait(format!(
+            "no leader that runs Quorate is reachable, and {HELD_BACK}"
+        )),
         Some(_) => Step::Admit(cluster.0.iter().map(|(url, _)| (*url).clone()).collect()),
         None => refusal,
     }
@@ -112,18 +125,24 @@ fn group(facts: &Facts) -> Vec<Responders<'_>> {
 /// Returns the cluster that this member belongs to.
 fn choose<'a, 'b>(
     settings: &Settings,
-    initial: &Initial,
+    (initial, empty): (&Initial, &Empty),
     own: &[String],
     clusters: &'b [Responders<'a>],
 ) -> Result<&'b Responders<'a>, Step> {
     let is_seeded = |cluster: &Responders<'_>| !cluster.seeded_urls(initial).is_empty();
     let entry = |cluster: &Responders<'a>| cluster.0.iter().find_map(|(_, other)| other.member_at(own));
+    let has_listed = |(url, other): &(&String, &Profile)| {
+        let is_own =
+            |it: &Member| overlap(&it.peer_urls, own) && (it.name == settings.name || it.name.is_empty());
+        empty.hints.contains(*url) || other.former().iter().any(is_own)
+    };
     let is_meant = |cluster: &&Responders<'a>| match settings.target_voters {
         None => entry(cluster).is_some(),
         Some(_) if clusters.iter().any(is_seeded) && !is_seeded(cluster) => false,
         // Any cluster would take this member, so one wrong URL or one inherited address must not suffice.
         Some(_) => {
             entry(cluster).is_some_and(|member| member.name == settings.name || member.name.is_empty())
+                || cluster.0.iter().any(|responder| has_listed(responder))
                 || (is_seeded(cluster) && cluster.is_confirmed(settings, initial))
         }
     };

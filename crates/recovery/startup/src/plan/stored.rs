@@ -16,26 +16,15 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
             settings.name
         ));
     }
-    let entry = if settings.force_new_cluster {
-        Entry::Force
-    } else {
-        Entry::Restart
-    };
-    if !stored.has_entries {
-        // A comparison needs the restored data. The running member makes it before it takes part in Raft.
-        return Step::Run(entry);
-    }
+    // Without entries, a comparison needs the restored data. The running member makes it before it takes part in Raft.
     let known = own
         .members
         .iter()
-        .chain(&stored.history.former)
-        .flat_map(|it| &it.peer_urls);
+        .chain(own.former())
+        .filter(|_| stored.has_entries);
     let issuers = stored.superseded.iter().flat_map(|it| &it.urls);
-    if let Some(step) = facts.ask(
-        known
-            .chain(issuers)
-            .filter(|url| !settings.peer_urls.contains(url)),
-    ) {
+    let urls = known.flat_map(|member| &member.peer_urls).chain(issuers);
+    if let Some(step) = facts.ask(urls.filter(|url| !settings.peer_urls.contains(url))) {
         return step;
     }
     let responses = facts.answers.iter().filter_map(|(url, answer)| match answer {
@@ -43,15 +32,39 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
         Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
     });
     let responses: Vec<(&String, &Profile)> = responses.collect();
-    if settings.force_new_cluster && !is_force_stale(stored, &responses) {
+    let is_flag_old = stored.has_old_force_flag(settings);
+    if settings.force_new_cluster && !is_flag_old {
         return force(settings, own, &responses);
     }
-    if let Some(conflict) = judge(own, &stored.history.former, &responses, &[]) {
+    if let Some(conflict) = judge(own, &responses, &[]).filter(|_| stored.has_entries) {
         return Step::Yield(conflict);
     }
-    match &stored.superseded {
-        Some(superseded) => after_yielding(settings, own, &superseded.urls, &responses),
+    let superseded = stored.superseded.as_ref();
+    match superseded.and_then(|it| after_yielding(settings, own, &it.urls, &responses)) {
+        Some(step) => step,
+        None if is_flag_old && !has_quorum(own, &responses) => Step::Run(Entry::Force),
         None => Step::Run(Entry::Restart),
+    }
+}
+
+impl Stored {
+    /// Returns whether `--force-new-cluster` was never removed after it had done its work here. It is then not a decision of
+    /// an operator, and must not prevail over other histories.
+    pub fn has_old_force_flag(&self, settings: &Settings) -> bool {
+        (settings.force_new_cluster && self.history.had_force_flag && self.history.origin == Origin::Forced)
+            && self.history.forced_at == settings.peer_urls
+    }
+
+    /// Returns whether such a member has its own founding, and no other member.
+    pub fn is_forced_alone(&self, settings: &Settings) -> bool {
+        let founding = self.profile.record().stage.id().map(|id| id.0);
+        let has_founding = self
+            .history
+            .lineage
+            .ancestors
+            .iter()
+            .all(|it| it.founding != founding);
+        self.has_old_force_flag(settings) && has_founding && self.profile.members.len() == 1
     }
 }
 
@@ -67,18 +80,15 @@ fn other_owner(settings: &Settings, stored: MemberId) -> Option<String> {
         .then(|| owner.name.clone())
 }
 
-/// Returns whether `--force-new-cluster` was never removed after it had done its work, and the cluster has grown since
-/// and has a quorum. Forcing it again would discard the writes that this member has missed.
-fn is_force_stale(stored: &Stored, responses: &[(&String, &Profile)]) -> bool {
-    let own = &stored.profile;
+/// Returns whether other members respond, and make a quorum with this one. Forcing such a cluster again would discard the
+/// writes that this member has missed.
+fn has_quorum(own: &Profile, responses: &[(&String, &Profile)]) -> bool {
     let is_up = |urls: &[String]| {
         let mut found = responses.iter().filter(|(url, _)| urls.contains(url));
         found.any(|(_, other)| own.shares_founding(other) && other.record().member != own.record().member)
     };
     let up = own.voters().filter(|voter| is_up(&voter.peer_urls)).count();
-    (stored.history.origin == Origin::Forced && stored.history.had_force_flag)
-        && up > 0
-        && up + 1 > own.voters().count() / 2
+    up > 0 && up + 1 > own.voters().count() / 2
 }
 
 fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) -> Step {
@@ -98,18 +108,18 @@ fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) 
     }
 }
 
-/// Decides for a member that has yielded to the history at `urls`. It runs again once its own history is back there.
+/// Holds a member back that has yielded to the history at `urls`, until its own history is there again.
 fn after_yielding(
     settings: &Settings,
     own: &Profile,
     urls: &[String],
     responses: &[(&String, &Profile)],
-) -> Step {
+) -> Option<Step> {
     let mut found = responses.iter().filter(|(url, _)| urls.contains(url)).peekable();
     let has_answer = found.peek().is_some();
     let has_other_history = found.any(|(_, other)| own.is_foreign_to(other));
     if has_answer && !has_other_history {
-        return Step::Run(Entry::Restart);
+        return None;
     }
     let text = format!(
         "this member has yielded to another history at {}. To keep the data of this member, stop those members, delete \
@@ -118,9 +128,9 @@ fn after_yielding(
         urls.join(", "),
         settings.layout().superseded().display()
     );
-    if has_answer {
+    Some(if has_answer {
         Step::Stop(text)
     } else {
         Step::Wait(text)
-    }
+    })
 }

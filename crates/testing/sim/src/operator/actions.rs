@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 24] = [
+const ACTIONS: [(&str, Action); 25] = [
     ("restart", Site::restart),
     ("stop", |site, host| Ok(site.stop(host))),
     ("stop the others", Site::stop_others),
@@ -32,6 +32,7 @@ const ACTIONS: [(&str, Action); 24] = [
     ("add a member", Site::add),
     ("lose a member that only some have met", Site::lose_young_member),
     ("remove a member", Site::remove),
+    ("start a member before it is added", Site::start_too_early),
     ("damage a store", Site::damage),
     ("lose all disks", Site::lose_all_disks),
     ("change the key", Site::change_key),
@@ -269,6 +270,7 @@ impl Site {
                 spare,
                 Volume {
                     forced_from: None,
+                    has_force_flag: false,
                     ..copy
                 },
             );
@@ -301,11 +303,22 @@ impl Site {
         let second = self.rng.percent(30).then_some((host + 1) % VOTERS);
         second.into_iter().for_each(|second| self.begin_force(second));
         self.force(host)?;
+        let is_forgotten = self.hosts[host].flags.force;
         second
             .into_iter()
-            .for_each(|second| self.hosts[second].flags.force = false);
+            .for_each(|second| self.hosts[second].flags.force = is_forgotten);
         self.run_for(SECOND)?;
+        for other in (0..VOTERS).filter(|other| *other != host && Some(*other) != second) {
+            if self.rng.percent(25) {
+                self.wipe(other)?;
+            }
+        }
         self.start_all();
+        if self.rng.percent(50) {
+            self.run_for(2 * SECOND)?;
+            self.stop(host);
+            self.run_for(4 * SECOND)?;
+        }
         Ok(())
     }
 
@@ -397,6 +410,21 @@ impl Site {
         self.start(behind);
         self.wipe_and_start(young)?;
         self.run_for(3 * SECOND)
+    }
+
+    /// The service manager starts an empty member between `member remove` and `member add`.
+    fn start_too_early(&mut self, host: usize) -> Result<(), Violation> {
+        let other = (host + 1) % VOTERS;
+        self.wipe(host)?;
+        self.run_for(SECOND)?;
+        self.remove_at(other, host)?;
+        self.start(host);
+        self.run_for(2 * SECOND)?;
+        let urls = vec![self.hosts[host].url.clone()];
+        self.call(other, async move |node| {
+            node.member_add(urls, true, &node.root()).await
+        })
+        .map(drop)
     }
 
     fn remove(&mut self, host: usize) -> Result<(), Violation> {

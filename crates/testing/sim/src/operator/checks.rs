@@ -136,11 +136,16 @@ impl Site {
             (_, _, true) => "starts: with its log",
         };
         volume.has_joined = (volume.has_joined || started.is_joining) && !started.is_forced;
+        volume.has_founded = (volume.has_founded || way == "starts: founding") && !started.is_forced;
         if started.is_forced {
-            volume.forced_from = volume.founding.filter(|_| volume.address == Some(number));
-            volume.yielded_at = None;
-            self.checks.volume_changes += 1;
+            // A flag that was left in the settings is not a decision of the operator.
+            if !std::mem::replace(&mut volume.has_force_flag, true) {
+                volume.forced_from = volume.founding.filter(|_| volume.address == Some(number));
+                volume.yielded_at = None;
+                self.checks.volume_changes += 1;
+            }
         }
+        volume.has_force_flag &= host.flags.force;
         self.count(way);
         self.record(&format!("h{number} {way} as {}", started.identity.member));
     }
@@ -321,10 +326,14 @@ impl Site {
             }
             // A machine that the operator has added to another cluster belongs there.
             // So does a copy that has kept the address of its original in its own entry.
+            let is_alone = second
+                .node()
+                .is_some_and(|node| node.cluster().members().len() == 1);
+            let is_early = is_alone && second.volume.has_founded;
             let is_peer = |it: &membership::Member| Some(it.id) != first.node().map(Handle::member_id);
             let listed = self
                 .listed(one, other)
-                .filter(|it| !it.client_urls.is_empty() && is_peer(it));
+                .filter(|it| (is_early || !it.client_urls.is_empty()) && is_peer(it));
             let has_address =
                 listed.is_some() && !second.volume.has_joined && self.listed(other, other).is_some();
             let are_siblings =

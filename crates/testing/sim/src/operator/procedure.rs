@@ -169,6 +169,10 @@ impl Site {
             (Some(_), _) => {
                 self.record(&format!("the operator continues from h{host}"));
                 self.count("recoveries by force");
+
+                // The manual has the operator delete this file on the member whose data is kept.
+                let _ = std::fs::remove_file(self.hosts[host].volume.dir.join("member/superseded"));
+                self.checks.volume_changes += u64::from(self.hosts[host].volume.yielded_at.is_some());
                 self.begin_force(host);
             }
             (None, Some(snapshot)) => {
@@ -193,6 +197,12 @@ impl Site {
             .collect();
         let missing = VOTERS.saturating_sub(HOSTS - others.len());
         let is_automatic = self.hosts[host].flags.replaces;
+        let is_first_force = self.checks.volume_changes == 1 && self.hosts[host].volume.forced_from.is_some();
+        let forced_out = 0..if is_first_force && !self.counts.contains_key("remove a member") {
+            VOTERS
+        } else {
+            0
+        };
         for (position, other) in others.iter().copied().enumerate() {
             self.wipe(other)?;
             // With automatic replacement, a machine that is used again needs no command.
@@ -208,10 +218,9 @@ impl Site {
                 continue;
             }
             self.record(&format!("h{new} starts empty"));
-            let (token, is_listed) = (
-                self.hosts[host].flags.token.clone(),
-                self.listed(host, new).is_some(),
-            );
+            let token = self.hosts[host].flags.token.clone();
+            // A machine that the cluster has listed until the force needs no new flags either.
+            let is_listed = self.listed(host, new).is_some() || forced_out.contains(&new);
             let flags = &mut self.hosts[new].flags;
             if !is_listed || flags.name != format!("h{new}") {
                 (flags.name, flags.initial_cluster) = (format!("h{new}"), initial_cluster([host]));

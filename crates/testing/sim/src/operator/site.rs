@@ -239,7 +239,9 @@ impl Site {
             return Err(format!("h{number} has stopped unexpectedly: {message}"));
         };
         self.count(outcome);
-        if matches!(*outcome, "stops: replaced" | "stops: usurper") && self.hosts[number].volume.has_served {
+        let volume = &self.hosts[number].volume;
+        let has_data = volume.has_served || !volume.has_founded;
+        if matches!(*outcome, "stops: replaced" | "stops: usurper") && has_data {
             self.hosts[number].volume.yielded_at = Some(self.checks.volume_changes);
         }
         let kept = *self.rng.pick(&[0, 64]);

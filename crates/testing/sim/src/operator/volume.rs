@@ -18,6 +18,10 @@ pub struct Volume {
     pub has_served: bool,
     /// Whether it began as a further member of a running cluster.
     pub has_joined: bool,
+    /// Whether it began as a first member of a cluster without data.
+    pub has_founded: bool,
+    /// Whether all starts since it was forced had the flag.
+    pub has_force_flag: bool,
     /// Whether it was copied from a volume that has continued since.
     pub is_copy: bool,
     /// Whether its cluster has removed its member.
@@ -42,6 +46,8 @@ impl Volume {
             writes: Writes::default(),
             has_served: false,
             has_joined: false,
+            has_founded: false,
+            has_force_flag: false,
             is_copy: false,
             was_removed: false,
             address: None,
