@@ -48,6 +48,7 @@ pub struct Prepared {
 impl Prepared {
     /// Reads the files that the settings name.
     pub fn new(config: &Config, open_store: StoreOpener, fd_budget: FdBudget) -> anyhow::Result<Prepared> {
+        config.tracing.iter().try_for_each(TraceExport::check)?;
         let registry = metrics::registry(config)?;
         let backup = config
             .backup

@@ -19,6 +19,20 @@ pub struct TraceExport {
 }
 
 impl TraceExport {
+    /// Checks the settings. The export itself needs the ID of the member, which is known only after its data was imported.
+    pub fn check(settings: &Tracing) -> anyhow::Result<()> {
+        let options = otlp::Options {
+            address: settings.address.clone(),
+            service_name: settings.service_name.clone(),
+            instance_id: String::new(),
+        };
+        let (environment, tracer) = (Environment::of_process(Signal::Traces), Arc::new(Tracer::new(0)));
+        let exporter = Exporter::with_environment(&options, &environment, tracer, &Registry::new());
+        exporter
+            .map(drop)
+            .context("cannot use --distributed-tracing-address")
+    }
+
     /// Starts the export. Does not wait for the collector, which need not exist yet.
     pub fn start(settings: &Tracing, member: MemberId, registry: &Registry) -> anyhow::Result<TraceExport> {
         let tracer = Arc::new(Tracer::new(settings.sampling_rate));

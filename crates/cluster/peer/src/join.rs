@@ -172,6 +172,10 @@ async fn serve_without_member(
                 match (request.uri().path(), respond(request.headers())) {
                     (EMPTY_PATH, (Some(nonce), _)) => json(&nonce),
                     (HEARD_PATH, (_, heard)) => json(&heard),
+                    // A client of gRPC would take the text for a message.
+                    _ if request.version() == http::Version::HTTP_2 => {
+                        text(StatusCode::SERVICE_UNAVAILABLE, "")
+                    }
                     _ => text(StatusCode::SERVICE_UNAVAILABLE, "waiting to join a cluster\n"),
                 },
             ))

@@ -133,7 +133,7 @@ pub(crate) fn inspect(
     }
     let (ids, has_history) = ((log.identity.cluster.0, log.identity.member.0), log.has_entries);
     let record = Record::at_start(stored.clone(), ids, Start::Restart { has_history }, random);
-    let history = history
+    let mut history = history
         .filter(|it| it.directory == record.directory)
         .unwrap_or_else(|| History {
             directory: record.directory,
@@ -145,6 +145,10 @@ pub(crate) fn inspect(
             has_served: record.stage != Stage::New,
             ..History::default()
         });
+    if history.lineage.head > log.last_index {
+        // Entries can be applied before the local log has them. The files must not claim more than the log proves.
+        (history.lineage.head, history.lineage.terms) = Default::default();
+    }
     let superseded = Superseded::load(&layout)?;
     let stored = Stored {
         superseded: superseded.filter(|it| it.directory.is_none_or(|number| number == record.directory)),

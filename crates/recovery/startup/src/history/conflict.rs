@@ -161,12 +161,14 @@ fn has_usurped(own: &Profile, caller: &Profile) -> bool {
     let is_early = own.members.len() == 1
         && matches!(own.origin(), Origin::Empty | Origin::Backup)
         && caller.has_leader();
-    let is_claimed = caller
-        .member_at(&entry.peer_urls)
-        .is_some_and(|it| match it.client_urls.is_empty() {
-            true => is_early,
-            false => it.name == entry.name || overlap(&it.client_urls, &entry.client_urls),
-        });
+    let is_claimed = caller.member_at(&entry.peer_urls).is_some_and(|it| {
+        // Earlier versions send neither names nor client URLs.
+        let has_own_id = (caller.record().cluster, it.id) == (own.record().cluster, entry.id);
+        match !it.client_urls.is_empty() || caller.status.members.get(&it.id.0) == Some(&true) {
+            true => has_own_id || it.name == entry.name || overlap(&it.client_urls, &entry.client_urls),
+            false => is_early,
+        }
+    });
     // Otherwise the caller is outvoted, and stops itself.
     let is_viable = !holds_majority(own, caller);
     let is_removed =
@@ -259,5 +261,41 @@ impl Conflict {
                 urls.join(", ")
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::founding::{FoundingId, Record, Start, Status};
+    use crate::history::{History, unnamed};
+
+    /// The simulator does not run earlier versions.
+    #[test]
+    fn an_empty_cluster_yields_to_a_version_that_sends_only_a_status() {
+        let url = |id: u64| vec![format!("http://{id}:1")];
+        let record = |member, founding| {
+            Record::at_start(None, (9, member), Start::Force(FoundingId(founding)), member)
+        };
+        let history = History {
+            origin: Origin::Empty,
+            has_served: true,
+            members: vec![Member {
+                name: "a".to_owned(),
+                ..unnamed(1, url(1))
+            }],
+            ..History::default()
+        };
+        let own = Profile::of_files(record(1, 7), &history, 0, &url(1));
+        let mut status = Status::of_record(record(2, 8));
+        status.record.voters = (1..=3).map(|id| (id, url(id))).collect();
+        assert_eq!(
+            judge(&own, &[], &[&Profile::of_status(status.clone())]),
+            None,
+            "not started there"
+        );
+        status.members.insert(1, true);
+        let expected = Conflict::Usurper([url(2), url(3)].concat());
+        assert_eq!(judge(&own, &[], &[&Profile::of_status(status)]), Some(expected));
     }
 }

@@ -36,6 +36,8 @@ pub(crate) struct Guard {
     history: History,
     /// Term of the last applied entry.
     term: u64,
+    /// Term at which the history has last taken the lineage.
+    recorded_term: Option<u64>,
     /// Latest profiles by the URL that they came from, and by the IDs of callers, with their times.
     responses: BTreeMap<String, (Duration, Profile)>,
     callers: BTreeMap<(u64, u64), (Duration, Profile)>,
@@ -58,6 +60,7 @@ impl Guard {
             own,
             history,
             term: 0,
+            recorded_term: None,
             responses: BTreeMap::new(),
             callers: BTreeMap::new(),
             gate,
@@ -114,7 +117,7 @@ impl Guard {
             details.removed = view.cluster.removed().take(REMOVED_MAX).map(|id| id.0).collect();
             details.lineage.head = view.lineage.head;
             details.lineage.terms.clone_from(&view.lineage.terms);
-            if view.is_ready && (view.term != self.term || history.lineage.head == 0) {
+            if view.is_ready && self.recorded_term.replace(view.term) != Some(view.term) {
                 history.lineage.clone_from(&details.lineage);
             }
         }

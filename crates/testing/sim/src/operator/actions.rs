@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 25] = [
+const ACTIONS: [(&str, Action); 26] = [
     ("restart", Site::restart),
     ("stop", |site, host| Ok(site.stop(host))),
     ("stop the others", Site::stop_others),
@@ -29,6 +29,7 @@ const ACTIONS: [(&str, Action); 25] = [
     ("force after an outage", Site::force_after_outage),
     ("restore", Site::restore),
     ("undo on all machines", Site::undo),
+    ("restore and undo", Site::restore_and_undo),
     ("add a member", Site::add),
     ("lose a member that only some have met", Site::lose_young_member),
     ("remove a member", Site::remove),
@@ -106,10 +107,18 @@ impl Site {
     }
 
     /// Takes some actions of a few kinds. A run with all kinds would seldom repeat one.
-    pub(super) fn operate(&mut self) -> Result<(), Violation> {
-        let kinds: Vec<(&str, Action)> = (0..self.rng.within(2, 6))
+    pub(super) fn operate(&mut self, only: Option<&str>) -> Result<(), Violation> {
+        let mut kinds: Vec<(&str, Action)> = (0..self.rng.within(2, 6))
             .map(|_| *self.rng.pick(&ACTIONS))
             .collect();
+        if let Some(only) = only {
+            kinds = vec![
+                *ACTIONS
+                    .iter()
+                    .find(|(name, _)| *name == only)
+                    .ok_or("unknown action")?,
+            ];
+        }
         for _ in 0..self.rng.within(2, 6) {
             let host = *self.rng.pick(&[0, 0, 0, 1, 1, 2, 2, 3]);
             self.take_copies(host)?;
@@ -372,6 +381,12 @@ impl Site {
             .volume
             .restore(snapshot, &flags.founder()?, bump)
             .map_err(text)
+    }
+
+    fn restore_and_undo(&mut self, host: usize) -> Result<(), Violation> {
+        self.restore(host)?;
+        self.run_for(4 * SECOND)?;
+        self.undo(host)
     }
 
     fn undo(&mut self, host: usize) -> Result<(), Violation> {

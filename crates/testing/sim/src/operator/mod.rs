@@ -39,6 +39,15 @@ impl OperatorReport {
 
 /// Runs a seed. With `print`, events are printed as they happen.
 pub fn run_with_operator(seed: u64, print: bool) -> Result<OperatorReport, Box<Failure>> {
+    run(seed, None, print)
+}
+
+/// Runs a seed in which the operator takes only the action with this name.
+pub fn run_with_action(seed: u64, action: &str) -> Result<OperatorReport, Box<Failure>> {
+    run(seed, Some(action), false)
+}
+
+fn run(seed: u64, only: Option<&str>, print: bool) -> Result<OperatorReport, Box<Failure>> {
     let failed = |violation, trace, hash| {
         Box::new(Failure {
             seed,
@@ -51,7 +60,7 @@ pub fn run_with_operator(seed: u64, print: bool) -> Result<OperatorReport, Box<F
     site.trace.print = print;
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         site.install()?;
-        site.operate()?;
+        site.operate(only)?;
         site.recover()
     }));
     let hash = site.trace.hash();
