@@ -51,13 +51,15 @@ impl Terms {
         true
     }
 
-    /// Returns the stored form.
+    /// Returns the stored form. The last term ends at its first command, so the form does not depend on when it is written.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.0.len() * SPAN_BYTES);
-        for span in &self.0 {
+        for (number, span) in (1..).zip(&self.0) {
             let (index, sum) = span.command.unwrap_or_default();
+            let is_open = number == self.0.len() && span.command.is_some();
+            let last = if is_open { index } else { span.last };
             bytes.extend(
-                [span.term, span.first, span.last, index]
+                [span.term, span.first, last, index]
                     .map(u64::to_be_bytes)
                     .as_flattened(),
             );
