@@ -119,7 +119,12 @@ impl Site {
                     .ok_or("unknown action")?,
             ];
         }
-        for _ in 0..self.rng.within(2, 6) {
+        // A repeated action often takes the quorum away, which hides a fork that the first one has caused.
+        let steps = match only {
+            Some(_) if self.rng.percent(50) => 1,
+            _ => self.rng.within(2, 6),
+        };
+        for _ in 0..steps {
             let host = *self.rng.pick(&[0, 0, 0, 1, 1, 2, 2, 3]);
             self.take_copies(host)?;
             let (name, action) = *self.rng.pick(&kinds);
