@@ -104,7 +104,7 @@ pub(crate) fn inspect(
         return Ok((
             Directory::Empty(Empty {
                 is_blank,
-                joined,
+                joined: joined.map(Box::new),
                 hints,
             }),
             locked,

@@ -32,7 +32,7 @@ pub(crate) struct Empty {
     /// Whether it has no files of a member at all, so that a backup can be restored into it.
     pub is_blank: bool,
     /// The record of a start that has joined a cluster, but ended before the first entry arrived.
-    pub joined: Option<Record>,
+    pub joined: Option<Box<Record>>,
     /// Peer URLs at which earlier starts have met the cluster.
     pub hints: BTreeSet<String>,
 }

@@ -142,7 +142,7 @@ fn choose<'a, 'b>(
         // Any cluster would take this member, so one wrong URL or one inherited address must not suffice.
         Some(_) => {
             entry(cluster).is_some_and(|member| member.name == settings.name || member.name.is_empty())
-                || cluster.0.iter().any(|responder| has_listed(responder))
+                || cluster.0.iter().any(has_listed)
                 || (is_seeded(cluster) && cluster.is_confirmed(settings, initial))
         }
     };

@@ -15,11 +15,20 @@ type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 /// Each gets a host that has flags.
 const ACTIONS: [(&str, Action); 26] = [
     ("restart", Site::restart),
-    ("stop", |site, host| Ok(site.stop(host))),
+    ("stop", |site, host| {
+        site.stop(host);
+        Ok(())
+    }),
     ("stop the others", Site::stop_others),
-    ("start all", |site, _| Ok(site.start_all())),
+    ("start all", |site, _| {
+        site.start_all();
+        Ok(())
+    }),
     ("partition", Site::partition),
-    ("heal", |site, _| Ok(site.heal())),
+    ("heal", |site, _| {
+        site.heal();
+        Ok(())
+    }),
     ("wipe", Site::wipe_and_start),
     ("wipe while others are down", Site::wipe_during_outage),
     ("mount an earlier volume", Site::remount),

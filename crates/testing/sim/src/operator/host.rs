@@ -165,7 +165,10 @@ impl Host {
                 ..=0 => Ok(()),
                 // All later operations fail too, until the process is gone.
                 1 => Err(std::io::Error::other(CRASH)),
-                left => Ok(crash_in.store(left - 1, Ordering::Relaxed)),
+                left => {
+                    crash_in.store(left - 1, Ordering::Relaxed);
+                    Ok(())
+                }
             }),
             clock: self.machine.clock.clone(),
             requests: self.requests.clone(),
