@@ -48,10 +48,12 @@ pub(super) fn decide(
     let unused = listed
         .iter()
         .find(|(member, _)| is_unused(member.id) || StartBug::UsedIdReused.is_on());
+    // A learner never starts an election, so it keeps naming a leader that is gone.
+    let is_led = |other: &Profile| other.has_leader() && other.own_entry().is_none_or(|it| !it.is_learner);
     let has_no_quorum = cluster
         .0
         .iter()
-        .all(|(_, other)| other.details.is_some() && !other.has_leader());
+        .all(|(_, other)| other.details.is_some() && !is_led(other));
     let refusal = match (unused, listed.first()) {
         (Some((member, responder)), _) => match cluster.missing_witnesses(member.id, responder.1) {
             Some(silent) if !is_resumed(member.id) => Step::Wait(format!(
