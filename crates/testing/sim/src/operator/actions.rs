@@ -112,7 +112,11 @@ impl Site {
             self.hosts[3].flags.initial_cluster = initial_cluster(0..2);
             self.start(3);
         }
-        self.run_for(SECOND)
+        self.run_for(SECOND)?;
+        self.repeat("the first snapshot", |site| {
+            site.save_snapshot(0)?;
+            Ok(site.snapshots.first().map(drop))
+        })
     }
 
     /// Takes some actions of a few kinds. A run with all kinds would seldom repeat one.
@@ -161,7 +165,7 @@ impl Site {
         if self.rng.percent(25) {
             self.copy_disk(host)?;
         }
-        if self.snapshots.is_empty() || self.rng.percent(30) {
+        if self.rng.percent(30) {
             self.save_snapshot(host)?;
         }
         Ok(())
@@ -347,9 +351,6 @@ impl Site {
 
     /// Restores snapshots on all machines or on some, while the others run or not.
     fn restore(&mut self, host: usize) -> Result<(), Violation> {
-        if self.snapshots.is_empty() {
-            return Ok(());
-        }
         let founders: Vec<usize> = if self.rng.percent(30) {
             vec![host]
         } else {

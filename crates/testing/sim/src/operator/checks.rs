@@ -126,7 +126,7 @@ impl Site {
             .flags
             .backup
             .as_ref()
-            .filter(|_| host.was_blank && started.members.is_empty());
+            .filter(|_| host.was_blank && started.members.is_empty() && !started.is_forced);
         self.checks.restored[number] = backup.and_then(|backup| backup.members().ok());
         let volume = &mut host.volume;
         let way = match (started.is_forced, started.is_joining, started.members.is_empty()) {

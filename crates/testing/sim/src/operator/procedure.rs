@@ -26,7 +26,7 @@ impl Site {
         }
     }
 
-    fn repeat<T>(
+    pub(super) fn repeat<T>(
         &mut self,
         what: &str,
         mut attempt: impl FnMut(&mut Site) -> Result<Option<T>, Violation>,
