@@ -110,7 +110,12 @@ pub(crate) fn inspect(
             locked,
         ));
     };
+    let rebuilt = history.as_ref().and_then(|it| rebuild_record(it, log.identity));
     let stored = match record {
+        Err(error) if rebuilt.is_some() => {
+            tracing::warn!(%error, path = %layout.founding().display(), "rebuilding a damaged file; check the disk");
+            rebuilt
+        }
         Err(error) if !settings.force_new_cluster => fail!(
             "cannot read {}; remove this member from the cluster and add it again with an empty data directory, or \
              continue from its data with --force-new-cluster: {error}",
@@ -161,6 +166,18 @@ pub(crate) fn inspect(
         last_index: log.last_index,
     };
     Ok((Directory::Stored(Box::new(stored)), locked))
+}
+
+/// Returns the record of the founding that `history` names. The member learns the directories of its peers again.
+fn rebuild_record(history: &History, own: Identity) -> Option<Record> {
+    let start = Start::Force(FoundingId(
+        history.lineage.founding.filter(|_| history.has_served)?,
+    ));
+    let record = Record::at_start(None, (own.cluster.0, own.member.0), start, history.directory);
+    Some(Record {
+        has_history: true,
+        ..record
+    })
 }
 
 /// Adds the members of the flags to a profile without any, as that of a directory of etcd or an earlier version.

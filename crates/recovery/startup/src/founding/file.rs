@@ -1,4 +1,5 @@
-//! The file `member/founding` of a data directory: a [`Record`] as JSON.
+//! The file `member/founding` of a data directory: a [`Record`] as JSON. Its last field is a CRC-32C, which
+//! earlier versions ignore and do not write.
 
 use crate::files::error::At;
 use crate::files::{self, Disk, Layout};
@@ -6,6 +7,8 @@ use crate::founding::Record;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+
+const CHECKSUM_FIELD: &str = r#","crc32c":"#;
 
 /// Returns the path of the file.
 pub fn path(data_dir: &Path) -> PathBuf {
@@ -15,6 +18,9 @@ pub fn path(data_dir: &Path) -> PathBuf {
 /// Reads the record. Returns `None` if there is no file, and [`ErrorKind::InvalidData`] if it is corrupt.
 pub fn load(data_dir: &Path) -> io::Result<Option<Record>> {
     match fs::read(path(data_dir)) {
+        Ok(json) if fails_checksum(&json) => {
+            Err(io::Error::new(ErrorKind::InvalidData, "it fails its checksum"))
+        }
         Ok(json) => serde_json::from_slice(&json)
             .map(Some)
             .map_err(|error| io::Error::new(ErrorKind::InvalidData, error)),
@@ -33,7 +39,18 @@ pub(crate) fn store(disk: &Disk, layout: &Layout, record: &Record) -> files::Res
         disk.create_dir(&layout.member)?;
     }
     let path = layout.founding();
-    disk.replace_file(&path, &serde_json::to_vec(record).at(&path)?)
+    let json = serde_json::to_string(record).at(&path)?;
+    disk.replace_file(&path, with_checksum(&json[..json.len() - 1]).as_bytes())
+}
+
+fn with_checksum(fields: &str) -> String {
+    format!("{fields}{CHECKSUM_FIELD}{}}}", crc32c::crc32c(fields.as_bytes()))
+}
+
+fn fails_checksum(json: &[u8]) -> bool {
+    let json = String::from_utf8_lossy(json);
+    let parts = json.rsplit_once(CHECKSUM_FIELD);
+    parts.is_some_and(|(fields, _)| with_checksum(fields) != json.trim_end())
 }
 
 #[cfg(test)]
@@ -59,6 +76,24 @@ mod tests {
         record.revision = 9;
         save(dir.path(), &record).unwrap();
         assert_eq!(load(dir.path()).unwrap(), Some(record));
+    }
+
+    #[test]
+    fn no_flipped_bit_changes_a_record_unnoticed() {
+        let dir = tempfile::tempdir().unwrap();
+        let record: Record = serde_json::from_str(STORED).unwrap();
+        save(dir.path(), &record).unwrap();
+        let intact = fs::read(path(dir.path())).unwrap();
+        assert_eq!(serde_json::from_slice::<Record>(&intact).unwrap(), record);
+        for at in 0..intact.len() {
+            let mut damaged = intact.clone();
+            damaged[at] ^= 1;
+            fs::write(path(dir.path()), damaged).unwrap();
+            assert!(
+                !load(dir.path()).is_ok_and(|found| found.as_ref() != Some(&record)),
+                "byte {at}"
+            );
+        }
     }
 
     #[test]
