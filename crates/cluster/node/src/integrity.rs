@@ -1,11 +1,12 @@
 //! Damage of this member's files: how it is found, and when the member stops for a repair.
 //!
 //! Reads, writes and the engine's compactions find damage by chance. [`verification`] finds the rest, and [`snapshots`]
-//! keeps it from other members. [`monitor`] decides. The repair itself runs while the node is stopped (crate `repair`).
+//! keeps it from other members. [`monitor`] decides, and `turns` agrees on it with them. The repair itself runs while the node is stopped (crate `repair`).
 
 mod metrics;
 pub(crate) mod monitor;
 pub(crate) mod snapshots;
+mod turns;
 pub(crate) mod verification;
 
 use crate::Handle;
@@ -45,6 +46,7 @@ pub(crate) struct Integrity {
     log: Mutex<Option<String>>,
     /// Set when the member should stop for a repair.
     needs_repair: watch::Sender<Option<Damage>>,
+    pub turns: Mutex<turns::Turns>,
     /// Time between two verifications. None runs before it is set.
     interval: OnceLock<Duration>,
     pub log_reader: OnceLock<wal::Reader>,
@@ -61,6 +63,7 @@ impl Integrity {
             store: Mutex::default(),
             log: Mutex::default(),
             needs_repair: watch::Sender::new(None),
+            turns: Mutex::default(),
             interval: OnceLock::new(),
             log_reader: OnceLock::new(),
             unasked: Mutex::default(),
@@ -85,6 +88,15 @@ impl Shared {
         let log = self.integrity.log.lock().clone();
         let of = |part, reason: Option<String>| reason.map(|reason| Damage { part, reason });
         of(Part::Log, log).or_else(|| of(Part::Store, self.store_damage()))
+    }
+
+    /// Takes note of an applied request, if it announces a repair.
+    pub fn note_announcement(&self, request: &model::Request) {
+        match turns::announcer(request) {
+            None => {}
+            Some(member) if member == self.member => self.integrity.turns.lock().on_own(self.clock.now()),
+            member => self.integrity.turns.lock().on_other(member, self.clock.now()),
+        }
     }
 
     /// Records `error` of `store` if it is damage, and returns it.

@@ -204,7 +204,7 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
         ),
         ScheduledJob::new("flush", &wakeups.flush, flush::Flush::new(shared.clone())),
         ScheduledJob::new("upkeep", &wakeups.upkeep, upkeep::Upkeep::new(shared.clone())),
-        ScheduledJob::new("integrity", &wakeups.integrity, Monitor::new(shared.clone())),
+        ScheduledJob::new("integrity", &wakeups.integrity, Monitor::new(node.clone())),
         ScheduledJob::new(
             "verification",
             &wakeups.verification,

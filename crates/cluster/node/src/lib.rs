@@ -95,6 +95,7 @@ mod proposal;
 mod quotas;
 mod request_stats;
 mod requests;
+mod revocations;
 mod shared;
 mod single_threaded;
 mod space;
@@ -103,6 +104,20 @@ mod state_machine;
 mod store;
 mod tasks;
 mod waiter;
+
+seeded_bugs::declare! {
+    /// Bugs that the simulator's runs with damaged files and its scenarios must find.
+    pub enum OverlapBug {
+        /// Two members stop for their repairs at the same time.
+        RepairsTogether,
+        /// A member with a hanging disk counts towards the quorum that remains during a repair.
+        HangingMemberCounts,
+        /// The store for a repair lacks writes that wait for the log of its source.
+        HeldWritesMissing,
+        /// The renewal of a lease waits for the state machine.
+        RenewalWaitsForStore,
+    }
+}
 
 pub use caller::Caller;
 pub use clock::{Environment, SystemEnvironment};

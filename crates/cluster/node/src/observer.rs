@@ -100,6 +100,10 @@ impl Observer for RaftObserver {
         }
     }
 
+    fn handed_out(&self, entries: &[wal::Entry]) {
+        self.with(|node| node.revocations.add(entries, node.applied_index.get().0));
+    }
+
     fn reads_confirmed(&self, count: usize, ok: bool) {
         if !ok {
             self.with(|node| node.metrics.reads_failed.inc_by(count as u64));

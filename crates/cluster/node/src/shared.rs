@@ -42,6 +42,7 @@ pub(crate) struct Shared {
     pub leadership: LeadershipState,
     pub metrics: Metrics,
     pub integrity: Integrity,
+    pub revocations: crate::revocations::Revocations,
     pub quota_usage: QuotaUsage,
     pub compactor: Compactor,
     /// Estimated seconds until the store reaches its quota; negative if unknown.
@@ -94,6 +95,7 @@ impl Shared {
             applied_index: AppliedIndexWaiters::default(),
             key_bytes_max: store.backend().key_bytes_max(),
             store,
+            revocations: Default::default(),
             quota_usage: QuotaUsage::default(),
             compactor: Compactor::default(),
             seconds_until_full: AtomicI64::new(-1),

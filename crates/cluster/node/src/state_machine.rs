@@ -100,6 +100,7 @@ impl NodeStateMachine {
                 started,
             });
         }
+        self.node.note_announcement(&command.request);
         let client = match &caller {
             Some(caller) => Client::Waits(caller.memory.as_deref()),
             None => Client::None,
@@ -307,6 +308,11 @@ impl StateMachine for NodeStateMachine {
         failpoint::point!("applyAfterRestore");
         self.node.store.replace(backend, old);
         self.node.store.set_durable(snapshot.index);
+        self.node
+            .integrity
+            .turns
+            .lock()
+            .on_other(None, self.node.clock.now());
         if !SeededBug::WatchNotRestored.is_on() {
             self.node.hub.on_snapshot_installed();
         }

@@ -86,7 +86,7 @@ pub(crate) fn assemble(start: EngineParts) -> Result<Parts, Error> {
     } = start;
     check(&options)?;
     let recovered = recovered.filter(|recovered| !is_uninitialized(recovered));
-    let recovered_state = match (bootstrap, recovered) {
+    let mut recovered_state = match (bootstrap, recovered) {
         (Bootstrap::Restart, Some(recovered)) => recover(&options, recovered, &mut *machine)?,
         (Bootstrap::Restart, None) => {
             return Err(Error::Bootstrap("the log is empty".to_string()));
@@ -94,6 +94,8 @@ pub(crate) fn assemble(start: EngineParts) -> Result<Parts, Error> {
         (_, Some(_)) => return Err(Error::Bootstrap("the log is not empty".to_string())),
         (bootstrap, None) => bootstrap_log(&options, bootstrap, &mut wal, &*machine)?,
     };
+
+    let lost_end = restore_lost_vote(&mut wal, &mut recovered_state)?;
 
     let ticks = |time: std::time::Duration| time.div_duration_f64(options.heartbeat_interval).ceil() as u64;
     let core_options = CoreOptions {
@@ -109,6 +111,9 @@ pub(crate) fn assemble(start: EngineParts) -> Result<Parts, Error> {
     };
     let mut core = RaftCore::new(core_options, recovered_state)
         .map_err(|violation| Error::Contradiction(violation.0))?;
+    if let Some(last) = lost_end {
+        core.set_lost_tail(last);
+    }
     if machine.can_hold_writes() {
         core.allow_applying_ahead();
     }
@@ -121,6 +126,27 @@ pub(crate) fn assemble(start: EngineParts) -> Result<Parts, Error> {
         wal,
         shared,
     })
+}
+
+/// Writes the term and the vote again that the log has lost with its end. Returns the term and index of that end.
+fn restore_lost_vote(wal: &mut Wal, state: &mut RecoveredState) -> Result<Option<(u64, u64)>, Error> {
+    let Some(lost) = wal.lost_tail().cloned() else {
+        return Ok(None);
+    };
+    tracing::error!(
+        last_index = wal.last_index(),
+        synced_index = lost.last.1,
+        "the log has lost records that were synced; check the disk. Other members send them again, if there are any"
+    );
+    let (own, before) = (
+        &mut state.hard_state,
+        HardState::decode(lost.hard_state).unwrap_or_default(),
+    );
+    (own.term, own.vote) = (own.term, own.vote).max((before.term, before.vote));
+    wal.append(&[Record::State(&own.encode())])
+        .and_then(|()| wal.sync())
+        .map_err(|error| Error::Log(error.into()))?;
+    Ok(Some(lost.last))
 }
 
 /// Returns whether the log has never been written to. Its creation was interrupted, so the member must bootstrap as if

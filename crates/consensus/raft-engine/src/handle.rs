@@ -70,6 +70,12 @@ impl Handle {
         self.shared.run_if_idle();
     }
 
+    /// Like [`Handle::read_index`], but does not wait until the index is applied.
+    pub fn confirm_commit_index(&self, callback: ReadCallback) {
+        self.shared.events.read(ReadWaiter::without_state(callback));
+        self.shared.run_if_idle();
+    }
+
     /// Fails the requests that wait for a leader, if there is none or this member [lags](Health::is_lagging): reads with
     /// [`ReadError::NoLeader`], and the proposals that the observer [withdraws](crate::Observer::withdraw).
     pub fn withdraw_waiting(&self) {

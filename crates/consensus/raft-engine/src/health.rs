@@ -19,6 +19,8 @@ pub struct Health {
     pub priority: u16,
     /// The voter to which this leader would hand over. `None` on other members, and if no voter has caught up.
     pub successor: Option<u64>,
+    /// Whether the leader could commit nothing without this member. False under a leader that does not report it.
+    pub is_needed: bool,
 }
 
 /// Reasons why a leader hands over by itself.

@@ -28,6 +28,8 @@ pub trait Observer: Send + Sync + 'static {
     fn proposals_waiting(&self, _count: usize) {}
     /// The commit index increased.
     fn committed(&self, _index: u64) {}
+    /// Entries go to the state machine. Called before any message tells another member that they are committed.
+    fn handed_out(&self, _entries: &[wal::Entry]) {}
     /// A group was applied.
     fn applied(&self, _index: u64, _entries: usize, _took: Duration) {}
     /// A group of log records was written.

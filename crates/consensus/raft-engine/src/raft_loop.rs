@@ -358,6 +358,15 @@ impl RaftLoop {
             self.publish_status();
         }
 
+        // Before the messages: a follower could confirm a revocation while this leader still renews the lease.
+        if !effects.committed.is_empty() {
+            observer.handed_out(&effects.committed);
+        }
+        let committed = self.core.committed();
+        if shared.committed.swap(committed, Ordering::AcqRel) != committed {
+            observer.committed(committed);
+        }
+
         failpoint::point!(if self.core.status().role == crate::Role::Leader => "raftBeforeLeaderSend", "raftBeforeFollowerSend");
         let mut messages_by_peer: BTreeMap<u64, Vec<Bytes>> = BTreeMap::new();
         for message in effects.messages {
@@ -399,10 +408,6 @@ impl RaftLoop {
         if let Some(install) = effects.install {
             shared.apply_jobs.push(applier::Job::Install(install));
         }
-        let committed = self.core.committed();
-        if shared.committed.swap(committed, Ordering::AcqRel) != committed {
-            observer.committed(committed);
-        }
         failpoint::point!("raftBeforeCommitted");
         if let Some(last) = effects.committed.last() {
             self.handed_out = last.index;
@@ -410,16 +415,20 @@ impl RaftLoop {
         }
 
         for (id, outcome) in effects.reads {
-            let waiters = self.read_waiters.remove(&id).unwrap_or_default();
+            let mut waiters = self.read_waiters.remove(&id).unwrap_or_default();
             observer.reads_confirmed(waiters.len(), outcome.is_ok());
-            match outcome {
-                Ok(index) if index > shared.applied.load(Ordering::Acquire) => {
-                    shared.apply_jobs.push(applier::Job::Reads(index, waiters));
+            if let Ok(index) = outcome
+                && index > shared.applied.load(Ordering::Acquire)
+            {
+                let confirmed = waiters.extract_if(.., |waiter| !waiter.needs_state).collect();
+                let waiting = std::mem::replace(&mut waiters, confirmed);
+                if !waiting.is_empty() {
+                    shared.apply_jobs.push(applier::Job::Reads(index, waiting));
                 }
-                outcome => {
-                    shared.events.release_reads(waiters.len());
-                    waiters.into_iter().for_each(|waiter| waiter.complete(outcome));
-                }
+            }
+            if !waiters.is_empty() {
+                shared.events.release_reads(waiters.len());
+                waiters.into_iter().for_each(|waiter| waiter.complete(outcome));
             }
         }
         for (id, outcome) in effects.transfers {

@@ -3,15 +3,29 @@
 use crate::{ReadCallback, ReadError, TransferCallback, TransferError};
 
 /// Callback of a pending read index request.
-pub(crate) struct ReadWaiter(Option<ReadCallback>);
+pub(crate) struct ReadWaiter {
+    callback: Option<ReadCallback>,
+    /// Whether the index must be applied first.
+    pub needs_state: bool,
+}
 
 impl ReadWaiter {
     pub fn new(callback: ReadCallback) -> Self {
-        Self(Some(callback))
+        Self {
+            callback: Some(callback),
+            needs_state: true,
+        }
+    }
+
+    pub fn without_state(callback: ReadCallback) -> Self {
+        Self {
+            callback: Some(callback),
+            needs_state: false,
+        }
     }
 
     pub fn complete(mut self, result: Result<u64, ReadError>) {
-        if let Some(callback) = self.0.take() {
+        if let Some(callback) = self.callback.take() {
             callback(result);
         }
     }
@@ -19,7 +33,7 @@ impl ReadWaiter {
 
 impl Drop for ReadWaiter {
     fn drop(&mut self) {
-        if let Some(callback) = self.0.take() {
+        if let Some(callback) = self.callback.take() {
             callback(Err(ReadError::Stopped));
         }
     }

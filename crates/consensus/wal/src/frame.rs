@@ -46,7 +46,7 @@ impl RecordType {
 /// Seed of the header checksums in a segment, made of its number and the running CRC at its start. It makes frames of
 /// other segments, and old frames in a recycled file, invalid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct ChecksumSeed(u32);
+pub(crate) struct ChecksumSeed(pub(crate) u32);
 
 impl ChecksumSeed {
     pub(crate) fn new(sequence: u64, chain: u32) -> Self {

@@ -3,7 +3,7 @@
 use crate::dir::Dir;
 use crate::recovery::replay;
 use crate::segment_pool::is_spare;
-use crate::{Error, Recovered, Result, Wal, segment};
+use crate::{Error, Recovered, Result, Wal, persist_record, segment};
 
 /// A log, and the files that it consists of.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -13,7 +13,7 @@ pub struct Inspection {
     pub recovered: Recovered,
     /// Whether the last record has etcd's format. Opening a log for writing ends that.
     pub written_last_by_etcd: bool,
-    /// Names of all segments and spare files. Other files in the directory do not belong to the log.
+    /// Names of all segments, spare files and the persist record. Other files in the directory do not belong to the log.
     pub files: Vec<String>,
     /// Name for a segment that replaces the whole log. Its number leaves a gap, and segments before a gap are ignored.
     pub replacement_name: String,
@@ -31,7 +31,9 @@ impl Wal {
         let mut files = dir
             .list()
             .map_err(|source| Error::io("list", dir.path(), source))?;
-        files.retain(|name| segment::parse_name(name).is_some() || is_spare(name));
+        files.retain(|name| {
+            segment::parse_name(name).is_some() || is_spare(name) || name == persist_record::NAME
+        });
         files.sort();
         Ok(Some(Inspection {
             written_last_by_etcd: tail.ends_with_etcd_frame(),

@@ -5,7 +5,7 @@
 //! acknowledged entries. Each frame records how many bytes before it were unsynced when it was written. If a later
 //! frame shows that the bad offset had been synced, the log is corrupt; otherwise the tail is torn.
 //! Assumes that sector writes are atomic: the last durable sector is written again with the first records of the next
-//! group. Corruption of the very last group cannot be detected, because nothing follows it.
+//! group. The loss of the last groups looks like a torn write here; `persist_record` detects it.
 
 use crate::dir::{Dir, File};
 use crate::frame::{ALIGN, ChecksumSeed, Frame, FrameError, RecordType};

@@ -4,6 +4,7 @@ mod invariants;
 
 use crate::dir::{Dir, Disk, NoSync};
 use crate::frame::{ChecksumSeed, Encoder, RecordType};
+use crate::persist_record::{self, End, LostTail, PersistRecord};
 use crate::reader::Reader;
 use crate::record::encode_entry_header;
 use crate::recovery::replay;
@@ -34,6 +35,7 @@ pub struct Wal {
     hard_state: Vec<u8>,
     marker: SnapshotMarker,
     last_index: u64,
+    last_term: u64,
     tail: Arc<Segment>,
     tail_bytes: u64,
     /// Offset of the first record after the header of the tail.
@@ -45,6 +47,9 @@ pub struct Wal {
     entry_offsets: Vec<(u64, u64)>,
     index: Arc<RwLock<Index>>,
     segment_pool: SegmentPool,
+    /// `None` without fsync, and before a new log is opened again.
+    persist_record: Option<PersistRecord>,
+    lost_tail: Option<LostTail>,
     poisoned: bool,
     stats: Stats,
 }
@@ -104,7 +109,12 @@ impl Wal {
         if names.iter().any(|name| segment::parse_name(name).is_some()) {
             return Err(Error::Exists { path: dir.path() });
         }
-        remove(&*dir, names.iter().filter(|name| is_spare(name)))?;
+        remove(
+            &*dir,
+            names
+                .iter()
+                .filter(|name| is_spare(name) || *name == persist_record::NAME),
+        )?;
         let segment_bytes = options.segment_bytes();
         let segment_pool = SegmentPool::start(dir.clone(), segment_bytes, options.background)?;
         let preallocated = segment_pool.take(SHORT_BYTES.min(segment_bytes))?;
@@ -126,6 +136,9 @@ impl Wal {
             hard_state: Vec::new(),
             marker: SnapshotMarker::default(),
             last_index: 0,
+            last_term: 0,
+            persist_record: None,
+            lost_tail: None,
             tail,
             tail_bytes: preallocated.bytes,
             records_start: encoder.start,
@@ -172,6 +185,17 @@ impl Wal {
                 .iter()
                 .chain(names.iter().filter(|name| is_spare(name))),
         )?;
+        let last = recovered.entries.last().map(|entry| (entry.term, entry.index));
+        let end = End {
+            sequence: tail.sequence,
+            seed: tail.seed.unwrap_or(ChecksumSeed::new(0, 0)),
+            offset: replay.end,
+            last: last.unwrap_or((recovered.marker.term, recovered.marker.index)),
+        };
+        let (persist_record, lost_tail) = match options.fsync {
+            true => PersistRecord::open(&*dir, end, replay.running_crc, &recovered.hard_state)?,
+            false => (None, None),
+        };
         sync_dir(&*dir)?;
 
         let segment_bytes = options.segment_bytes();
@@ -182,7 +206,7 @@ impl Wal {
         let encoder = Encoder {
             buf: Vec::new(),
             running_crc: replay.running_crc,
-            seed: tail.seed.unwrap_or(ChecksumSeed::new(0, 0)),
+            seed: end.seed,
             start: replay.end,
             synced: replay.end,
         };
@@ -194,10 +218,10 @@ impl Wal {
             metadata: recovered.metadata.to_vec(),
             hard_state: recovered.hard_state.to_vec(),
             marker: recovered.marker.clone(),
-            last_index: recovered
-                .entries
-                .last()
-                .map_or(recovered.marker.index, |entry| entry.index),
+            last_index: end.last.1,
+            last_term: end.last.0,
+            persist_record,
+            lost_tail,
             tail,
             tail_bytes,
             records_start: 0,
@@ -281,8 +305,9 @@ impl Wal {
         }
         self.fail_stop(|wal| {
             failpoint::point!("walBeforeReset");
+            wal.sync_tail()?;
             wal.hard_state = hard_state.to_vec();
-            wal.last_index = marker.index;
+            (wal.last_term, wal.last_index) = (marker.term, marker.index);
             wal.marker = marker;
             wal.rotate(0)?;
             failpoint::point!("walAfterReset");
@@ -323,6 +348,12 @@ impl Wal {
     /// Returns the index of the newest entry, or of the marker if there is no entry after it.
     pub fn last_index(&self) -> u64 {
         self.last_index
+    }
+
+    /// Returns the end that the log had before, if it was opened without records that had been synced. Later opens
+    /// return it too, until the log has an entry that is as up to date.
+    pub fn lost_tail(&self) -> Option<&LostTail> {
+        self.lost_tail.as_ref()
     }
 
     /// Returns the newest snapshot marker.
@@ -391,6 +422,7 @@ impl Wal {
                     term,
                     data,
                 } => {
+                    self.last_term = term;
                     self.entry_offsets.push((index, self.encoder.offset()));
                     encode_entry_header(&mut self.scratch, kind, index, term, data.len());
                     self.encoder.push(RecordType::Entry, &self.scratch, data);
@@ -460,8 +492,20 @@ impl Wal {
             self.encoder.synced = self.encoder.start;
             self.stats.syncs += 1;
             failpoint::point!("walAfterSync");
+            self.record_sync()?;
         }
         Ok(())
+    }
+
+    fn record_sync(&mut self) -> Result<()> {
+        let end = End {
+            sequence: self.tail.sequence,
+            seed: self.encoder.seed,
+            offset: self.encoder.synced,
+            last: (self.last_term, self.last_index),
+        };
+        let record = self.persist_record.as_mut();
+        record.map_or(Ok(()), |record| record.write(end, &self.hard_state))
     }
 
     fn next_bytes(&self) -> u64 {
@@ -498,7 +542,7 @@ impl Wal {
         self.stats.rotations += 1;
         self.stats.recycled += u64::from(preallocated.recycled);
         failpoint::point!("walAfterRotate");
-        Ok(())
+        self.record_sync()
     }
 }
 

@@ -123,6 +123,7 @@ impl Disk {
     /// Flips one durable bit in a random file. Returns its position.
     pub fn flip_bit(&self, rng: &mut Rng) -> Option<String> {
         let mut files = self.files.list().ok()?;
+        files.retain(|name| name != "synced.tmp");
         if files.is_empty() {
             return None;
         }

@@ -3,6 +3,8 @@
 //! A scenario replaces the random faults of a run. Clients and all other checks stay, and no request may fail at a member
 //! whose disks have not stalled.
 
+mod requests;
+
 use crate::config::{FaultKinds, SimConfig};
 use crate::machine::Machine;
 use crate::oracle::Violation;
@@ -49,6 +51,12 @@ pub enum Scenario {
     ChangeLostWithLeader,
     /// The first leader is cut off until the others have gone on without it.
     IsolatedLeader,
+    /// Reads at a follower continue as soon as the next leader has committed an entry.
+    ReadsAfterTransfer,
+    /// All stores stall for longer than the TTL of a lease, whose renewals succeed meanwhile.
+    RenewalsBesideStalledStores,
+    /// A follower removes the leader, with the shortest election timeout.
+    LeaderRemovedByFollower,
 }
 
 impl Scenario {
@@ -60,7 +68,11 @@ impl Scenario {
             // No request may fail until the scenario names a member.
             faulty_member: Some(0),
             heartbeat: 100 * MILLI,
-            election: SECOND,
+            election: if self == Scenario::LeaderRemovedByFollower {
+                SECOND / 2
+            } else {
+                SECOND
+            },
             faults: FaultKinds::default(),
             clients: 4,
             think_time: 100 * MILLI,
@@ -135,6 +147,9 @@ impl Simulation {
                 self.expect_handover(|next| next % 2 == 0)
             }
             Scenario::ChangeLostWithLeader => self.play_lost_change(leader, follower),
+            Scenario::ReadsAfterTransfer => self.play_reads_after_transfer(leader, follower),
+            Scenario::RenewalsBesideStalledStores => self.play_renewals(leader, follower),
+            Scenario::LeaderRemovedByFollower => self.play_leader_removal(leader, follower),
             Scenario::IsolatedLeader => {
                 for other in (1..=self.config.members).filter(|other| *other != leader) {
                     self.net.cut(leader, other);

@@ -3,7 +3,7 @@
 
 use super::Handle;
 use super::keys::unexpected;
-use crate::{BoxFuture, Caller, Result};
+use crate::{BoxFuture, Caller, OverlapBug, Result};
 use apply::LeaseKeys;
 use lease::{Renewal, raise_ttl, ttl_min};
 use model::pb::etcdserverpb as pb;
@@ -129,7 +129,7 @@ impl Handle {
     /// Renews leases as leader, also for a forwarded [`Handle::keep_alives`]. Stops before one that must wait, unless it
     /// is the first. Fails with `not a primary lessor` on other members.
     pub async fn keep_alives_as_leader(&self, ids: &[LeaseId]) -> Result<Vec<i64>> {
-        self.confirm_leadership().await?;
+        self.confirm_leadership(ids).await?;
         failpoint::point_async!("beforeCheckpointInLeaseRenew");
         let committed = self.node.engine.committed();
         let is_behind = self.node.applied_index.get().0 < committed;
@@ -164,8 +164,7 @@ impl Handle {
             }
         }
         if is_behind {
-            // A faster member may have confirmed a revocation already. Only the response waits, so no lease ends meanwhile.
-            self.node.wait_applied(committed).await?;
+            self.wait_for_revocations(ids, committed).await?;
             let lessor = &self.node.state.lessor;
             let mut has_ended = false;
             for (id, ttl) in ids.iter().zip(&mut ttls) {
@@ -235,14 +234,48 @@ impl Handle {
     }
 
     /// Confirms that a quorum follows this member, because only the deadlines of the current leader are valid. Cheap
-    /// while the leader lease lasts.
-    async fn confirm_leadership(&self) -> Result<()> {
+    /// while the leader lease lasts. Otherwise extends `leases` first, so that they do not end during the wait.
+    async fn confirm_leadership(&self, leases: &[LeaseId]) -> Result<()> {
         if SeededBug::RenewedWithoutLeadership.is_on() {
             return Ok(());
         }
-        match self.node.leads() && self.node.has_leader_lease() {
-            true => Ok(()),
-            false => self.confirm_leader_and_applied().await,
+        let node = &self.node;
+        if !node.leads() {
+            return Err(Rejection::NotPrimaryLessor.into());
+        }
+        if node.has_leader_lease() {
+            return Ok(());
+        }
+        let started = node.clock.now();
+        for lease in leases {
+            node.state.lessor.lock().renew(*lease, started);
+        }
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        node.engine.confirm_commit_index(Box::new(move |result| {
+            let _ = sender.send(result);
+        }));
+        let result = tokio::time::timeout(node.request_timeout(), receiver).await.ok();
+        node.end_read_barrier(
+            started,
+            result.map(|it| it.unwrap_or(Err(raft_engine::ReadError::Stopped))),
+        )?;
+        node.leads()
+            .then_some(())
+            .ok_or(Rejection::NotPrimaryLessor.into())
+    }
+
+    /// Waits until the revocations of `leases` up to the index `committed` are applied. Only the response of a renewal
+    /// waits, so no lease ends meanwhile.
+    async fn wait_for_revocations(&self, leases: &[LeaseId], committed: u64) -> Result<()> {
+        loop {
+            let index = match OverlapBug::RenewalWaitsForStore.is_on() {
+                true => committed,
+                false => self.node.revocations.index_to_apply(leases, committed),
+            };
+            // The index falls once the engine has handed out all committed entries.
+            if let Ok(applied) = tokio::time::timeout(RETRY, self.node.wait_applied(index)).await {
+                return Ok(applied?);
+            }
         }
     }
 

@@ -1,8 +1,10 @@
 //! Reports damage and the storage engine's trouble, and decides when the member stops for a repair.
 
 use super::IntegrityBug;
+use super::turns::{Turn, announcement};
+use crate::OverlapBug;
+use crate::inner::NodeInner;
 use crate::jobs::Job;
-use crate::shared::Shared;
 use startup::repair::decide::{Reaction, Voters, react};
 use startup::repair::{Damage, Part};
 use std::sync::{Arc, Weak};
@@ -14,16 +16,18 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The state that was reported last.
 pub(crate) struct Monitor {
-    node: Arc<Shared>,
+    node: Arc<NodeInner>,
     reported: Option<(Part, Reaction)>,
     /// Each store counts from zero.
     counted: (Weak<dyn Backend>, Trouble),
+    next_handover: Duration,
 }
 
 impl Monitor {
-    pub fn new(node: Arc<Shared>) -> Monitor {
+    pub fn new(node: Arc<NodeInner>) -> Monitor {
         Monitor {
             reported: None,
+            next_handover: Duration::ZERO,
             counted: (Arc::downgrade(&node.store.backend()), Trouble::default()),
             node,
         }
@@ -59,12 +63,61 @@ impl Monitor {
         };
         let is_up =
             |id| node.options.peers.connected_for(id).is_some() || IntegrityBug::StopsWhileNeeded.is_on();
-        let voters = Voters {
-            all: cluster.voters().count(),
-            others: others().count(),
-            up: others().filter(|voter| is_up(voter.id)).count(),
-        };
-        react(part, voters)
+        let (all, mut up) = (
+            cluster.voters().count(),
+            others().filter(|voter| is_up(voter.id)).count(),
+        );
+        // A connected member may be paused, far behind, or have a hanging disk.
+        let is_checked = !IntegrityBug::StopsWhileNeeded.is_on() && !OverlapBug::HangingMemberCounts.is_on();
+        if node.engine.health().is_needed && is_checked {
+            up = up.min(all / 2);
+        }
+        react(
+            part,
+            Voters {
+                all,
+                others: others().count(),
+                up,
+            },
+        )
+    }
+
+    /// Returns whether this member may stop now. Announces that it wants to, if no other member has.
+    fn has_turn(&self, now: Duration) -> bool {
+        let node = &self.node;
+        let is_voter = node.state.cluster().voters().any(|voter| voter.id == node.member);
+        if !is_voter || OverlapBug::RepairsTogether.is_on() {
+            return true;
+        }
+        // Before that, the log may still replay an announcement of an earlier process.
+        if !*node.notifiers.ready.borrow() {
+            return false;
+        }
+        let turn = node
+            .integrity
+            .turns
+            .lock()
+            .next(now, node.options.election_timeout);
+        if turn == Turn::Announce {
+            // A lost announcement is repeated.
+            let _ = node.propose_and_forget([node.internal_command(announcement(node.member))]);
+        }
+        turn == Turn::Stop
+    }
+
+    /// Hands leadership over if enough members are connected. A damaged store yields no snapshot, so a member that needs
+    /// one would never catch up.
+    fn hand_over(&mut self, now: Duration) {
+        let (node, cluster) = (&self.node, self.node.state.cluster());
+        let is_up = |id| id == node.member || node.options.peers.connected_for(id).is_some();
+        let up = cluster.voters().filter(|voter| is_up(voter.id)).count();
+        if let Some(successor) = node.engine.health().successor
+            && up > cluster.voters().count() / 2 + 1
+            && now >= self.next_handover
+        {
+            self.next_handover = now + 10 * node.options.election_timeout;
+            node.engine.transfer_leader(successor, Box::new(drop));
+        }
     }
 
     fn report(&mut self, damage: &Damage, reaction: Reaction) {
@@ -96,14 +149,23 @@ impl Job for Monitor {
         let corrupt = |part: Part| node.integrity.metrics.corrupt.with_label_values(&[part.name()]);
         corrupt(Part::Store).set(i64::from(node.store_damage().is_some()));
         corrupt(Part::Log).set(i64::from(node.integrity.log.lock().is_some()));
+        let connected_for = |member| node.options.peers.connected_for(member);
+        node.integrity
+            .turns
+            .lock()
+            .expire(now, node.options.election_timeout, connected_for);
         let Some(damage) = node.damage() else {
             self.reported = None;
             return now + INTERVAL;
         };
         let reaction = self.reaction(damage.part);
         self.report(&damage, reaction);
-        if reaction == Reaction::Repair {
-            node.integrity.needs_repair.send_replace(Some(damage));
+        match reaction {
+            Reaction::Repair if self.has_turn(now) => {
+                drop(node.integrity.needs_repair.send_replace(Some(damage)))
+            }
+            Reaction::Needed if damage.part == Part::Store => self.hand_over(now),
+            _ => {}
         }
         now + INTERVAL
     }

@@ -5,7 +5,7 @@ use super::IntegrityBug;
 use crate::data_dir::link_tree;
 use crate::jobs::{Job, NEVER};
 use crate::shared::Shared;
-use crate::{Error, Handle, Result};
+use crate::{Error, Handle, OverlapBug, Result};
 use bytes::Bytes;
 use model::pb::etcdserverpb::AlarmRequest;
 use model::{MemberId, Request};
@@ -249,6 +249,14 @@ impl Handle {
             return refuse(format!(
                 "its store is at index {applied}, but {index_min} is needed"
             ));
+        }
+        // A copy lacks the writes that wait for this member's log. Another member may have a faster disk.
+        let deadline = self.node.clock.now() + self.election_timeout();
+        while self.node.store.held.written(applied) < applied && !OverlapBug::HeldWritesMissing.is_on() {
+            if self.node.clock.now() >= deadline {
+                return refuse("the disk of its log is slow".to_owned());
+            }
+            tokio::time::sleep(self.node.options.heartbeat / 10).await;
         }
         let node = self.node.shared.clone();
         let copy = self.node.blocking(move || {

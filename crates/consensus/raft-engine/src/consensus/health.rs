@@ -45,6 +45,8 @@ pub(super) struct HealthState {
     /// The leader that has asked this member to take over, and the term that followed.
     predecessor: Option<(u64, u64)>,
     successor: Option<u64>,
+    /// The members without which the leader could commit nothing. A follower knows that only of itself.
+    needed: Vec<u64>,
 }
 
 impl Default for HealthState {
@@ -68,6 +70,7 @@ impl Default for HealthState {
             leaves_stalled: false,
             predecessor: None,
             successor: None,
+            needed: Vec::new(),
         }
     }
 }
@@ -133,6 +136,7 @@ impl RaftCore {
             is_lagging: health.is_lagging(),
             priority: health.priority,
             successor: health.successor,
+            is_needed: health.needed.contains(&self.id),
         }
     }
 
@@ -171,7 +175,10 @@ impl RaftCore {
     /// Adds this member's report to a heartbeat or its response.
     pub(super) fn add_report(&self, message: &mut Message) {
         match message.get_msg_type() {
-            MessageType::MsgHeartbeat => message.reject_hint |= reports::encode_leader(self.health.serves),
+            MessageType::MsgHeartbeat => {
+                let needs = u64::from(self.health.needed.contains(&message.to)) * reports::NEEDS_RECEIVER;
+                message.reject_hint |= reports::encode_leader(self.health.serves) | needs;
+            }
             MessageType::MsgHeartbeatResponse => {
                 let cannot_install = self.is_installing() && self.is_store_stalled();
                 let is_blocked = self.is_full() || self.disk_stalled || cannot_install;
@@ -188,6 +195,10 @@ impl RaftCore {
     pub(super) fn read_leader_report(&mut self, heartbeat: &Message) {
         if heartbeat.term >= self.raw.raft.term {
             self.health.others = (reports::decode_leader(heartbeat.reject_hint), self.now);
+            self.health.needed.clear();
+            self.health
+                .needed
+                .extend((heartbeat.reject_hint & reports::NEEDS_RECEIVER != 0).then_some(self.id));
         }
     }
 
@@ -265,6 +276,11 @@ impl RaftCore {
         let commit_ms = health.observations.age_after(raft.raft_log.committed, self.now) * time.tick_ms;
         health.serves = apply_ms.max(commit_ms) < time.election_ms / 2 && !self.disk_stalled;
         health.detector.leads();
+        let own = (!self.disk_stalled).then_some(self.id);
+        let working: Vec<u64> = candidates.iter().map(|it| it.id).chain(own).collect();
+        let voters = raft.prs().conf().voters().ids();
+        let is_needed = |id: &u64| working.iter().filter(|other| *other != id).count() <= voters.len() / 2;
+        health.needed = voters.iter().filter(is_needed).collect();
         health.successor = health.policy.best(candidates.iter()).map(|best| best.id);
         if raft.lead_transferee.is_some() || health.is_draining() {
             return;

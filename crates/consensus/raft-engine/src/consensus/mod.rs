@@ -13,6 +13,7 @@
 //! - Committed entries wait for the own disk, so they are handed out here (`ahead`).
 //! - A late rejection sets a follower back, so it is ignored (`rejections`).
 //! - Some messages would make raft panic, so they are dropped (`validate`).
+//! - A log that has lost its end would vote for candidates without committed entries, so it does not (`lost_tail`).
 //! - Several writes are in flight at once. Messages that do not depend on them are sent early (`ready`).
 //! - The log is kept as long as followers need it, and no longer (`retention`, `catch_up`).
 //! - A leader that removes itself transfers leadership (`leadership`), and so does a slow one (`health`).
@@ -31,6 +32,7 @@ mod invariants;
 mod lagging;
 mod leadership;
 mod log;
+mod lost_tail;
 mod proposals;
 mod reads;
 mod ready;
@@ -44,7 +46,6 @@ mod start;
 mod suspicion;
 mod validate;
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
@@ -57,7 +58,8 @@ pub(crate) use speed::Activity;
 pub use start::{CoreOptions, RecoveredState, bootstrap_entries};
 
 use crate::{
-    ConfChangeResult, LeaderChange, PeerMessage, Replication, Role, Status, UnknownOutcome, configuration,
+    ConfChangeResult, EngineBug, LeaderChange, PeerMessage, Replication, Role, Status, UnknownOutcome,
+    configuration,
 };
 use conf_history::TermAndConfHistory;
 use log::InMemoryLog;
@@ -135,8 +137,7 @@ pub struct RaftCore {
     catch_up: catch_up::CatchUp,
     /// Tick before which no checkpoint is requested, because the last attempt failed.
     snapshot_retry_tick: u64,
-    /// Tick of the last warning about a commit index beyond the log.
-    last_warning_tick: Cell<Option<u64>>,
+    lost_tail: lost_tail::LostTail,
     last_acknowledgement: Option<acknowledgements::Acknowledgement>,
     effects: Effects,
 }
@@ -224,6 +225,7 @@ impl RaftCore {
         self.flush_proposals(is_abandoned);
         self.flush_reads();
         self.update_role();
+        self.bypass_ready();
         let has_ready = self.raw.has_ready();
         if has_ready {
             self.take_ready();
@@ -259,6 +261,7 @@ impl RaftCore {
     fn tick(&mut self) {
         self.now += 1;
         self.tick_suspicion();
+        self.tick_lost_tail();
         let raft = &self.raw.raft;
         let due = !self.is_leader() && raft.election_elapsed + 1 >= raft.randomized_election_timeout();
         // An election during a write or a snapshot installation would violate assertions in raft, so it is delayed. For
@@ -287,12 +290,14 @@ impl RaftCore {
         if let Some(term) = self.log().term_of(self.raw.raft.raft_log.applied) {
             let grace = self.options.election_ticks as u64 / 2;
             self.sent.give_up_unbound(term, self.now, grace);
+            // A leader that hands over before its removal passes the change on only after a pause.
+            let pause = (proposals::NEW_LEADER_TICKS + 1) * u64::from(!EngineBug::ChangeGivenUpEarly.is_on());
             self.sent_changes
-                .tick(term, self.now, grace, self.options.request_ticks);
+                .tick(term, self.now, grace + pause, self.options.request_ticks);
         }
     }
 
-    fn message(&mut self, message: Message, files: Option<u64>) {
+    fn message(&mut self, mut message: Message, files: Option<u64>) {
         let rejected = self.validate_message(&message).err();
         if let Some(reason) = rejected {
             tracing::debug!(from = message.from, kind = ?message.get_msg_type(), reason, "dropping raft message");
@@ -300,6 +305,9 @@ impl RaftCore {
             return;
         }
         self.catch_up.heard_from(message.from, self.now);
+        if message.get_msg_type() == MessageType::MsgHeartbeat {
+            self.check_heartbeat_commit(&mut message);
+        }
         match (message.get_msg_type(), files) {
             (MessageType::MsgSnapshot, Some(files)) => {
                 let metadata = message.get_snapshot().get_metadata();
@@ -372,13 +380,10 @@ impl RaftCore {
     }
 
     fn flush_reads(&mut self) {
-        // Before its first commit, a leader silently drops reads.
+        // Before its first commit, a leader silently drops reads, also those of followers.
         let raft = &self.raw.raft;
-        let can_read = if self.is_leader() {
-            raft.commit_to_current_term()
-        } else {
-            raft.leader_id != 0
-        };
+        let asks_early = !self.is_leader() && EngineBug::ReadBeforeFirstCommit.is_on();
+        let can_read = raft.leader_id != 0 && (raft.commit_to_current_term() || asks_early);
         if can_read && let Some(context) = self.reads.next_round(self.now) {
             self.raw.read_index(context);
         }

@@ -34,7 +34,7 @@ const FORWARDED_BYTES_MAX: usize = 64 << 20;
 const SLOW_WRITE_TICKS: u64 = 2;
 
 /// Ticks that a new leader gets for applying the entries of earlier terms; the first may be a fraction of an interval.
-const NEW_LEADER_TICKS: u64 = 3;
+pub(super) const NEW_LEADER_TICKS: u64 = 3;
 
 /// Returns whether the caller of a proposal has given up.
 pub(super) type IsAbandoned<'a> = &'a dyn Fn(&Bytes) -> bool;

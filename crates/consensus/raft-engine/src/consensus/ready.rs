@@ -17,6 +17,12 @@ use super::event::{HardState, SnapshotInstall, Write};
 use super::log::from_raft;
 use crate::{AppliedPosition, MessageKind, PeerMessage, configuration};
 
+/// Number of Readies in flight from which the disk counts as hanging, and messages get no Ready of their own.
+const BYPASS_FROM: usize = 64;
+
+/// Maximum number of groups of messages that wait for the disk. Raft tolerates the loss of further ones.
+const DEFERRED_MAX: usize = 4096;
+
 /// A Ready that has not been reported to raft as durable.
 pub(super) struct InFlightReady {
     pub number: u64,
@@ -35,6 +41,26 @@ pub(super) struct InFlightReady {
 }
 
 impl RaftCore {
+    /// Takes messages and read states from raft if it has nothing else, while the disk hangs. Raft and this core remember
+    /// each Ready until the disk responds, and every read in the cluster would cause one.
+    pub(super) fn bypass_ready(&mut self) {
+        let last = self
+            .in_flight
+            .back()
+            .filter(|_| self.in_flight.len() >= BYPASS_FROM);
+        let Some(number) = last.map(|last| last.number) else {
+            return;
+        };
+        for state in std::mem::take(&mut self.raw.raft.read_states) {
+            self.reads.confirmed(&state.request_ctx, state.index);
+        }
+        let messages = std::mem::take(&mut self.raw.raft.msgs);
+        match self.raw.has_ready() {
+            true => self.raw.raft.msgs = messages,
+            false => self.dispatch_messages(number, messages),
+        }
+    }
+
     pub(super) fn take_ready(&mut self) {
         let mut ready = self.raw.ready();
         let number = ready.number();
@@ -146,8 +172,16 @@ impl RaftCore {
                 self.send(message);
             }
         }
-        if !deferred.is_empty() {
-            self.messages_awaiting_persist.push_back((number, deferred));
+        let waiting = &mut self.messages_awaiting_persist;
+        let is_repeated = waiting.back().is_some_and(|(before, messages)| {
+            *before == number
+                && messages
+                    .iter()
+                    .map(|it| &it.0)
+                    .eq(deferred.iter().map(|it| &it.0))
+        });
+        if !deferred.is_empty() && !is_repeated && waiting.len() < DEFERRED_MAX {
+            waiting.push_back((number, deferred));
         }
     }
 

@@ -9,8 +9,9 @@ use super::lagging::Others;
 
 /// Flag in both directions: the other bits are a report.
 const REPORTS: u64 = 1 << 1;
-/// Flag of a leader.
+/// Flags of a leader.
 const SERVES: u64 = 1 << 2;
+pub(super) const NEEDS_RECEIVER: u64 = 1 << 3;
 /// Flags and positions of the fields of a [`Report`].
 const RESTS: u64 = 1 << 2;
 const GAVE_WAY: u64 = 1 << 3;

@@ -1,6 +1,5 @@
 //! Initial state of the consensus core.
 
-use std::cell::Cell;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
@@ -163,7 +162,7 @@ impl RaftCore {
             catch_up: Default::default(),
             snapshot_retry_tick: 0,
             last_acknowledgement: None,
-            last_warning_tick: Cell::new(None),
+            lost_tail: Default::default(),
             effects: Effects::default(),
             options,
         };

@@ -14,8 +14,8 @@ const FORWARDED_READS_MAX: usize = 4096;
 /// Maximum number of elections that a member can have missed: at a thousand per second it would take seven weeks.
 const TERM_JUMP_MAX: u64 = 1 << 32;
 
-/// Ticks between two warnings about a commit index beyond the log.
-const WARNING_INTERVAL_TICKS: u64 = 100;
+/// Limit for Readies that wait for the disk. With small entries, they take more memory than the entries.
+const IN_FLIGHT_MAX: usize = 16_384;
 
 impl RaftCore {
     /// Checks whether raft may process `m`; otherwise returns the reason.
@@ -38,25 +38,7 @@ impl RaftCore {
                 }
                 Ok(())
             }
-            // A leader sends min(matched, committed). If this exceeds the local log, the log has lost acknowledged
-            // entries, or the sender is faulty. Raft would panic.
-            MsgHeartbeat if m.commit > last => {
-                // Log only one in a while, because heartbeats keep coming.
-                if self
-                    .last_warning_tick
-                    .get()
-                    .is_none_or(|tick| self.now - tick >= WARNING_INTERVAL_TICKS)
-                {
-                    self.last_warning_tick.set(Some(self.now));
-                    tracing::error!(
-                        from = m.from,
-                        commit = m.commit,
-                        last_index = last,
-                        "leader's commit index is beyond the end of the local log; was the log truncated or replaced?"
-                    );
-                }
-                Err("commit index beyond the log")
-            }
+            _ if self.lacks_lost_tail(m) => Err("candidate lacks entries that this member has lost"),
             MsgAppendResponse if raft.state == StateRole::Leader && m.term == raft.term && m.index > last => {
                 Err("acknowledges entries that do not exist")
             }
@@ -103,14 +85,16 @@ impl RaftCore {
     pub(super) fn is_full(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         let unapplied = self.log().bytes(log.applied, log.committed.min(log.last_index()));
-        unapplied > UNAPPLIED_BYTES_MAX || self.unpersisted_bytes > UNAPPLIED_BYTES_MAX
+        unapplied > UNAPPLIED_BYTES_MAX
+            || self.unpersisted_bytes > UNAPPLIED_BYTES_MAX
+            || self.in_flight.len() > IN_FLIGHT_MAX
     }
 
     /// Returns whether, after winning an election now, the log would be durable and everything committed readable.
     pub(super) fn may_campaign(&self) -> bool {
         let log = &self.raw.raft.raft_log;
         let written = self.in_flight.iter().all(|write| !write.must_persist);
-        written && log.persisted == log.last_index() && !self.is_installing()
+        written && log.persisted == log.last_index() && !self.is_installing() && self.lost_end().is_none()
     }
 
     /// Returns whether raft has accepted a snapshot that the state machine has not installed yet.

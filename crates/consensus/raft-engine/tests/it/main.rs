@@ -1,6 +1,7 @@
 //! Tests of raft-engine's public interface: scripts for the core, a simulated cluster, and whole engines with threads.
 
 mod abandoned;
+mod bad_disks;
 mod changes;
 mod cluster;
 mod elections;

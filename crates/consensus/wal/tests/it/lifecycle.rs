@@ -351,5 +351,8 @@ fn leftover_files_are_removed() {
     assert_eq!(recover(&dir).entries.len(), 3);
     let mut names = wal::Dir::list(&dir).expect("list");
     names.sort();
-    assert_eq!(names, ["0000000000000000-0000000000000000.wal", "notes.txt"]);
+    assert_eq!(
+        names,
+        ["0000000000000000-0000000000000000.wal", "notes.txt", "synced.tmp"]
+    );
 }

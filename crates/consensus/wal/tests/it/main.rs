@@ -8,6 +8,7 @@ mod etcd;
 mod faults;
 mod last64k;
 mod lifecycle;
+mod lost_tail;
 mod reader;
 mod tail;
 mod trace;

@@ -3,6 +3,7 @@
 use crate::repair::error::At;
 use crate::repair::{Damage, Error, Part, Result, Site};
 use apply::ConsistentIndex;
+use raft_engine::consensus::HardState;
 use std::path::Path;
 use storage::{Pace, Verified};
 use wal::{Recovered, Wal};
@@ -17,11 +18,20 @@ pub fn diagnose(site: &Site, store: &Path) -> Result<Option<Damage>> {
     if !store.is_dir() || !Wal::exists_in(&*site.log).at(site.log.path())? {
         return Ok(None);
     }
-    let first = match read_log(site)? {
-        Ok(log) => log.marker.index,
+    let log = match read_log(site)? {
+        Ok(log) => log,
         Err(reason) => return damage(Part::Log, reason),
     };
+    let (first, last) = (log.marker.index, log.marker.index + log.entries.len() as u64);
+    let commit = HardState::decode(log.hard_state).map_or(0, |state| state.commit);
     match read_store(site, store, true) {
+        Ok(applied) if applied.index.0.max(commit) > last => damage(
+            Part::Log,
+            format!(
+                "the log ends at index {last}, but {} was committed",
+                applied.index.0.max(commit)
+            ),
+        ),
         Ok(applied) if applied.index.0 < first => damage(
             Part::Store,
             format!(

@@ -15,6 +15,7 @@ mod site;
 mod volume;
 
 use crate::run::{Failure, TRACE_LINES, panic_text};
+pub(crate) use host::ready;
 use site::Site;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

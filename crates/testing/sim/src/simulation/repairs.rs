@@ -3,21 +3,24 @@
 //! Beside the checks of every run: no member gets the damage of another, all damage is repaired, a member that the
 //! cluster needs keeps running, and a new log begins after everything that the corrupt one had.
 
+mod overlaps;
+
 use super::{Event, Simulation};
 use crate::bit_rot::{self, ARRIVED, ENABLED, IN_TRANSIT, MET, ROTTEN};
 use crate::config::{CLUSTER, FaultKinds, SimConfig};
+use crate::operator::ready;
 use crate::oracle::{DurabilityChecker, Violation};
 use crate::rng::Rng;
 use crate::time::{MILLI, Nanos, SECOND};
 use model::MemberId;
+pub use overlaps::{Overlap, run_with_overlap};
 use raft_engine::Checkpoint;
-use startup::repair::{self, Damage, Part, Repair, Site};
+use startup::repair::{self, Part, Repair, Site};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use wal::{Dir, Wal};
@@ -77,6 +80,15 @@ pub fn run_with_damage(seed: u64) -> Result<RepairReport, Violation> {
     } else {
         config
     };
+    run(seed, config, Run::inject_at_random)
+}
+
+/// Runs a seed in which `inject` causes damage, until all of it is repaired.
+fn run(
+    seed: u64,
+    config: SimConfig,
+    inject: impl FnOnce(&mut Run) -> Result<(), Violation>,
+) -> Result<RepairReport, Violation> {
     let simulation = Simulation::new(seed, Some(config)).map_err(|error| error.to_string())?;
     let mut run = Run {
         simulation,
@@ -85,7 +97,7 @@ pub fn run_with_damage(seed: u64) -> Result<RepairReport, Violation> {
         held: None,
         report: RepairReport::default(),
     };
-    run.run()
+    run.run(inject)
         .map_err(|violation| format!("seed {seed}: {violation}\n{}", run.simulation.states()))?;
     Ok(run.report)
 }
@@ -106,6 +118,10 @@ struct DamagedMember {
     flipped: Option<(String, usize)>,
     /// Term and index of the last entry of the damaged log.
     log_end: Option<(u64, u64)>,
+    /// Whether the log has lost its end. That needs a repair only if the store is ahead of it.
+    is_cut: bool,
+    /// Highest commit index when the repair began.
+    committed: u64,
     repair: Option<Repair>,
     transfer: Option<(PathBuf, oneshot::Receiver<node::Result<Checkpoint>>)>,
     /// Operations of the repair until the machine crashes.
@@ -117,17 +133,22 @@ fn text(error: impl ToString) -> Violation {
 }
 
 impl Run {
-    fn run(&mut self) -> Result<(), Violation> {
-        for machine in self.simulation.machines.values_mut() {
-            fs::write(machine.dir.join(ENABLED), "").map_err(text)?;
-        }
-        self.simulation.run_until(2 * SECOND)?;
+    fn inject_at_random(&mut self) -> Result<(), Violation> {
         while self.simulation.now < self.simulation.config.faults_for {
             if self.rng.percent(3) {
                 self.inject()?;
             }
             self.step()?;
         }
+        Ok(())
+    }
+
+    fn run(&mut self, inject: impl FnOnce(&mut Run) -> Result<(), Violation>) -> Result<(), Violation> {
+        for machine in self.simulation.machines.values_mut() {
+            fs::write(machine.dir.join(ENABLED), "").map_err(text)?;
+        }
+        self.simulation.run_until(2 * SECOND)?;
+        inject(self)?;
         self.simulation.heal();
         for machine in self.simulation.machines.values() {
             let _ = fs::remove_file(machine.dir.join(IN_TRANSIT));
@@ -163,9 +184,8 @@ impl Run {
         let other = 1 + (id + self.rng.below(members - 1)) % members;
         if faulty.is_none() && !self.damaged.contains_key(&other) && self.rng.percent(50) {
             // It needs a snapshot afterwards.
-            self.simulation.crash(other, false);
-            self.held = Some((other, self.simulation.now + self.rng.within(SECOND, 3 * SECOND)));
-            self.allow_start(other, false);
+            let time = self.rng.within(SECOND, 3 * SECOND);
+            self.hold(other, time);
             if self.rng.percent(50) {
                 fs::write(self.simulation.machines[&other].dir.join(IN_TRANSIT), "0").map_err(text)?;
             }
@@ -173,8 +193,10 @@ impl Run {
                 return Ok(());
             }
         }
-        let kind = self.rng.below(3);
-        self.damage(id, kind)
+        match self.rng.below(4) {
+            3 => self.cut_log(id),
+            kind => self.damage(id, kind),
+        }
     }
 
     /// Returns whether a member runs, and a majority would stay intact.
@@ -193,7 +215,7 @@ impl Run {
                 .map_err(text)?
                 .into_iter()
                 .filter(|name| name.ends_with(".wal"));
-            // In a header. Damage of the last records looks like a torn write.
+            // In a header. `cut_log` damages the last records.
             let flipped = (segments.max().ok_or("no log")?, self.rng.below(40) as usize);
             flip(&files, &flipped);
             member.flipped = Some(flipped);
@@ -256,8 +278,9 @@ impl Run {
             let leader = processes
                 .find(|process| process.node.is_leader())
                 .map(|process| process.node.member_id().0);
-            if let Some(leader) = leader.filter(|leader| self.may_damage(*leader) && !self.simulation.healed)
-            {
+            let is_random =
+                self.simulation.now < self.simulation.config.faults_for && !self.simulation.healed;
+            if let Some(leader) = leader.filter(|leader| self.may_damage(*leader) && is_random) {
                 self.damage(leader, 2)?;
             }
         }
@@ -296,16 +319,18 @@ impl Run {
             .flipped
             .as_ref()
             .is_some_and(|(name, _)| files.read(name).is_some());
-        if !is_log_damaged && !self.store(id).join(ROTTEN).exists() {
+        let has_caught_up = |process: &crate::machine::Process| ready(process.node.ready()).is_some();
+        let is_cut = member.is_cut && !machine.process.as_ref().is_some_and(has_caught_up);
+        if !is_log_damaged && !is_cut && !self.store(id).join(ROTTEN).exists() {
             return Ok(true);
         }
         let damage = match &machine.process {
             None => repair::diagnose(&self.site(id, member), &self.store(id)).map_err(text)?,
-            Some(process) => needs_repair(&process.node),
+            Some(process) => ready(process.node.needs_repair()),
         };
         let Some(damage) = damage else { return Ok(false) };
         if machine.process.is_some() {
-            if self.held.is_some() && self.simulation.config.members == 3 {
+            if self.is_needed(id) {
                 return Err(format!(
                     "m{id:x} stops for a repair although the cluster needs it"
                 ));
@@ -313,6 +338,12 @@ impl Run {
             self.simulation.crash(id, false);
         }
         self.allow_start(id, false);
+        let running = self
+            .simulation
+            .machines
+            .values()
+            .filter_map(|it| it.process.as_ref());
+        member.committed = running.map(|it| it.node.raft().committed()).max().unwrap_or(0);
         if let Some(flipped) = &member.flipped {
             let intact = self.simulation.machines[&id].disk.files().crash(0);
             flip(&intact, flipped);
@@ -349,10 +380,10 @@ impl Run {
             self.simulation.durability = DurabilityChecker::default();
             let log = Wal::inspect(&self.simulation.machines[&id].disk).map_err(text)?;
             let start = log.map(|log| (log.recovered.marker.term, log.recovered.marker.index));
-            if start <= member.log_end {
+            if start <= member.log_end || start.is_some_and(|(_, index)| index <= member.committed) {
                 return Err(format!(
-                    "the log of m{id:x} ended at {:?}, and begins at {start:?}",
-                    member.log_end
+                    "the log of m{id:x} ended at {:?} with {} committed, and begins at {start:?}",
+                    member.log_end, member.committed
                 ));
             }
         } else if is_complete {
@@ -397,13 +428,6 @@ impl Run {
             member.transfer = Some((request.dir, response));
         }
         Ok(false)
-    }
-}
-
-fn needs_repair(node: &node::Handle) -> Option<Damage> {
-    match std::pin::pin!(node.needs_repair()).poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(damage) => Some(damage),
-        Poll::Pending => None,
     }
 }
 

@@ -56,6 +56,21 @@ fn membership_change_that_is_lost_with_the_leader_fails_before_its_timeout() {
 }
 
 #[test]
+fn reads_renewals_and_removals_wait_for_nothing_unnecessary() {
+    for scenario in [
+        Scenario::ReadsAfterTransfer,
+        Scenario::RenewalsBesideStalledStores,
+        Scenario::LeaderRemovedByFollower,
+    ] {
+        for seed in 0..4 {
+            if let Err(failure) = run_seed(seed, Some(scenario.config(seed)), false) {
+                panic!("{scenario:?}: {failure}");
+            }
+        }
+    }
+}
+
+#[test]
 fn wrong_suspicion_deposes_no_leader() {
     let faults = FaultKinds {
         suspicion: true,

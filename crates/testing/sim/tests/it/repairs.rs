@@ -1,13 +1,15 @@
 //! Stores and logs rot, and the members repair themselves. `REPAIR_SEEDS=N` runs more seeds.
 
-use sim::run_with_damage;
+use sim::{Overlap, run_with_damage, run_with_overlap};
+
+fn seeds() -> u64 {
+    std::env::var("REPAIR_SEEDS").map_or(8, |text| text.parse().expect("REPAIR_SEEDS is a number"))
+}
 
 #[test]
 fn damage_is_repaired_and_does_not_spread() {
-    let seeds =
-        std::env::var("REPAIR_SEEDS").map_or(8, |text| text.parse().expect("REPAIR_SEEDS is a number"));
     let (mut stores, mut logs, mut crashes) = (0, 0, 0);
-    for seed in 0..seeds {
+    for seed in 0..seeds() {
         let report = run_with_damage(seed).unwrap_or_else(|violation| panic!("{violation}"));
         (stores, logs, crashes) = (
             stores + report.stores,
@@ -25,3 +27,64 @@ fn damage_is_repaired_and_does_not_spread() {
         .inspect(|violation| println!("{}", violation.lines().next().unwrap_or_default()))
         .is_some()
 });
+
+const OVERLAPS: [Overlap; 4] = [
+    Overlap::CutLog,
+    Overlap::TwoDamaged,
+    Overlap::HangingDisk,
+    Overlap::SlowSource,
+];
+
+#[test]
+fn a_second_fault_makes_no_repair_harmful() {
+    for overlap in OVERLAPS {
+        for seed in 0..seeds() / 2 {
+            if let Err(violation) = run_with_overlap(seed, overlap) {
+                panic!("{overlap:?}, {violation}");
+            }
+        }
+    }
+}
+
+/// Each bug is sought with the faults that provoke it, and counts only if the same run is correct without it.
+#[cfg(feature = "bugs")]
+#[test]
+fn bugs_of_overlapping_faults_are_found() {
+    use node::OverlapBug;
+    use raft_engine::EngineBug;
+    use sim::Scenario;
+    let overlap = |overlap| -> Box<dyn Fn(u64) -> Option<String>> {
+        Box::new(move |seed| run_with_overlap(seed, overlap).err())
+    };
+    let scenario = |scenario: Scenario| -> Box<dyn Fn(u64) -> Option<String>> {
+        Box::new(move |seed| {
+            sim::run_seed(seed, Some(scenario.config(seed)), false)
+                .err()
+                .map(|it| it.violation)
+        })
+    };
+    let engine = EngineBug::ALL.iter().map(|bug| match bug {
+        EngineBug::VoteWithLostTail => (bug.path(), overlap(Overlap::CutLog)),
+        EngineBug::ReadBeforeFirstCommit => (bug.path(), scenario(Scenario::ReadsAfterTransfer)),
+        EngineBug::ChangeGivenUpEarly => (bug.path(), scenario(Scenario::LeaderRemovedByFollower)),
+    });
+    let node = OverlapBug::ALL.iter().map(|bug| match bug {
+        OverlapBug::RepairsTogether => (bug.path(), overlap(Overlap::TwoDamaged)),
+        OverlapBug::HangingMemberCounts => (bug.path(), overlap(Overlap::HangingDisk)),
+        OverlapBug::HeldWritesMissing => (bug.path(), overlap(Overlap::SlowSource)),
+        OverlapBug::RenewalWaitsForStore => (bug.path(), scenario(Scenario::RenewalsBesideStalledStores)),
+    });
+    let mut missed = Vec::new();
+    for (bug, run) in engine.chain(node) {
+        let mut found = None;
+        missed.extend(::seeded_bugs::local::undetected([bug].into_iter(), || {
+            found = (0..40).find_map(|seed| Some((seed, run(seed)?)));
+            found.is_some()
+        }));
+        if let Some((seed, violation)) = found {
+            println!("{bug}, seed {seed}: {:?}", violation.lines().next());
+            assert_eq!(run(seed), None, "violation without {bug}");
+        }
+    }
+    assert!(missed.is_empty(), "seeded bugs were not detected: {missed:?}");
+}

@@ -1,0 +1,152 @@
+//! The persist record: a second file that says how far the log was synced.
+//!
+//! In a segment, the loss of the last groups looks like a write that never completed. The record tells them apart, as in
+//! "Protocol-Aware Recovery for Consensus-Based Storage". It is written after each sync, but is not synced itself. So it
+//! never promises too much, and after a power failure it is as old as the kernel's last writeback.
+
+use crate::dir::{Dir, File};
+use crate::frame::ChecksumSeed;
+use crate::{Error, Result};
+use bytes::{Buf, BufMut, Bytes};
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+
+/// etcd and its tools silently ignore files with this extension.
+pub(crate) const NAME: &str = "synced.tmp";
+
+/// Size of the file. It is within one sector, so a write is atomic.
+const BYTES: usize = 128;
+const HARD_STATE_BYTES_MAX: usize = BYTES - 4 * 8 - 2 * 4 - 2;
+
+/// The end that a log had before it lost synced records.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct LostTail {
+    /// Term and index of the last entry.
+    pub last: (u64, u64),
+    /// The hard state.
+    pub hard_state: Bytes,
+}
+
+/// A position in the files of a log.
+#[derive(Clone, Copy)]
+pub(crate) struct End {
+    pub sequence: u64,
+    pub seed: ChecksumSeed,
+    pub offset: u64,
+    /// Term and index of the last entry before it.
+    pub last: (u64, u64),
+}
+
+/// The open file.
+pub(crate) struct PersistRecord {
+    file: Arc<dyn File>,
+    /// Term and index of a lost entry, until the log is as up to date again.
+    lost: Option<(u64, u64)>,
+}
+
+impl PersistRecord {
+    /// Opens or creates the file, and compares it with the `end` that was read. Returns no file on a full disk, because a
+    /// member must still start there.
+    pub fn open(
+        dir: &dyn Dir,
+        end: End,
+        running_crc: u32,
+        hard_state: &[u8],
+    ) -> Result<(Option<PersistRecord>, Option<LostTail>)> {
+        let file = match dir.open(NAME) {
+            Err(error) if error.kind() == ErrorKind::NotFound => dir.create(NAME),
+            opened => opened,
+        };
+        let Some(file) = unless_full("open", file)? else {
+            return Ok((None, None));
+        };
+        let mut bytes = [0; BYTES];
+        // The record only adds knowledge, so an unreadable one counts as missing.
+        let stored = file.read_at(&mut bytes, 0).ok().and_then(|_| decode(&bytes));
+        let lost = stored.and_then(|(synced, was_lost, hard_state)| {
+            // Any other segment belongs to an earlier time, or to a log that another program has replaced.
+            let is_cut =
+                (synced.sequence, synced.seed) == (end.sequence, end.seed) && synced.offset > end.offset;
+            let next = end.sequence.wrapping_add(1);
+            let lacks_segment =
+                (synced.sequence, synced.seed) == (next, ChecksumSeed::new(next, running_crc));
+            let last = synced.last;
+            (is_cut || lacks_segment || (was_lost && last > end.last))
+                .then_some(LostTail { last, hard_state })
+        });
+        let mut record = PersistRecord {
+            file,
+            lost: lost.as_ref().map(|lost| lost.last),
+        };
+        match &lost {
+            None => record.write(end, hard_state)?,
+            // The log is about to grow, after which its length no longer shows the loss.
+            Some(lost) => {
+                let beyond = End {
+                    offset: end.offset + 1,
+                    last: lost.last,
+                    ..end
+                };
+                record.write_at(beyond, &lost.hard_state)?;
+                unless_full("sync", record.file.sync())?;
+            }
+        }
+        Ok((Some(record), lost))
+    }
+
+    /// Records that the log is synced up to `end`.
+    pub fn write(&mut self, end: End, hard_state: &[u8]) -> Result<()> {
+        self.lost.take_if(|lost| *lost <= end.last);
+        let last = self.lost.unwrap_or(end.last);
+        self.write_at(End { last, ..end }, hard_state)
+    }
+
+    fn write_at(&self, end: End, hard_state: &[u8]) -> Result<()> {
+        let bytes = encode(end, self.lost.is_some(), hard_state);
+        unless_full("write to", self.file.write_at(&bytes, 0)).map(drop)
+    }
+}
+
+fn unless_full<T>(operation: &'static str, result: io::Result<T>) -> Result<Option<T>> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Ok(None),
+        Err(source) => Err(Error::io(operation, NAME, source)),
+    }
+}
+
+fn encode(end: End, is_lost: bool, hard_state: &[u8]) -> [u8; BYTES] {
+    let hard_state = if hard_state.len() <= HARD_STATE_BYTES_MAX {
+        hard_state
+    } else {
+        &[]
+    };
+    let mut bytes = [0; BYTES];
+    let mut out = &mut bytes[4..];
+    out.put_u32_le(end.seed.0);
+    for number in [end.sequence, end.offset, end.last.0, end.last.1] {
+        out.put_u64_le(number);
+    }
+    out.put_u8(is_lost.into());
+    out.put_u8(hard_state.len() as u8);
+    out.put_slice(hard_state);
+    let crc = crc32c::crc32c(&bytes[4..]);
+    bytes[..4].copy_from_slice(&crc.to_le_bytes());
+    bytes
+}
+
+fn decode(bytes: &[u8; BYTES]) -> Option<(End, bool, Bytes)> {
+    let mut rest = &bytes[..];
+    if rest.get_u32_le() != crc32c::crc32c(rest) {
+        return None;
+    }
+    let end = End {
+        seed: ChecksumSeed(rest.get_u32_le()),
+        sequence: rest.get_u64_le(),
+        offset: rest.get_u64_le(),
+        last: (rest.get_u64_le(), rest.get_u64_le()),
+    };
+    let (is_lost, length) = (rest.get_u8() != 0, rest.get_u8());
+    Some((end, is_lost, Bytes::copy_from_slice(rest.get(..length.into())?)))
+}

@@ -1,0 +1,97 @@
+//! Scenarios in which certain requests must succeed in time.
+
+use super::Part;
+use crate::oracle::Violation;
+use crate::simulation::Simulation;
+use crate::time::{MILLI, Nanos, SECOND};
+use model::pb::etcdserverpb as pb;
+use model::{LeaseId, MemberId};
+use node::Handle;
+use tokio::sync::oneshot::{self, Receiver};
+
+impl Simulation {
+    fn send<T: Send + 'static, F>(
+        &self,
+        id: u64,
+        request: impl FnOnce(Handle) -> F,
+    ) -> Result<Receiver<node::Result<T>>, Violation>
+    where
+        F: Future<Output = node::Result<T>> + Send + 'static,
+    {
+        let (request, (sender, response)) = (request(self.node(id)?), oneshot::channel());
+        let process = self.machines[&id].process.as_ref().ok_or("no process")?;
+        process.run_now(async move { drop(sender.send(request.await)) });
+        Ok(response)
+    }
+
+    fn receive<T>(
+        &mut self,
+        what: &str,
+        mut response: Receiver<node::Result<T>>,
+        limit: Nanos,
+    ) -> Result<T, Violation> {
+        self.run_until(self.now + limit)?;
+        match response.try_recv() {
+            Ok(result) => result.map_err(|error| format!("{what} has failed: {error}")),
+            Err(_) => Err(format!("{what} takes more than {} ms", limit / MILLI)),
+        }
+    }
+
+    /// The first commit of the successor takes long enough for reads to arrive before it.
+    pub(super) fn play_reads_after_transfer(&mut self, leader: u64, successor: u64) -> Result<(), Violation> {
+        for id in 1..=self.config.members {
+            self.change(id, |machine| machine.slow_down(Part::Log, 20 * MILLI));
+        }
+        self.node(leader)?
+            .raft()
+            .transfer_leader(successor, Box::new(drop));
+        let (reader, mut reads) = (successor % self.config.members + 1, Vec::new());
+        for _ in 0..60 {
+            reads.push((
+                self.now,
+                self.send(reader, async |node| node.read_barrier().await)?,
+            ));
+            self.run_until(self.now + 10 * MILLI)?;
+            reads.retain_mut(|(_, read)| !matches!(read.try_recv(), Ok(Ok(()))));
+            if reads.iter().any(|(sent, _)| self.now - sent > 400 * MILLI) {
+                return Err(format!("a read at m{reader:x} waits for its retry"));
+            }
+        }
+        self.expect_leader(successor, self.node(reader)?.term().0, SECOND)
+    }
+
+    pub(super) fn play_renewals(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+        let grant = pb::LeaseGrantRequest { ttl: 2, id: 2 };
+        let granted = self.send(leader, async move |node| {
+            node.lease_grant(grant, &node.root()).await
+        })?;
+        self.receive("the grant", granted, 500 * MILLI)?;
+        self.shared.lock().faulty_member = None;
+        let until = self.now + 4 * SECOND;
+        for id in 1..=self.config.members {
+            self.change(id, |machine| machine.store_stalled_until = until);
+        }
+        for id in [leader, follower].repeat(5) {
+            let renewed = self.send(id, async |node| node.keep_alive(LeaseId(2), &node.root()).await)?;
+            if self.receive("a renewal", renewed, 500 * MILLI)? == 0 {
+                return Err("a lease has ended although it was renewed".to_owned());
+            }
+        }
+        // The oracle does not know these renewals, but the first grant allows the end.
+        let revoked = self.send(leader, async |node| {
+            node.lease_revoke(LeaseId(2), &node.root()).await
+        })?;
+        self.receive("the revocation", revoked, SECOND).map(drop)
+    }
+
+    pub(super) fn play_leader_removal(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+        // A change waits for connections that have lasted five seconds.
+        self.run_until(self.now + 4 * SECOND)?;
+        self.expect_failures_at(leader);
+        let removed = self.send(follower, async move |node| {
+            node.member_remove(MemberId(leader), &node.root()).await
+        })?;
+        self.receive("the removal of the leader", removed, 3 * SECOND)
+            .map(drop)
+    }
+}
