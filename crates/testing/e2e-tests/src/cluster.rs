@@ -133,7 +133,8 @@ impl Cluster {
     /// Makes members that were never started advertise these ports to their peers, one for each. A proxy must listen on
     /// each port and forward to the member.
     pub fn route_peers_through(&mut self, ports: &[u16]) {
-        let urls = ports.iter().map(|port| format!("http://127.0.0.1:{port}"));
+        let routes = self.members.iter().zip(ports);
+        let urls = routes.map(|(member, port)| format!("http://{}:{port}", member.host));
         let urls: Vec<String> = urls.collect();
         let initial: Vec<String> = self
             .members

@@ -1,7 +1,10 @@
-//! Libraries for LD_PRELOAD that make system calls of the server fail, or change its wall clock.
+//! Libraries for LD_PRELOAD that delay system calls of the server, make them fail, or change its wall clock.
 
+use std::fs::{File, Metadata};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// Compiled fault-injection library.
@@ -27,12 +30,11 @@ pub struct Fault {
 fn compile(source: &str) -> Option<(TempDir, PathBuf)> {
     let dir = TempDir::with_prefix("quorate-shim-").expect("a directory for the library");
     let library = dir.path().join("shim.so");
-    let source = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("programs/c")
-        .join(source);
+    let file = dir.path().join("shim.c");
+    std::fs::write(&file, source).expect("a file for the source");
     let compiled = Command::new("cc")
         .args(["-shared", "-fPIC", "-O1", "-w", "-o"])
-        .args([library.as_os_str(), source.as_os_str()])
+        .args([library.as_os_str(), file.as_os_str()])
         .arg("-ldl")
         .output();
     match compiled {
@@ -51,7 +53,7 @@ pub struct Clock {
 impl Clock {
     /// Compiles the library. Returns `None` without a C compiler.
     pub fn build() -> Option<Clock> {
-        let (dir, library) = compile("clock.c")?;
+        let (dir, library) = compile(include_str!("../programs/c/clock.c"))?;
         let clock = Clock { dir, library };
         clock.jump(0);
         Some(clock)
@@ -83,10 +85,54 @@ impl Clock {
     }
 }
 
+/// Faults of the disk of one process, which can change while it runs.
+pub struct DiskFaults {
+    library: PathBuf,
+    dir: TempDir,
+    /// Holds `struct faults` of programs/c/disk.c.
+    file: File,
+}
+
+impl DiskFaults {
+    /// Compiles the library. Returns `None` without a C compiler.
+    pub fn build() -> Option<DiskFaults> {
+        let (dir, library) = compile(include_str!("../programs/c/disk.c"))?;
+        let file = File::create(dir.path().join("faults")).expect("a file for the faults");
+        let disk = DiskFaults { library, dir, file };
+        disk.set(0, &[0; 6]);
+        Some(disk)
+    }
+
+    /// Returns the environment for a server that uses this disk.
+    pub fn env(&self) -> Vec<(String, String)> {
+        let file = self.dir.path().join("faults");
+        vec![
+            ("LD_PRELOAD".to_owned(), self.library.display().to_string()),
+            ("DISK_FILE".to_owned(), file.display().to_string()),
+        ]
+    }
+
+    /// Sets how long a sync of the log takes, and one of another file. Also applies to syncs that have begun.
+    pub fn delay_syncs(&self, [log, other]: [Duration; 2]) {
+        self.set(0, &[log.as_millis() as u64, other.as_millis() as u64]);
+    }
+
+    /// Makes the reads that include one byte of a file fail with an error number. 0 ends the fault.
+    pub fn fail_reads(&self, file: &Metadata, offset: u64, errno: i32) {
+        self.set(2, &[file.dev(), file.ino(), offset, errno as u64]);
+    }
+
+    fn set(&self, first_field: u64, values: &[u64]) {
+        let bytes: Vec<u8> = values.iter().flat_map(|value| value.to_ne_bytes()).collect();
+        let written = self.file.write_all_at(&bytes, 8 * first_field);
+        written.expect("the faults can be set");
+    }
+}
+
 impl LdPreload {
     /// Compiles the library. Returns `None` without a C compiler.
     pub fn build() -> Option<LdPreload> {
-        let (dir, library) = compile("faults.c")?;
+        let (dir, library) = compile(include_str!("../programs/c/faults.c"))?;
         Some(LdPreload { dir, library })
     }
 

@@ -22,7 +22,7 @@ pub use browser::{Browser, Tab};
 pub use cluster::{Cluster, Setup, connect};
 pub use healthy_client::{HealthyClient, Report};
 pub use http::{get, put};
-pub use ld_preload::{Clock, Fault, LdPreload};
+pub use ld_preload::{Clock, DiskFaults, Fault, LdPreload};
 pub use member::{Member, Outcome, binary, etcd_binary, reserve_port, server_binary};
 pub use network::{Network, inside};
 pub use pki::{Authority, Identity};

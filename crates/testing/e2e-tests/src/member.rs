@@ -238,6 +238,11 @@ impl Member {
         matches!(self.process.as_mut().map(Child::try_wait), Some(Ok(None)))
     }
 
+    /// Returns the ID of the process, until its end was noticed.
+    pub fn pid(&self) -> Option<u32> {
+        self.process.as_ref().map(Child::id)
+    }
+
     /// Sends SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {

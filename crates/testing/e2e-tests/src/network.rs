@@ -66,8 +66,8 @@ pub fn inside(test: &str) -> bool {
 }
 
 impl Network {
-    /// Gives each member of a cluster that has not started its own namespace and address. Must be called within
-    /// [`inside`].
+    /// Gives each member of a cluster that has not started its own namespace and address. The caller must be in a
+    /// network namespace of its own, for example within [`inside`].
     pub fn around(cluster: &mut Cluster) -> Result<Network, String> {
         let network = Network {
             id: std::process::id(),
@@ -98,11 +98,13 @@ impl Network {
         Ok(network)
     }
 
-    fn namespace(&self, member: usize) -> String {
+    /// Returns the name of a member's namespace.
+    pub fn namespace(&self, member: usize) -> String {
         format!("quorate-{}-{member}", self.id)
     }
 
-    fn address(&self, member: usize) -> String {
+    /// Returns the IP address of a member.
+    pub fn address(&self, member: usize) -> String {
         format!("10.77.0.{}", member + 1)
     }
 

@@ -27,6 +27,16 @@ pub struct RegisterWorkload {
 impl RegisterWorkload {
     /// Starts `clients`, distributed over the endpoints.
     pub fn start(endpoints: &[String], keys: u64, clients: u64) -> RegisterWorkload {
+        RegisterWorkload::spawn(endpoints, keys, clients, None)
+    }
+
+    /// Starts clients for a long run with many faults. Each waits for `pause` after a call. After a call without a
+    /// response it only reads until it gets one, so that few outcomes are unknown.
+    pub fn start_paced(endpoints: &[String], keys: u64, clients: u64, pause: Duration) -> RegisterWorkload {
+        RegisterWorkload::spawn(endpoints, keys, clients, Some(pause))
+    }
+
+    fn spawn(endpoints: &[String], keys: u64, clients: u64, pace: Option<Duration>) -> RegisterWorkload {
         let stop = Arc::new(AtomicBool::new(false));
         let answered = Arc::new(AtomicU64::new(0));
         let origin = Instant::now();
@@ -35,6 +45,7 @@ impl RegisterWorkload {
             let worker = Worker {
                 number,
                 keys,
+                pace,
                 origin,
                 stop: stop.clone(),
                 answered: answered.clone(),
@@ -64,14 +75,20 @@ impl RegisterWorkload {
         .await;
     }
 
-    /// Stops the clients and checks their history. Returns the number of operations.
-    pub async fn finish_and_check(self) -> usize {
+    /// Stops the clients. Returns the number of operations, and the verdict on their history.
+    pub async fn finish(self) -> (usize, Verdict) {
         self.stop.store(true, Ordering::Relaxed);
         let mut history = Vec::new();
         for task in self.tasks {
             history.extend(task.await.expect("a client does not panic"));
         }
-        match linearizability::check(&history, STEPS) {
+        (history.len(), linearizability::check(&history, STEPS))
+    }
+
+    /// Stops the clients and checks their history. Returns the number of operations.
+    pub async fn finish_and_check(self) -> usize {
+        let (operations, verdict) = self.finish().await;
+        match verdict {
             Verdict::Linearizable => {}
             // A check that reaches its step limit proves nothing.
             Verdict::Unknown { key } => println!("checking the history of {key} reached the step limit"),
@@ -88,13 +105,14 @@ impl RegisterWorkload {
                 );
             }
         }
-        history.len()
+        operations
     }
 }
 
 struct Worker {
     number: u64,
     keys: u64,
+    pace: Option<Duration>,
     origin: Instant,
     stop: Arc<AtomicBool>,
     answered: Arc<AtomicU64>,
@@ -110,6 +128,7 @@ impl Worker {
         let mut history = Vec::new();
         let mut client = connect(std::slice::from_ref(&endpoint)).await;
         let mut known = vec![None; self.keys as usize];
+        let mut has_failed = false;
         for count in 0u64.. {
             if self.stop.load(Ordering::Relaxed) {
                 break;
@@ -119,6 +138,7 @@ impl Worker {
             let value = self.number << 32 | count;
             let known = &mut known[index as usize];
             let call = match self.random.below(10) {
+                _ if has_failed && self.pace.is_some() => Call::Get,
                 0..4 => Call::Get,
                 4..6 => Call::Put(value),
                 6 => Call::Delete,
@@ -149,8 +169,9 @@ impl Worker {
                 });
             }
             // Each unknown outcome makes the check longer, so a client without responses slows down.
-            let pause = if response.is_some() { 2 } else { 100 };
-            tokio::time::sleep(Duration::from_millis(pause)).await;
+            has_failed = response.is_none();
+            let pause = Duration::from_millis(if has_failed { 100 } else { 2 });
+            tokio::time::sleep(pause.max(self.pace.unwrap_or_default())).await;
         }
         history
     }

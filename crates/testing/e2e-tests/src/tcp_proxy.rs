@@ -1,13 +1,15 @@
 //! TCP proxy that can cut, stall, delay and corrupt connections.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 /// Proxy for a port of this machine.
 pub struct TcpProxy {
@@ -31,7 +33,12 @@ struct NetworkConditions {
 impl TcpProxy {
     /// Starts a proxy for a port.
     pub async fn start(target: u16) -> TcpProxy {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        TcpProxy::beside(([127, 0, 0, 1], target).into()).await
+    }
+
+    /// Starts a proxy on another port of the target's address.
+    pub async fn beside(target: SocketAddr) -> TcpProxy {
+        let listener = TcpListener::bind((target.ip(), 0)).await.expect("a free port");
         let port = listener.local_addr().expect("it is bound").port();
         let conditions = Arc::new(NetworkConditions::default());
         let shared = conditions.clone();
@@ -82,36 +89,58 @@ impl Drop for TcpProxy {
     }
 }
 
-async fn connect(client: TcpStream, target: u16, conditions: Arc<NetworkConditions>) {
+async fn connect(client: TcpStream, target: SocketAddr, conditions: Arc<NetworkConditions>) {
     let mut generation = conditions.generation.subscribe();
     generation.mark_unchanged();
-    let Ok(server) = TcpStream::connect(("127.0.0.1", target)).await else {
+    let Ok(server) = TcpStream::connect(target).await else {
         return;
     };
+    let _ = (client.set_nodelay(true), server.set_nodelay(true));
     let (from_client, to_client) = client.into_split();
     let (from_server, to_server) = server.into_split();
     tokio::select! {
-        () = forward(from_client, to_server, &conditions, target.into()) => {}
-        () = forward(from_server, to_client, &conditions, !u64::from(target)) => {}
+        () = forward(from_client, to_server, &conditions, target.port().into()) => {}
+        () = forward(from_server, to_client, &conditions, !u64::from(target.port())) => {}
         _ = generation.changed() => {}
     }
 }
 
-async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, conditions: &NetworkConditions, seed: u64) {
-    let mut bytes = vec![0; 16 << 10];
+/// Reads ahead while earlier bytes wait, so that their delays do not add up.
+async fn forward(mut from: OwnedReadHalf, to: OwnedWriteHalf, conditions: &NetworkConditions, seed: u64) {
+    let (sender, in_flight) = mpsc::channel(64);
+    let read = async move {
+        let mut bytes = vec![0; 16 << 10];
+        while let Ok(length @ 1..) = from.read(&mut bytes).await {
+            let _ = sender.send((Instant::now(), bytes[..length].to_vec())).await;
+        }
+        drop(sender);
+        std::future::pending().await
+    };
+    tokio::select! {
+        () = read => {}
+        () = deliver(in_flight, to, conditions, seed) => {}
+    }
+}
+
+async fn deliver(
+    mut in_flight: mpsc::Receiver<(Instant, Vec<u8>)>,
+    mut to: OwnedWriteHalf,
+    conditions: &NetworkConditions,
+    seed: u64,
+) {
     // Varies the positions, because connections that always break at the same byte would never make progress.
     let mut rng_state = seed ^ conditions.corrupted.load(Relaxed) << 32;
-    while let Ok(length @ 1..) = from.read(&mut bytes).await {
+    while let Some((arrived, mut bytes)) = in_flight.recv().await {
         while conditions.stalled.load(Relaxed) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         let delay = conditions.delay_millis.load(Relaxed);
         if delay > 0 {
-            tokio::time::sleep(Duration::from_millis(delay)).await;
+            tokio::time::sleep_until(arrived + Duration::from_millis(delay)).await;
         }
         let bytes_per_flip = conditions.bytes_per_flip.load(Relaxed);
         if bytes_per_flip > 0 {
-            for byte in &mut bytes[..length] {
+            for byte in &mut bytes {
                 rng_state = rng_state
                     .wrapping_mul(6_364_136_223_846_793_005)
                     .wrapping_add(1_442_695_040_888_963_407);
@@ -121,7 +150,7 @@ async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, conditions: &N
                 }
             }
         }
-        if to.write_all(&bytes[..length]).await.is_err() {
+        if to.write_all(&bytes).await.is_err() {
             return;
         }
     }

@@ -82,7 +82,11 @@ impl RawHttp2Client {
 
     /// Connects without reading: the server's data stays in its send buffers.
     pub async fn open_without_reading(port: u16, window: u32) -> std::io::Result<RawHttp2Client> {
-        let stream = TcpStream::connect(("127.0.0.1", port)).await?;
+        RawHttp2Client::over(TcpStream::connect(("127.0.0.1", port)).await?, window).await
+    }
+
+    /// Like [`RawHttp2Client::open_without_reading`], on an open connection.
+    pub async fn over(stream: TcpStream, window: u32) -> std::io::Result<RawHttp2Client> {
         stream.set_nodelay(true)?;
         let (read, write) = stream.into_split();
         let received = Received {
