@@ -351,6 +351,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("trace-collector", &["otlp"]),
     ("e2e-tests", &["linearizability", "support", "trace-collector"]),
     ("compatibility", &["e2e-tests"]),
+    ("chaos", &["e2e-tests", "linearizability", "support"]),
     // Uses only the binaries of the servers.
     ("differential", &["api", "model"]),
     // x509: signs the generated certificates.
@@ -403,6 +404,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
             "fuzzing",
             "trace-collector",
             "e2e-tests",
+            "chaos",
             "compatibility",
             "differential",
             "log-diff",
@@ -431,7 +433,14 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("serde_yaml", &["config"]),
     (
         "anyhow",
-        &["e2e-tests", "compatibility", "differential", "log-diff", "member"],
+        &[
+            "e2e-tests",
+            "chaos",
+            "compatibility",
+            "differential",
+            "log-diff",
+            "member",
+        ],
     ),
 ];
 

@@ -1,0 +1,82 @@
+//! The clients of a run. They report a violation as soon as they see it.
+
+pub mod leases;
+pub mod ledger;
+pub mod unusual;
+pub mod watch;
+
+use crate::history::{Check, History, Request};
+use etcd_client::{Client, ConnectOptions};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Timeout of a call. It is longer than that of a member, so that the member's error arrives.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns a client with a connection of its own. The member need not be running.
+pub async fn connect(address: SocketAddr) -> Client {
+    let options = ConnectOptions::new()
+        .with_connect_timeout(Duration::from_secs(1))
+        .with_keep_alive(Duration::from_secs(1), Duration::from_secs(5))
+        .with_timeout(TIMEOUT);
+    let client = Client::connect([format!("http://{address}")], Some(options)).await;
+    client.expect("connections are made lazily")
+}
+
+/// Client of one member that makes one call after the other.
+#[derive(Clone)]
+pub struct Caller {
+    pub client: Client,
+    pub member: usize,
+    pub history: Arc<History>,
+    pause: Duration,
+    /// Whether a call must succeed unless a fault excuses it.
+    is_strict: bool,
+    /// Start of the previous call, if that has succeeded.
+    last_success: Option<Duration>,
+}
+
+impl Caller {
+    pub async fn new(testbed: &crate::testbed::Testbed, member: usize) -> Caller {
+        let shape = &testbed.plan.shape;
+        Caller {
+            client: connect(testbed.hosts[member].address).await,
+            member,
+            history: testbed.history.clone(),
+            pause: testbed.options.pause(),
+            // The exceptions of docs/membership.md: leaders that do not repeat writes, and members that need a snapshot.
+            is_strict: shape.others == 0 && !shape.has_short_log,
+            last_success: None,
+        }
+    }
+
+    /// Makes a call and records it.
+    async fn call<T>(
+        &mut self,
+        request: Request,
+        call: impl Future<Output = Result<T, etcd_client::Error>>,
+    ) -> Result<T, etcd_client::Error> {
+        let (member, began) = (self.member, self.history.now());
+        let result = call.await;
+        self.history.call(request, member, began, result.is_ok());
+        let previous = std::mem::replace(&mut self.last_success, result.is_ok().then_some(began));
+        if let (Err(error), Some(since)) = (&result, previous)
+            && self.is_strict
+            && !self.history.excuses_request(member, since)
+        {
+            let text = format!(
+                "{request:?} at m{member} from {began:.3?} has failed, although at most one other member was faulty"
+            );
+            self.history
+                .violation(Check::Availability, format!("{text}: {error}"));
+        }
+        result
+    }
+
+    /// Waits before the next call.
+    async fn rest(&self) {
+        let factor = if self.last_success.is_some() { 1 } else { 3 };
+        tokio::time::sleep(factor * self.pause).await;
+    }
+}

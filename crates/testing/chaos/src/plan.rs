@@ -1,0 +1,214 @@
+//! The cluster and the faults that a seed selects.
+
+use crate::options::Options;
+use clap::ValueEnum;
+use std::time::Duration;
+use support::SplitMix64;
+
+/// Kind of fault. An unusual client counts as one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum Fault {
+    Kill,
+    KillAll,
+    Stop,
+    Pause,
+
+    Isolate,
+    OneWay,
+    Partition,
+    CutLeaderLink,
+    CutFollowerLink,
+    Ring,
+    IsolateAll,
+    CutClients,
+    LosePackets,
+    LoseLargePackets,
+    Reset,
+    RefuseConnections,
+    LowBandwidth,
+    Delay,
+    CorruptTraffic,
+
+    SlowLog,
+    SlowStore,
+    FullDisk,
+    ClockJump,
+
+    FlipBit,
+    ZeroBlock,
+    CutFile,
+    ReadError,
+
+    MoveLeader,
+    Compact,
+    Defragment,
+    Replace,
+    Wipe,
+    Force,
+    Restore,
+
+    PausedReader,
+    UnreadResponses,
+    LargeWrites,
+    SlowWrites,
+    ManyReads,
+}
+
+/// First kind of each group of related faults.
+const GROUPS: [Fault; 6] = [
+    Fault::Kill,
+    Fault::Isolate,
+    Fault::SlowLog,
+    Fault::FlipBit,
+    Fault::MoveLeader,
+    Fault::PausedReader,
+];
+
+impl Fault {
+    /// Returns whether the fault needs a healthy cluster, because it would otherwise lose writes.
+    pub fn is_exclusive(self) -> bool {
+        matches!(self, Fault::Force | Fault::Restore)
+    }
+}
+
+/// Storage engine.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum Engine {
+    Rocksdb,
+    Fjall,
+}
+
+/// One fault of a run. Its targets depend on the roles of the members at that time.
+#[derive(Clone, Debug)]
+pub struct Step {
+    pub fault: Fault,
+    /// Time after the previous step.
+    pub after: Duration,
+    pub duration: Duration,
+    /// Source of all further choices.
+    pub random: SplitMix64,
+}
+
+/// Settings of a cluster.
+#[derive(Debug)]
+pub struct Shape {
+    pub members: usize,
+    /// Number of members that begin with the other binary.
+    pub others: usize,
+    pub engine: Engine,
+    pub election_millis: u64,
+    /// Whether members that fall behind soon need a snapshot.
+    pub has_short_log: bool,
+    /// Duration of a sync on a healthy disk.
+    pub sync_millis: u64,
+    /// Whether `--strict-reconfig-check` is on. Each change of the members then takes five seconds.
+    pub is_strict: bool,
+}
+
+/// Everything that a seed decides.
+pub struct Plan {
+    pub shape: Shape,
+    pub faults: Vec<Fault>,
+    pub at_once: usize,
+    pub steps: Vec<Step>,
+}
+
+impl Plan {
+    pub fn new(options: &Options, seed: u64) -> Plan {
+        let mut random = SplitMix64(support::mix(seed));
+        let members = options.members.unwrap_or(random.pick(&[3, 3, 3, 5])).into();
+        let others = 1 + random.below(members as u64 - 1) as usize;
+        let engine = random.pick(&[Engine::Rocksdb, Engine::Rocksdb, Engine::Rocksdb, Engine::Fjall]);
+        let shape = Shape {
+            members,
+            others: options.other.as_ref().map_or(0, |_| others),
+            engine: options.engine.unwrap_or(engine),
+            election_millis: random.pick(&[500, 1000]),
+            has_short_log: random.one_in(3),
+            sync_millis: random.pick(&[0, 1, 3]),
+            is_strict: random.one_in(4),
+        };
+        let at_once = random.pick(&[1, 2, 3, 3, 4]);
+        let mut faults = options.faults.clone();
+        faults.retain(|fault| !options.without.contains(fault));
+        if options.faults.is_empty() {
+            faults = subset(&mut random, &options.without);
+        }
+        // Every kind has its turn before one is repeated. Exclusive ones take long, and have one turn only.
+        let rounds = (0..options.steps).flat_map(|round| {
+            let kinds = shuffled(&mut random, faults.clone()).into_iter();
+            kinds.filter(move |fault| round == 0 || !fault.is_exclusive())
+        });
+        let order: Vec<Fault> = rounds.take(options.steps).collect();
+        let steps = order.into_iter().map(|fault| Step {
+            fault,
+            after: Duration::from_millis(random.below(1500)),
+            duration: Duration::from_millis(
+                options
+                    .fault_millis
+                    .unwrap_or(random.pick(&[100, 500, 1500, 2500, 4000]) * (100 + random.below(50)) / 100),
+            ),
+            random: SplitMix64(random.next()),
+        });
+        Plan {
+            shape,
+            steps: steps.collect(),
+            faults,
+            at_once: options.at_once.map_or(at_once, Into::into),
+        }
+    }
+
+    /// Returns whether the run has one of these faults.
+    pub fn has(&self, faults: &[Fault]) -> bool {
+        faults.iter().any(|fault| self.faults.contains(fault))
+    }
+}
+
+/// Returns a few kinds from a few groups. Two kinds meet more often in such a run than in one with all kinds.
+fn subset(random: &mut SplitMix64, without: &[Fault]) -> Vec<Fault> {
+    let groups = Fault::value_variants().chunk_by(|_, next| !GROUPS.contains(next));
+    let allowed = |group: &[Fault]| {
+        group
+            .iter()
+            .copied()
+            .filter(|fault| !without.contains(fault))
+            .collect()
+    };
+    let groups: Vec<Vec<Fault>> = groups
+        .map(allowed)
+        .filter(|group: &Vec<_>| !group.is_empty())
+        .collect();
+    let count = random.pick(&[1, 2, 2, 3, 4]);
+    let mut faults = Vec::new();
+    for group in shuffled(random, groups).into_iter().take(count) {
+        let count = random.pick(&[1, 2, 3]);
+        faults.extend(shuffled(random, group).into_iter().take(count));
+    }
+    faults
+}
+
+/// Returns the items in random order.
+pub fn shuffled<T>(random: &mut SplitMix64, mut items: Vec<T>) -> Vec<T> {
+    for last in (1..items.len()).rev() {
+        items.swap(last, random.below(last as u64 + 1) as usize);
+    }
+    items
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[test]
+    fn seeds_reach_every_fault_that_is_not_left_out() {
+        let options = Options::parse_from(["", "--without=kill,wipe"]);
+        let steps: Vec<Step> = (0..300)
+            .flat_map(|seed| Plan::new(&options, seed).steps)
+            .collect();
+        for fault in Fault::value_variants() {
+            let is_used = steps.iter().any(|step| step.fault == *fault);
+            assert_eq!(is_used, ![Fault::Kill, Fault::Wipe].contains(fault), "{fault:?}");
+        }
+    }
+}

@@ -1,0 +1,379 @@
+//! The cluster of a run. Each member has a network namespace, a file system in memory, and a supervisor like systemd.
+
+use crate::clients::connect;
+use crate::history::{Check, History};
+use crate::options::Options;
+use crate::plan::{Engine, Fault, Plan};
+use anyhow::{Context, ensure};
+use e2e_tests::{Clock, Cluster, DiskFaults, Member, Network, Setup, TcpProxy};
+use etcd_client::{Client, StatusResponse};
+use rustix::process::{Pid, Signal};
+use std::cell::{Cell, RefCell, RefMut};
+use std::net::SocketAddr;
+use std::os::fd::AsFd;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+pub const QUOTA_BYTES: u64 = 32 << 20;
+pub const STORAGE_MEMORY_BYTES: u64 = 96 << 20;
+pub const CLIENT_MEMORY_BYTES: u64 = 32 << 20;
+pub const DISK_BYTES: u64 = 1 << 30;
+/// Pause between two looks at a condition.
+pub const POLL: Duration = Duration::from_millis(100);
+
+/// The machine of one member.
+pub struct Host {
+    pub client: Client,
+    pub address: SocketAddr,
+    pub peer_url: String,
+    pub data: PathBuf,
+    pub disk: DiskFaults,
+    pub clock: Option<Clock>,
+    /// In front of the peer port. Most runs have none, because a proxy hides that a process is gone.
+    pub proxy: Option<TcpProxy>,
+    /// Faults that keep the member down.
+    pub down: Counter,
+    /// Faults that allow the member to stop by itself.
+    pub may_exit: Counter,
+    pub paused: Counter,
+    /// Whether the member still runs the other binary.
+    pub runs_other: Cell<bool>,
+    pub starts: Cell<u32>,
+    /// The reason that the member printed when it last stopped by itself.
+    pub last_words: RefCell<String>,
+    restart_at: Cell<Duration>,
+}
+
+/// Number of faults that have some effect at present.
+#[derive(Default)]
+pub struct Counter(Cell<u32>);
+
+/// Counts until it is dropped.
+pub struct Counted<'a>(&'a Counter);
+
+impl Counter {
+    pub fn add(&self) -> Counted<'_> {
+        self.0.set(self.0.get() + 1);
+        Counted(self)
+    }
+
+    pub fn any(&self) -> bool {
+        self.0.get() > 0
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.0.set(self.0.0.get() - 1);
+    }
+}
+
+pub struct Testbed {
+    pub options: Options,
+    pub plan: Plan,
+    pub history: Arc<History>,
+    pub hosts: Vec<Host>,
+    pub network: Network,
+    cluster: RefCell<Cluster>,
+}
+
+/// Runs a command to its end.
+pub fn run(command: &mut Command) -> anyhow::Result<()> {
+    let output = command.output().with_context(|| format!("{command:?}"))?;
+    ensure!(
+        output.status.success(),
+        "{command:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(())
+}
+
+impl Testbed {
+    /// Prepares the members. The process must have its own network and mount namespaces.
+    pub async fn new(options: Options, plan: Plan) -> anyhow::Result<Testbed> {
+        run(Command::new("ip").args(["link", "set", "lo", "up"]))?;
+        // Keeps the names of the members' namespaces apart from those of other runs.
+        run(Command::new("mount").args(["-t", "tmpfs", "names", "/run"]))?;
+        let mut cluster = Setup::default().prepare(plan.shape.members);
+        let network = Network::around(&mut cluster).map_err(anyhow::Error::msg)?;
+        let has_proxies = options.delay_millis > 0 || plan.has(&[Fault::Delay, Fault::CorruptTraffic]);
+        let mut hosts = Vec::new();
+        for (number, member) in cluster.members.iter_mut().enumerate() {
+            let mut host = Host::new(member, &plan, network.address(number)).await?;
+            host.runs_other.set(number < plan.shape.others);
+            if has_proxies {
+                let target = SocketAddr::new(host.address.ip(), member.peer_port);
+                let proxy = proxy_in(&network.namespace(number), target).await?;
+                proxy.delay(Duration::from_millis(options.delay_millis));
+                host.peer_url = format!("http://{}:{}", target.ip(), proxy.port);
+                host.proxy = Some(proxy);
+            }
+            hosts.push(host);
+        }
+        let ports: Vec<u16> = hosts
+            .iter()
+            .filter_map(|host| Some(host.proxy.as_ref()?.port))
+            .collect();
+        cluster.route_peers_through(&ports);
+        Ok(Testbed {
+            history: History::new(&options.ignore),
+            cluster: RefCell::new(cluster),
+            options,
+            plan,
+            hosts,
+            network,
+        })
+    }
+
+    pub fn members(&self) -> std::ops::Range<usize> {
+        0..self.hosts.len()
+    }
+
+    pub fn others(&self, member: usize) -> Vec<usize> {
+        self.members().filter(|other| *other != member).collect()
+    }
+
+    pub fn member(&self, member: usize) -> RefMut<'_, Member> {
+        RefMut::map(self.cluster.borrow_mut(), |cluster| &mut cluster.members[member])
+    }
+
+    pub fn client(&self, member: usize) -> Client {
+        self.hosts[member].client.clone()
+    }
+
+    pub fn runs_etcd(&self, member: usize) -> bool {
+        self.hosts[member].runs_other.get() && self.options.other_is_etcd()
+    }
+
+    pub fn is_running(&self, member: usize) -> bool {
+        self.member(member).pid().is_some()
+    }
+
+    pub fn set_flag(&self, member: usize, name: &str, value: impl std::fmt::Display) {
+        self.member(member)
+            .replace_flag(name, &[format!("--{name}={value}")]);
+    }
+
+    pub fn signal(&self, member: usize, signal: Signal) {
+        if let Some(pid) = self
+            .member(member)
+            .pid()
+            .and_then(|pid| Pid::from_raw(pid as i32))
+        {
+            let _ = rustix::process::kill_process(pid, signal);
+        }
+    }
+
+    /// Kills a member, and keeps it down until the result is dropped.
+    pub fn kill(&self, member: usize) -> Counted<'_> {
+        self.notice_exit(member);
+        self.member(member).kill();
+        self.check_log(member);
+        self.hosts[member].down.add()
+    }
+
+    /// Sends SIGTERM, and kills the member if it does not stop. Keeps it down until the result is dropped.
+    pub async fn stop(&self, member: usize) -> Counted<'_> {
+        let _held = (self.hosts[member].down.add(), self.hosts[member].may_exit.add());
+        self.signal(member, Signal::TERM);
+        let stopped = async {
+            while self.is_running(member) {
+                sleep(POLL / 5).await;
+            }
+        };
+        let _ = timeout(Duration::from_secs(10), stopped).await;
+        self.kill(member)
+    }
+
+    /// Starts each member that is down without a reason.
+    pub async fn supervise(&self) {
+        loop {
+            for (member, host) in self.hosts.iter().enumerate() {
+                self.notice_exit(member);
+                if !self.is_running(member) && !host.down.any() && self.history.now() >= host.restart_at.get()
+                {
+                    self.start(member);
+                }
+            }
+            sleep(POLL / 5).await;
+        }
+    }
+
+    fn start(&self, member: usize) {
+        let (host, shape) = (&self.hosts[member], &self.plan.shape);
+        let other = self.options.other.clone().filter(|_| host.runs_other.get());
+        self.member(member)
+            .set_binary(&other.unwrap_or_else(|| self.options.server()));
+        self.set_flag(member, "election-timeout", shape.election_millis);
+        self.set_flag(member, "strict-reconfig-check", shape.is_strict);
+        self.set_flag(member, "watch-progress-notify-interval", "200ms");
+        if shape.has_short_log {
+            self.set_flag(member, "snapshot-count", 50);
+            self.set_flag(member, "snapshot-catchup-entries", 10);
+        }
+        if !self.runs_etcd(member) {
+            // etcd counts free pages too, and does not clear its alarm.
+            self.set_flag(member, "quota-backend-bytes", QUOTA_BYTES);
+            self.set_flag(member, "quota-alarm-clear-delay", "1s");
+            self.set_flag(member, "storage-memory-bytes", STORAGE_MEMORY_BYTES);
+            self.set_flag(member, "client-memory-bytes", CLIENT_MEMORY_BYTES);
+            if shape.engine == Engine::Fjall {
+                self.set_flag(member, "storage-backend", "fjall");
+            }
+            if self
+                .plan
+                .has(&[Fault::FlipBit, Fault::ZeroBlock, Fault::CutFile, Fault::ReadError])
+            {
+                self.set_flag(member, "verify-files-interval", "1s");
+            }
+        }
+        self.member(member).start();
+        host.starts.set(host.starts.get() + 1);
+        self.history
+            .note(format!("  m{member} starts, with log.{}", host.starts.get()));
+    }
+
+    fn notice_exit(&self, member: usize) {
+        let Some(status) = self.member(member).ended() else {
+            return;
+        };
+        let host = &self.hosts[member];
+        self.check_log(member);
+        if !host.down.any() {
+            let words = self.last_error(member);
+            let is_repeated = *host.last_words.borrow() == words;
+            let reason = if is_repeated { "as before" } else { &words };
+            self.history
+                .note(format!("  m{member} has ended, {status}: {reason}"));
+            if !host.may_exit.any() {
+                self.history.violation(
+                    Check::Exits,
+                    format!("m{member} has ended without a cause: {words}"),
+                );
+            }
+            host.last_words.replace(words);
+            host.restart_at
+                .set(self.history.now() + Duration::from_secs(if is_repeated { 4 } else { 1 }));
+        }
+    }
+
+    /// Reports a panic since the last start.
+    pub fn check_log(&self, member: usize) {
+        let log = self.member(member).log();
+        if let Some(at) = log.find("panicked at") {
+            let text: String = log[at..].chars().take(300).collect();
+            self.history.violation(Check::Exits, format!("m{member} {text}"));
+        }
+    }
+
+    /// Returns the last error in the log of a member, or else its last line.
+    pub fn last_error(&self, member: usize) -> String {
+        let log = self.member(member).log();
+        let is_error =
+            |line: &&str| line.starts_with(r#"{"level":"error""#) || line.starts_with(r#"{"level":"fatal""#);
+        let line = log
+            .lines()
+            .rev()
+            .find(is_error)
+            .or(log.lines().last())
+            .unwrap_or_default();
+        line.split_once(r#""msg":"#)
+            .map_or(line, |(_, text)| text)
+            .chars()
+            .take(700)
+            .collect()
+    }
+
+    pub async fn status(&self, member: usize) -> Option<StatusResponse> {
+        timeout(3 * POLL, self.client(member).status()).await.ok()?.ok()
+    }
+
+    /// Returns the member that leads in the highest term, as far as the members respond.
+    pub async fn leader(&self) -> Option<usize> {
+        let states = futures::future::join_all(self.members().map(|member| self.status(member))).await;
+        let leaders = states.into_iter().enumerate().filter_map(|(member, status)| {
+            let status = status?;
+            (status.header()?.member_id() == status.leader()).then_some((status.raft_term(), member))
+        });
+        leaders.max().map(|(_, member)| member)
+    }
+
+    /// Returns whether a member responds to a linearizable read.
+    pub async fn serves(&self, member: usize) -> bool {
+        let mut client = self.client(member);
+        self.is_running(member) && matches!(timeout(20 * POLL, client.get("0", None)).await, Ok(Ok(_)))
+    }
+
+    pub async fn wait_serving(&self, members: impl IntoIterator<Item = usize>) {
+        for member in members {
+            while !self.serves(member).await {
+                sleep(POLL).await;
+            }
+        }
+    }
+}
+
+impl Host {
+    async fn new(member: &mut Member, plan: &Plan, ip: String) -> anyhow::Result<Host> {
+        let data = member.data_dir();
+        std::fs::create_dir_all(&data)?;
+        let mount_options = format!("size={DISK_BYTES},mode=700");
+        run(Command::new("mount")
+            .args(["-t", "tmpfs", "-o", &mount_options, "disk"])
+            .arg(&data))?;
+        let disk = DiskFaults::build().context("a C compiler is missing")?;
+        disk.delay_syncs([Duration::from_millis(plan.shape.sync_millis); 2]);
+        let clock = plan.has(&[Fault::ClockJump]).then(Clock::build).flatten();
+        let all: Vec<_> = disk
+            .env()
+            .into_iter()
+            .chain(clock.iter().flat_map(Clock::env))
+            .collect();
+        let all = all.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let (libraries, mut env): (Vec<_>, Vec<_>) = all.partition(|(name, _)| *name == "LD_PRELOAD");
+        let libraries = libraries
+            .iter()
+            .map(|(_, path)| *path)
+            .collect::<Vec<_>>()
+            .join(":");
+        env.push(("LD_PRELOAD", &libraries));
+        member.set_env(&env);
+        let address = SocketAddr::new(ip.parse()?, member.client_port);
+        Ok(Host {
+            client: connect(address).await,
+            peer_url: member.peer_url(),
+            address,
+            data,
+            disk,
+            clock,
+            proxy: None,
+            down: Counter::default(),
+            may_exit: Counter::default(),
+            paused: Counter::default(),
+            runs_other: Cell::default(),
+            starts: Cell::default(),
+            last_words: RefCell::default(),
+            restart_at: Cell::default(),
+        })
+    }
+}
+
+/// Starts a proxy in the namespace of its member, so that the firewall still sees which peer calls.
+async fn proxy_in(namespace: &str, target: SocketAddr) -> anyhow::Result<TcpProxy> {
+    let namespace = std::fs::File::open(format!("/run/netns/{namespace}"))?;
+    let (sender, started) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || -> anyhow::Result<()> {
+        rustix::thread::move_into_link_name_space(namespace.as_fd(), None)?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        let _ = sender.send(runtime.block_on(TcpProxy::beside(target)));
+        runtime.block_on(std::future::pending())
+    });
+    started
+        .await
+        .context("cannot start a proxy in the namespace of a member")
+}

@@ -1,0 +1,78 @@
+//! Short runs with fixed seeds. `scripts/soak` runs new ones.
+
+use prerequisites::needs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+/// Faults and checks that the server does not pass yet.
+const KNOWN_FAILURES: &str = "--without=flip-bit,zero-block,cut-file,read-error,paused-reader,slow-writes --ignore=read-delay,membership";
+
+fn start(server: &Path, directory: &Path, arguments: &str) -> Child {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-chaos"));
+    command.env("QUORATE_BIN", server).env("TMPDIR", directory);
+    command.args(arguments.split_whitespace()).arg("--members=3");
+    command
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("the program starts")
+}
+
+/// Returns whether the run has passed, and its report.
+fn finish(run: Child) -> (bool, String) {
+    let output = run.wait_with_output().expect("the program ends");
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&output.stdout).into_owned(),
+    )
+}
+
+/// Catches lost writes, stale reads, gaps in watches, leases that end early, and members that differ or do not recover.
+#[needs(namespaces, exclusive_machine, "cc", "unshare")]
+#[test]
+fn random_faults_cause_no_violation() {
+    // Each run has every kind of its list. They run at once, because they mostly wait.
+    let in_turn = "--at-once=1 --fault-millis=2000 --heal-seconds=25 --engine=rocksdb";
+    let runs = [
+        format!("--seeds=4 {in_turn} --steps=5 --faults=cut-leader-link,cut-follower-link,ring,cut-clients,reset"),
+        format!("--seeds=4 {in_turn} --steps=4 --faults=isolate-all,lose-large-packets,refuse-connections,low-bandwidth"),
+        format!("--seeds=9 {in_turn} --steps=4 --faults=kill,kill-all,stop,pause"),
+        "--seeds=6 --at-once=3 --heal-seconds=60 --steps=11 --faults=kill,isolate,one-way,slow-log,slow-store,full-disk,\
+         clock-jump,move-leader,replace,compact,large-writes,paused-reader,slow-writes,flip-bit,zero-block,cut-file,read-error".to_owned(),
+    ];
+    let (server, directory) = (e2e_tests::server_binary(), std::env::temp_dir());
+    let runs = runs.map(|run| start(&server, &directory, &format!("{run} {KNOWN_FAILURES}")));
+    for (has_passed, report) in runs.map(finish) {
+        assert!(
+            has_passed && report.contains("operations are linearizable"),
+            "{report}"
+        );
+    }
+}
+
+/// Catches a test that cannot fail, or that does not keep what is needed to examine a failure.
+#[needs(namespaces, "cc", "unshare")]
+#[test]
+fn server_that_forgets_its_data_is_found() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = directory.path().join("forgetful");
+    let script = format!(
+        "#!/bin/sh\nfor flag; do case $flag in --data-dir=*) rm -rf \"${{flag#*=}}/member\";; esac; done\nexec '{}' \"$@\"\n",
+        e2e_tests::server_binary().display()
+    );
+    std::fs::write(&server, script).unwrap();
+    std::fs::set_permissions(&server, std::fs::Permissions::from_mode(0o755)).unwrap();
+    let (has_passed, report) = finish(start(
+        &server,
+        directory.path(),
+        "--seeds=7 --steps=1 --faults=kill-all --fault-millis=100",
+    ));
+    assert!(
+        !has_passed && report.contains("seed 7: VIOLATION") && report.contains("kill m0"),
+        "{report}"
+    );
+    let (_, kept) = report
+        .split_once("logs and data are in ")
+        .expect("the report names the directory");
+    assert!(Path::new(kept.lines().next().unwrap()).join("report").exists());
+}
