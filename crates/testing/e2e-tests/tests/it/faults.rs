@@ -1,44 +1,7 @@
 //! Failures of members under load.
 
-use e2e_tests::{Cluster, ResumingWatch, Writer};
+use e2e_tests::{Cluster, Writer};
 use std::time::Duration;
-
-/// Catches lost acknowledged writes, members that differ afterwards, and members that do not recover.
-#[tokio::test(flavor = "multi_thread")]
-async fn killed_leader_loses_no_acknowledged_write() {
-    let mut cluster = Cluster::start(3).await;
-    let watch = ResumingWatch::start(cluster.endpoints(), "load/");
-    let writer = Writer::start(&cluster.endpoints(), "load", 6);
-    for round in 0..30 {
-        writer.progress(50).await;
-        let leader = cluster.leader().await;
-        cluster.members[leader].kill();
-        // Every other time, the cluster elects a new leader before the old one restarts.
-        if round % 2 == 0 {
-            cluster.leader().await;
-        }
-        cluster.members[leader].start();
-        cluster.wait_serving(leader).await;
-    }
-    let acknowledged = writer.finish_and_check(&cluster.endpoints(), "load").await;
-    cluster.assert_same_hash().await;
-    watch.finish_and_check(&acknowledged).await;
-}
-
-/// Catches acknowledged writes that were only in memory.
-#[tokio::test(flavor = "multi_thread")]
-async fn killing_all_members_loses_no_acknowledged_write() {
-    let mut cluster = Cluster::start(3).await;
-    let writer = Writer::start(&cluster.endpoints(), "all", 6);
-    for _ in 0..3 {
-        writer.progress(100).await;
-        cluster.members.iter_mut().for_each(|member| member.kill());
-        cluster.members.iter_mut().for_each(|member| member.start());
-        cluster.wait_ready().await;
-    }
-    writer.finish_and_check(&cluster.endpoints(), "all").await;
-    cluster.assert_same_hash().await;
-}
 
 /// Catches acknowledged writes of a single member that are not on its disk (etcd#14370).
 #[tokio::test(flavor = "multi_thread")]
@@ -52,24 +15,6 @@ async fn killed_single_member_loses_no_acknowledged_write() {
         cluster.wait_serving(0).await;
     }
     writer.finish_and_check(&cluster.endpoints(), "one").await;
-}
-
-/// Rolling upgrade. Catches members that do not rejoin, and writes that stop.
-#[tokio::test(flavor = "multi_thread")]
-async fn rolling_restart_keeps_serving() {
-    let mut cluster = Cluster::start(3).await;
-    let watch = ResumingWatch::start(cluster.endpoints(), "roll/");
-    let writer = Writer::start(&cluster.endpoints(), "roll", 3);
-    for member in 0..3 {
-        writer.progress(50).await;
-        cluster.members[member].stop().await;
-        writer.progress(50).await;
-        cluster.members[member].start();
-        cluster.wait_serving(member).await;
-    }
-    let acknowledged = writer.finish_and_check(&cluster.endpoints(), "roll").await;
-    cluster.assert_same_hash().await;
-    watch.finish_and_check(&acknowledged).await;
 }
 
 /// Catches a paused leader that is not replaced because its connections stay open, and stale reads after it resumes

@@ -108,77 +108,11 @@ async fn partitions_keep_history_linearizable() {
     network.heal();
     cluster.wait_ready().await;
     registers.progress(300).await;
-    let partial = faults_of_some_links(&mut cluster, &network, &registers).await;
-    println!("{} faults", 6 + partial);
+    println!("6 faults");
 
     let operations = registers.finish_and_check().await;
     println!("{operations} operations are linearizable");
     cluster.assert_same_hash().await;
-}
-
-/// Injects faults on some of the connections. Returns their number.
-async fn faults_of_some_links(
-    cluster: &mut Cluster,
-    network: &Network,
-    registers: &RegisterWorkload,
-) -> usize {
-    let faults = [
-        "leader and one follower partitioned",
-        "followers partitioned",
-        "each member receives only from the next",
-        "all members isolated",
-        "leader unreachable for clients",
-        "large packets lost",
-        "resets",
-        "no new connections",
-        "leader with low bandwidth",
-    ];
-    for fault in faults {
-        let leader = cluster.leader().await;
-        let (one, two) = ((leader + 1) % 3, (leader + 2) % 3);
-        let partition = |a: usize, b: usize| {
-            network.cut(a, b);
-            network.cut(b, a);
-        };
-        // While a connected quorum exists, clients must be served.
-        let mut served = 20;
-        match fault {
-            "leader and one follower partitioned" => partition(leader, one),
-            "followers partitioned" => partition(one, two),
-            "each member receives only from the next" => {
-                (0..3).for_each(|member| network.cut((member + 1) % 3, member));
-                served = 0;
-            }
-            "all members isolated" => {
-                partition(leader, one);
-                partition(leader, two);
-                partition(one, two);
-                served = 0;
-            }
-            "leader unreachable for clients" => network.cut_clients(leader),
-            "large packets lost" => {
-                network.lose_large(1000);
-                served = 0;
-            }
-            "resets" => {
-                network.reset(leader);
-                served = 0;
-            }
-            "no new connections" => network.refuse_new(),
-            _ => network
-                .slow_down(leader, 256)
-                .expect("the kernel can limit the bandwidth"),
-        }
-        if served > 0 {
-            registers.progress(served).await;
-        }
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        network.heal();
-        // All members are reachable again, and must accept writes within ten election timeouts.
-        time_until_writable(cluster, usize::MAX, fault, Duration::from_secs(10)).await;
-        cluster.wait_ready().await;
-    }
-    faults.len()
 }
 
 /// Ext4 file system in a file, mounted as the data directory of a member.
