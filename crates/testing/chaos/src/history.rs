@@ -22,6 +22,7 @@ pub enum Check {
     Availability,
     ReadDelay,
     Membership,
+    Panics,
     Exits,
     Repair,
     Healing,

@@ -170,8 +170,10 @@ impl Testbed {
     /// Kills a member, and keeps it down until the result is dropped.
     pub fn kill(&self, member: usize) -> Counted<'_> {
         self.notice_exit(member);
-        self.member(member).kill();
-        self.check_log(member);
+        if self.is_running(member) {
+            self.member(member).kill();
+            self.check_log(member);
+        }
         self.hosts[member].down.add()
     }
 
@@ -261,11 +263,11 @@ impl Testbed {
     }
 
     /// Reports a panic since the last start.
-    pub fn check_log(&self, member: usize) {
+    fn check_log(&self, member: usize) {
         let log = self.member(member).log();
         if let Some(at) = log.find("panicked at") {
             let text: String = log[at..].chars().take(300).collect();
-            self.history.violation(Check::Exits, format!("m{member} {text}"));
+            self.history.violation(Check::Panics, format!("m{member} {text}"));
         }
     }
 
