@@ -77,3 +77,11 @@ fn blocking<T>(work: impl FnOnce() -> T) -> T {
         _ => work(),
     }
 }
+
+/// Lets a runtime cancel this task if it has shut down during [`blocking`]. A timer would panic then.
+async fn yield_after_blocking() {
+    use tokio::runtime::{Handle, RuntimeFlavor};
+    if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        tokio::task::yield_now().await;
+    }
+}

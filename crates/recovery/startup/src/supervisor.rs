@@ -208,6 +208,7 @@ impl Supervisor {
         let mut polls = BTreeMap::<MemberId, Poll>::new();
         let mut requests = FuturesUnordered::new();
         while let Some((own, version, targets)) = self.update(Guard::tick).await {
+            crate::yield_after_blocking().await;
             polls.retain(|id, _| targets.iter().any(|target| target.id == *id));
             for target in targets {
                 let is_connected = replica.is_connected(target.id) && !self.gate.denies(target.id.0);
