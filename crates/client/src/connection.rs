@@ -149,7 +149,7 @@ impl Dialer {
         let stream = stream.map_err(tls::explain_rejection)?;
         Ok(Socket::Tls(AlertRecorder {
             stream: Box::new(stream),
-            alert: self.alert.clone(),
+            alert: Some(self.alert.clone()),
         }))
     }
 }
@@ -168,16 +168,14 @@ fn reason(error: &io::Error) -> String {
 /// Returns a bare connection, for programs that forward the requests of others. It is opened by the first request, and
 /// again after a failure.
 pub fn open_channel(endpoint: &str, options: &Options) -> Result<Channel> {
-    channel(endpoint, options).map(|(channel, _)| channel)
+    let dialer = Dialer::new(endpoint, options, "h2")?;
+    Ok(lazy_channel(&transport(endpoint, &dialer, options)?, &dialer))
 }
 
-/// Returns a channel that connects when first used and reconnects after a failure, and its dialer.
-pub(crate) fn channel(endpoint: &str, options: &Options) -> Result<(Channel, Dialer)> {
-    let dialer = Dialer::new(endpoint, options, "h2")?;
-    let dial = dialer.clone();
-    let connector = tower::service_fn(move |_: Uri| dial.clone().socket());
-    let channel = transport(endpoint, &dialer, options)?.connect_with_connector_lazy(connector);
-    Ok((channel, dialer))
+/// Returns a channel that connects when first used, and reconnects after a failure.
+pub(crate) fn lazy_channel(transport: &tonic::transport::Endpoint, dialer: &Dialer) -> Channel {
+    let dialer = dialer.clone();
+    transport.connect_with_connector_lazy(tower::service_fn(move |_: Uri| dialer.clone().socket()))
 }
 
 /// Returns the settings of HTTP/2 for the connections of a dialer.
@@ -227,15 +225,21 @@ pub(crate) enum Socket {
 /// A TLS connection that records the server's alerts.
 pub(crate) struct AlertRecorder {
     stream: Box<TlsStream<Plain>>,
-    alert: LastTlsAlert,
+    /// `None` once the server has sent data. A later alert does not mean that requests were not processed.
+    alert: Option<LastTlsAlert>,
 }
 
 impl AsyncRead for AlertRecorder {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let read = Pin::new(&mut this.stream).poll_read(cx, buf);
-        if let Poll::Ready(Err(error)) = &read {
-            this.alert.record(error);
+        match (&read, &this.alert) {
+            (Poll::Ready(Err(error)), Some(alert)) => alert.record(error),
+            (Poll::Ready(Ok(())), Some(alert)) if !buf.filled().is_empty() => {
+                alert.take();
+                this.alert = None;
+            }
+            _ => {}
         }
         read
     }

@@ -1,73 +1,54 @@
 //! etcd's election recipe: candidates queue as for a lock. The first one is the leader, and its value is the proclamation.
 
-use crate::mutex::{join, revision, wait_for_turn};
-use crate::{Client, Error, Result, Session, Watcher, kv};
-use ::lease::lock::{Entry, Queue};
+use crate::queue::{Holder, revision};
+use crate::{Client, Error, Result, Session, Watcher, kv, outlast_outage};
+use ::lease::lock::Queue;
 use bytes::Bytes;
-use model::LeaseId;
 use model::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest};
 use model::pb::mvccpb::KeyValue;
 use model::pb::mvccpb::event::EventType;
 use std::collections::VecDeque;
 
-/// A won election. Lost when its session ends, and released by [`Election::resign`].
-pub struct Election {
-    client: Client,
-    lease: LeaseId,
-    entry: Entry,
-}
+/// A won election. Lost when its session ends or its key is deleted, and released by [`Election::resign`].
+pub struct Election(Holder);
 
 impl Election {
     /// Waits until the session is the leader of election `name`, with the proclamation `value`.
     pub async fn campaign(session: &Session, name: &str, value: Bytes) -> Result<Election> {
-        let queue = Queue::new(name.as_bytes());
-        let (joined, _) = join(session, &queue, value.clone()).await?;
-        let election = Election {
-            client: session.client().clone(),
-            lease: LeaseId(session.lease()),
-            entry: joined.entry,
-        };
-        let ready = async {
-            if joined.existing.is_some_and(|existing| existing != value) {
-                election.proclaim(value).await?;
-            }
-            match joined.is_first {
-                true => Ok(()),
-                false => wait_for_turn(session, &queue, &election.entry).await,
-            }
-        };
-        match ready.await {
-            Ok(()) => Ok(election),
-            Err(error) => {
-                // Best effort: the key disappears with the session.
-                _ = election.resign().await;
-                Err(error)
-            }
+        let (holder, existing) = Holder::acquire(session, name, value.clone()).await?;
+        let election = Election(holder);
+        if existing.is_some_and(|existing| existing != value)
+            && let Err(error) = election.proclaim(value).await
+        {
+            // Best effort: the key disappears with the session.
+            _ = election.resign().await;
+            return Err(error);
         }
+        Ok(election)
     }
 
     /// Returns the leader's key.
     pub fn key(&self) -> &Bytes {
-        &self.entry.key
+        &self.0.entry.key
     }
 
     /// Proclaims another value.
     pub async fn proclaim(&self, value: Bytes) -> Result<()> {
-        match self
-            .client
-            .txn(self.entry.proclaim(self.lease, value))
-            .await?
-            .succeeded
-        {
+        let request = self.0.entry.proclaim(self.0.lease, value);
+        match self.0.client.txn(request).await?.succeeded {
             true => Ok(()),
             false => Err(Error::SessionExpired),
         }
     }
 
+    /// Waits until another client may lead: the key is deleted, or the lease was not renewed in time.
+    pub async fn lost(&self) {
+        self.0.lost().await;
+    }
+
     /// Resigns. Does nothing if leadership was lost before.
     pub async fn resign(&self) -> Result<()> {
-        self.client.txn(self.entry.leave()).await?;
-        Ok(())
+        self.0.leave().await.map(drop)
     }
 }
 
@@ -78,6 +59,8 @@ pub struct Observer {
     /// Watches the current leader.
     leader: Option<Watcher>,
     ready: VecDeque<(ResponseHeader, KeyValue)>,
+    /// Revision of the last returned proclamation.
+    last: i64,
 }
 
 impl Observer {
@@ -88,11 +71,27 @@ impl Observer {
             queue: Queue::new(name.as_bytes()),
             leader: None,
             ready: VecDeque::new(),
+            last: 0,
         }
     }
 
     /// Waits for the next proclamation. May skip values that were replaced quickly, but never the latest.
     pub async fn next(&mut self) -> Result<(ResponseHeader, KeyValue)> {
+        loop {
+            match self.receive().await {
+                // The watch was resumed too late. The leader is read again, and may be the same.
+                Err(error) if error.is_compacted() => self.leader = None,
+                Err(error) => return Err(error),
+                Ok((_, kv)) if kv.mod_revision == self.last => {}
+                Ok((header, kv)) => {
+                    self.last = kv.mod_revision;
+                    return Ok((header, kv));
+                }
+            }
+        }
+    }
+
+    async fn receive(&mut self) -> Result<(ResponseHeader, KeyValue)> {
         loop {
             if let Some(proclamation) = self.ready.pop_front() {
                 return Ok(proclamation);
@@ -121,7 +120,7 @@ impl Observer {
 
     /// Returns the leader. Waits for one if there is none.
     async fn find(&self) -> Result<(ResponseHeader, KeyValue)> {
-        let response = self.client.range(self.queue.first()).await?;
+        let response = outlast_outage(|| self.client.range(self.queue.first())).await?;
         let mut header = response.header.unwrap_or_default();
         if let Some(kv) = response.kvs.first() {
             return Ok((header, kv::key_value(kv)?));

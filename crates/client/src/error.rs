@@ -143,6 +143,23 @@ impl Error {
         )
     }
 
+    /// Returns whether an outage or an overload has caused the error, so that the same call may succeed later.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Error::Timeout | Error::Unreachable(_) => true,
+            Error::Rejected { code, .. } => {
+                matches!(code, Code::Unavailable | Code::Cancelled)
+                    || self.is(model::Rejection::TooManyRequests)
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether a watch has ended because the history that it needs is compacted.
+    pub(crate) fn is_compacted(&self) -> bool {
+        matches!(self, Error::WatchEnded(response) if response.compact_revision != 0)
+    }
+
     /// Returns whether a retry may succeed, with this or another endpoint.
     pub fn is_unavailable(&self) -> bool {
         matches!(
@@ -163,14 +180,14 @@ impl From<Status> for Error {
             return Error::Timeout;
         }
         let mut message = status.message().to_owned();
-        let mut code = status.code();
+        // Other clients report a connection that broke before a status came as unavailable.
+        let code = match crate::failure::is_broken(&status) {
+            true => Code::Unavailable,
+            false => status.code(),
+        };
         // tonic's errors only say "transport error". The causes are in their sources.
         let mut source = std::error::Error::source(&status);
         while let Some(error) = source {
-            // The connection broke before a status came. Other clients report that as unavailable.
-            if code == Code::Unknown && error.is::<tonic::transport::Error>() {
-                code = Code::Unavailable;
-            }
             let text = error.to_string();
             if !message.contains(&text) {
                 message = format!("{message}: {text}");

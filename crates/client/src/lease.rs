@@ -1,25 +1,28 @@
 //! Keep-alives of leases.
 
-use crate::{Client, Error, Result};
+use crate::call::PAUSE;
+use crate::{Client, Result, Retry};
 use api::etcdserverpb::lease_client::LeaseClient;
 use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use model::pb::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use std::time::Duration;
 use tokio::time::Instant;
+use tonic::{Response, Status};
 
 impl Client {
     /// Renews a lease once. The TTL in the response is 0 if the lease does not exist.
     pub async fn keep_alive_once(&self, id: i64) -> Result<LeaseKeepAliveResponse> {
         let request = LeaseKeepAliveRequest { id };
-        let call = self.open(request, |channel, request| async move {
+        // The attempt includes the response, because a rejected token or a lost leader is reported in its place.
+        self.unary(Retry::Idempotent, request, |channel, request| async move {
             let request = request.map(tokio_stream::once);
-            LeaseClient::new(channel).lease_keep_alive(request).await
-        });
-        let mut responses = call.await?;
-        match responses.next().await {
-            Some(response) => Ok(response?),
-            None => Err(Error::Malformed("the stream ended without a response".into())),
-        }
+            let responses = LeaseClient::new(channel).lease_keep_alive(request).await?;
+            let response = responses.into_inner().message().await?;
+            let ended = || Status::unavailable("the stream ended without a response");
+            response.map(Response::new).ok_or_else(ended)
+        })
+        .await
     }
 
     /// Renews a lease at each call of [`KeepAlive::next`].
@@ -27,8 +30,7 @@ impl Client {
         KeepAlive {
             client: self.clone(),
             id,
-            due: None,
-            expires: None,
+            last: None,
         }
     }
 }
@@ -37,44 +39,69 @@ impl Client {
 pub struct KeepAlive {
     client: Client,
     id: i64,
-    due: Option<Instant>,
-    /// When the lease will have expired unless it is renewed before.
-    expires: Option<Instant>,
+    /// When the last confirmed renewal was sent, and its TTL. The server counts from a later time.
+    last: Option<(Instant, Duration)>,
 }
-
-const PAUSE: Duration = Duration::from_millis(500);
 
 impl KeepAlive {
     /// Waits until the next renewal is due, and renews. Returns `None` once the lease has expired. Retries failures
     /// for as long as the lease can still exist. Safe to drop and call again.
     pub async fn next(&mut self) -> Result<Option<LeaseKeepAliveResponse>> {
-        if let Some(due) = self.due {
-            tokio::time::sleep_until(due).await;
-        }
-        loop {
-            let now = Instant::now();
-            if self.expires.is_some_and(|expires| now >= expires) {
-                return Ok(None);
-            }
-            let renewal = self.client.keep_alive_once(self.id);
-            let renewed = match self.expires {
-                Some(expires) => tokio::time::timeout_at(expires, renewal)
-                    .await
-                    .unwrap_or(Err(Error::Timeout)),
-                None => renewal.await,
-            };
-            match renewed {
-                Ok(response) if response.ttl <= 0 => return Ok(None),
-                Ok(response) => {
-                    // Counted from before the request, so that this time is never later than the server's.
-                    let ttl = Duration::from_secs(response.ttl as u64);
-                    self.expires = Some(now + ttl);
-                    self.due = Some(now + ttl / 3);
-                    return Ok(Some(response));
+        let (sent, response) = match self.last {
+            None => crate::outlast_outage(|| self.attempt()).await?,
+            Some((sent, ttl)) => {
+                tokio::time::sleep_until(sent + ttl / 3).await;
+                let left = ttl.saturating_sub(sent.elapsed());
+                tokio::select! {
+                    biased;
+                    () = tokio::time::sleep(left) => return Ok(None),
+                    renewed = self.renew(ttl / 6), if !left.is_zero() => renewed,
                 }
-                Err(error) if self.expires.is_none() && !error.is_unavailable() => return Err(error),
-                Err(_) => tokio::time::sleep(PAUSE).await,
+            }
+        };
+        if response.ttl <= 0 {
+            return Ok(None);
+        }
+        self.renewed(sent, response.ttl);
+        Ok(Some(response))
+    }
+
+    /// Records a grant or a renewal. Returns the new time of expiry.
+    pub(crate) fn renewed(&mut self, sent: Instant, ttl: i64) -> Instant {
+        self.last = Some((sent, duration(ttl)));
+        sent + duration(ttl)
+    }
+
+    pub(crate) fn expires(&self) -> Option<Instant> {
+        self.last.map(|(sent, ttl)| sent + ttl)
+    }
+
+    /// Tries until a renewal is answered. An attempt that takes longer than `patience` goes on, because the cluster may
+    /// only be slow. Another one joins it on a new connection, because pings notice a dead one later than most TTLs.
+    async fn renew(&self, patience: Duration) -> (Instant, LeaseKeepAliveResponse) {
+        let failover = self.client.failover();
+        let mut attempts = FuturesUnordered::new();
+        loop {
+            let link = failover.current();
+            attempts.push(self.attempt());
+            match tokio::time::timeout(patience, attempts.next()).await {
+                Ok(Some(Ok(renewed))) => return renewed,
+                Ok(_) => tokio::time::sleep(patience.min(PAUSE * 5)).await,
+                Err(_) => {
+                    link.reconnect();
+                    failover.skip(&link);
+                }
             }
         }
     }
+
+    async fn attempt(&self) -> Result<(Instant, LeaseKeepAliveResponse)> {
+        let sent = Instant::now();
+        Ok((sent, self.client.keep_alive_once(self.id).await?))
+    }
+}
+
+/// Converts a TTL. The limit keeps the sum with a time from overflowing.
+pub(crate) fn duration(ttl: i64) -> Duration {
+    Duration::from_secs(ttl.clamp(0, u32::MAX.into()).unsigned_abs())
 }

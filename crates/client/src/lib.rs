@@ -7,12 +7,16 @@ mod call;
 mod connection;
 mod election;
 mod error;
+mod failover;
+mod failure;
 mod http1;
 pub mod kv;
 mod lease;
+mod link;
 mod mutex;
 mod options;
 mod pool;
+mod queue;
 mod session;
 mod tls;
 mod unary;
@@ -20,11 +24,14 @@ mod watch;
 
 pub use crate::lease::KeepAlive;
 pub use crate::tls::tls_config;
-pub use call::{Client, is_unprocessed};
+pub use call::{Client, outlast_outage};
 pub use connection::open_channel;
 pub use election::{Election, Observer};
 pub use error::{Error, Result, Unreachable};
+pub use failover::{Failover, Retry};
+pub use failure::{is_leaderless, is_resumable, is_unprocessed};
 pub use http1::{http_request, metrics};
+pub use link::Link;
 pub use mutex::Mutex;
 pub use options::{Endpoint, Options, Tls};
 pub use pool::{ChannelPool, PooledChannel};
@@ -33,5 +40,7 @@ pub use watch::Watcher;
 
 /// Descriptors of all messages, as a serialized `FileDescriptorSet`.
 pub use api::DESCRIPTORS;
+/// Whether a write has changed anything.
+pub use api::outcome::Outcome;
 /// The messages of the API.
 pub use model::pb;

@@ -95,7 +95,7 @@ impl Endpoint {
                 _ => ("", text),
             },
         };
-        let tls = match scheme {
+        let tls = match &*scheme.to_ascii_lowercase() {
             "" => None,
             "http" | "unix" => Some(false),
             "https" | "unixs" => Some(true),
@@ -104,16 +104,23 @@ impl Endpoint {
         if rest.is_empty() {
             return Err(invalid("no address"));
         }
-        if scheme.starts_with("unix") {
+        if scheme.to_ascii_lowercase().starts_with("unix") {
             return Ok(Endpoint {
                 address: Address::Unix(rest.into()),
                 tls,
             });
         }
         let authority = rest.split_once('/').map_or(rest, |(authority, _)| authority);
+        // As in Go, a port alone means this machine.
+        let host = if authority.starts_with(':') {
+            "localhost"
+        } else {
+            ""
+        };
+        let authority = format!("{host}{authority}");
         let parsed: http::uri::Authority = authority.parse().map_err(|_| invalid("not host:port"))?;
         let address = match parsed.port_u16() {
-            Some(_) => authority.to_owned(),
+            Some(_) => authority,
             None if parsed.port().is_some() => return Err(invalid("bad port")),
             None if tls == Some(true) => format!("{authority}:443"),
             None if tls == Some(false) => format!("{authority}:80"),
@@ -139,6 +146,7 @@ mod tests {
         let parse = |text| Endpoint::parse(text).unwrap();
         assert_eq!(parse("127.0.0.1:2379"), tcp("127.0.0.1:2379", None));
         assert_eq!(parse("https://db.example:1/"), tcp("db.example:1", Some(true)));
+        assert_eq!(parse("HTTP://:2379"), tcp("localhost:2379", Some(false)));
         assert_eq!(parse("http://[::1]:2379"), tcp("[::1]:2379", Some(false)));
         assert_eq!(
             parse("unix:/run/q.sock").address,

@@ -1,33 +1,77 @@
 //! Sessions: leases that are kept alive as long as their owner exists.
 
-use crate::{Client, Result};
+use crate::{Client, Error, Result};
 use model::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 /// A lease that is renewed in the background until the session is closed or dropped. Its keys are deleted at once when
 /// it is closed, and after the TTL when it is dropped.
 pub struct Session {
     client: Client,
     lease: i64,
-    expired: watch::Receiver<bool>,
+    expiry: Expiry,
     renewal: JoinHandle<()>,
+}
+
+/// The earliest time at which the cluster lets a lease expire. The channel is closed when the renewals end.
+#[derive(Clone)]
+pub(crate) struct Expiry(watch::Receiver<Instant>);
+
+impl Expiry {
+    pub fn has_passed(&self) -> bool {
+        self.0.has_changed().is_err() || *self.0.borrow() <= Instant::now()
+    }
+
+    async fn within(&self, margin: Duration) {
+        let mut times = self.0.clone();
+        loop {
+            let left = times
+                .borrow_and_update()
+                .saturating_duration_since(Instant::now());
+            let renewed = tokio::time::timeout(left.saturating_sub(margin), times.changed());
+            if !matches!(renewed.await, Ok(Ok(()))) {
+                return;
+            }
+        }
+    }
+
+    /// Runs a call until the lease expires.
+    pub async fn limit<A>(&self, call: impl Future<Output = Result<A>>) -> Result<A> {
+        tokio::select! {
+            biased;
+            () = self.within(Duration::ZERO) => Err(Error::SessionExpired),
+            result = call => result,
+        }
+    }
 }
 
 impl Session {
     /// Begins a session with a lease of `ttl` seconds.
     pub async fn begin(client: &Client, ttl: i64) -> Result<Session> {
-        let lease = client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await?.id;
-        let (report, expired) = watch::channel(false);
+        let mut sent = Instant::now();
+        let granted = client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await?;
+        let (lease, ttl) = (granted.id, granted.ttl.max(ttl));
+        // The grant may have waited for a leader for most of the TTL, which the first renewal could not make up for.
+        if sent.elapsed() > crate::lease::duration(ttl.max(1)) / 3 {
+            sent = Instant::now();
+            if client.keep_alive_once(lease).await?.ttl <= 0 {
+                return Err(Error::SessionExpired);
+            }
+        }
         let mut keep_alive = client.with_timeout(None).keep_alive(lease);
+        let (report, expiry) = watch::channel(keep_alive.renewed(sent, ttl));
         let renewal = tokio::spawn(async move {
-            while let Ok(Some(_)) = keep_alive.next().await {}
-            report.send_replace(true);
+            while let (Ok(Some(_)), Some(expires)) = (keep_alive.next().await, keep_alive.expires()) {
+                report.send_replace(expires);
+            }
         });
         Ok(Session {
             client: client.clone(),
             lease,
-            expired,
+            expiry: Expiry(expiry),
             renewal,
         })
     }
@@ -42,11 +86,19 @@ impl Session {
         &self.client
     }
 
-    /// Waits until the lease has expired.
+    /// Waits until the lease has expired, or may have because no renewal was confirmed for its TTL.
     pub async fn expired(&self) {
-        let mut expired = self.expired.clone();
-        // An error means that the renewal has ended, so the lease expires too.
-        _ = expired.wait_for(|expired| *expired).await;
+        self.expires_within(Duration::ZERO).await;
+    }
+
+    /// Like [`Session::expired`], but returns earlier by `margin` if renewals fail. Work can then stop before another
+    /// client takes over. The margin must be well below two thirds of the TTL, which remain when a renewal is due.
+    pub async fn expires_within(&self, margin: Duration) {
+        self.expiry.within(margin).await;
+    }
+
+    pub(crate) fn expiry(&self) -> Expiry {
+        self.expiry.clone()
     }
 
     /// Ends the session and revokes the lease.

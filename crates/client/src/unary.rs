@@ -1,7 +1,6 @@
 //! All unary calls, and the server-streaming ones.
 
-use crate::call::RetryPolicy;
-use crate::{Client, Result};
+use crate::{Client, Result, Retry};
 use api::etcdserverpb::auth_client::AuthClient;
 use api::etcdserverpb::cluster_client::ClusterClient;
 use api::etcdserverpb::kv_client::KvClient;
@@ -22,7 +21,7 @@ macro_rules! calls {
                 $(#[$doc])*
                 pub async fn $name(&self, request: $request) -> Result<$answer> {
                     let bytes_max = self.options().response_bytes_max;
-                    self.unary(RetryPolicy::$retry, request, move |channel, request| async move {
+                    self.unary(Retry::$retry, request, move |channel, request| async move {
                         $client::new(channel).max_decoding_message_size(bytes_max).$method(request).await
                     })
                     .await
@@ -68,8 +67,6 @@ calls! {
         Unsent member_promote(member_promote, MemberPromoteRequest) -> MemberPromoteResponse;
     }
     MaintenanceClient {
-        /// Lists, raises or clears alarms.
-        Idempotent alarm(alarm, AlarmRequest) -> AlarmResponse;
         /// Returns the status of the endpoint.
         Idempotent status(status, StatusRequest) -> StatusResponse;
         /// Defragments the storage of the endpoint.
@@ -174,11 +171,23 @@ console_streams! {
 }
 
 impl Client {
+    /// Lists, raises or clears alarms.
+    pub async fn alarm(&self, request: AlarmRequest) -> Result<AlarmResponse> {
+        let retry = match request.action() {
+            alarm_request::AlarmAction::Get => Retry::Idempotent,
+            _ => Retry::Unsent,
+        };
+        self.unary(retry, request, |channel, request| async move {
+            MaintenanceClient::new(channel).alarm(request).await
+        })
+        .await
+    }
+
     /// Returns the status of the endpoint, with its program and version, such as `quorate/0.1.0`. etcd does not name
     /// itself.
     pub async fn status_and_program(&self) -> Result<(StatusResponse, Option<String>)> {
         self.unary(
-            RetryPolicy::Idempotent,
+            Retry::Idempotent,
             StatusRequest {},
             |channel, request| async move {
                 let response = MaintenanceClient::new(channel).status(request).await?;

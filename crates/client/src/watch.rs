@@ -1,15 +1,18 @@
 //! Watches that resume after a lost connection.
 
-use crate::{Client, Error, Result, kv};
+use crate::call::PAUSE;
+use crate::failure::is_broken;
+use crate::link::require_leader;
+use crate::{Client, Error, Link, Result, Retry, is_resumable, kv, outlast_outage};
 use api::etcdserverpb::watch_client::WatchClient;
 use futures::StreamExt;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::metadata::MetadataValue;
-use tonic::{Code, Streaming};
+use tonic::Streaming;
 
 /// A watch with its own stream. Ends when dropped.
 pub struct Watcher {
@@ -18,17 +21,22 @@ pub struct Watcher {
     stream: Option<WatchStream>,
     /// Received part of a fragmented response.
     fragments: Option<WatchResponse>,
-    /// Whether the token was renewed since the last successful response.
-    renewed: bool,
+    /// Whether the token must be renewed before the next stream.
+    needs_login: bool,
+    /// Rejected tokens since the last successful response.
+    rejections: u32,
 }
 
 struct WatchStream {
-    endpoint: usize,
+    link: Arc<Link<()>>,
     requests: mpsc::Sender<WatchRequest>,
     responses: Streaming<WatchResponse>,
 }
 
-const PAUSE: Duration = Duration::from_millis(100);
+/// Interval at which the endpoint of an idle watch is probed, if there are others.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// Logins in a row. A new token can be outdated at once by a change of users or roles.
+const LOGINS_MAX: u32 = 3;
 
 impl Client {
     /// Creates a watch. Sends nothing before the first [`Watcher::next`].
@@ -36,11 +44,12 @@ impl Client {
     /// The server ends the stream when it has no leader, and the watch then switches to another endpoint.
     pub fn watch(&self, request: WatchCreateRequest) -> Watcher {
         Watcher {
-            client: self.clone(),
+            client: self.with_timeout(None),
             request,
             stream: None,
             fragments: None,
-            renewed: false,
+            needs_login: false,
+            rejections: 0,
         }
     }
 }
@@ -57,23 +66,26 @@ impl Watcher {
                     self.stream.insert(stream)
                 }
             };
-            let endpoint = stream.endpoint;
-            match stream.responses.next().await {
+            let (link, failover) = (Arc::clone(&stream.link), self.client.failover());
+            let next = tokio::select! {
+                biased;
+                next = stream.responses.next() => next,
+                () = failover.replaced(&link, PATIENCE) => None,
+            };
+            match next {
                 Some(Ok(response)) => {
-                    if let Some(response) = self.accept(response).await? {
+                    if let Some(response) = self.accept(response)? {
                         return Ok(response);
                     }
                 }
-                Some(Err(status))
-                    if !matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Internal) =>
-                {
-                    return Err(status.into());
+                Some(Err(status)) if !is_resumable(status.code()) && !is_broken(&status) => {
+                    if !self.retry_with_login(status.message()) {
+                        return Err(status.into());
+                    }
                 }
-                // A server that dies while it sends causes Unknown and Internal.
                 Some(Err(_)) | None => {
                     self.stream = None;
-                    self.fragments = None;
-                    self.client.switch_endpoint(endpoint);
+                    failover.skip(&link);
                     tokio::time::sleep(PAUSE).await;
                 }
             }
@@ -91,38 +103,44 @@ impl Watcher {
         }
     }
 
-    async fn connect(&self) -> Result<WatchStream> {
-        let bytes_max = self.client.options().response_bytes_max;
-        let client = self.client.with_timeout(None);
-        loop {
-            let (endpoint, channel) = client.channel();
+    async fn connect(&mut self) -> Result<WatchStream> {
+        self.fragments = None;
+        let (client, create) = (&self.client, &self.request);
+        if self.needs_login {
+            outlast_outage(|| client.authenticate()).await?;
+            self.needs_login = false;
+        }
+        let bytes_max = client.options().response_bytes_max;
+        let attempt = |link: &Arc<Link<()>>| {
             let (requests, receiver) = mpsc::channel(4);
             // Cannot fail: the channel is new and empty.
-            _ = requests.try_send(wrap(RequestUnion::CreateRequest(self.request.clone())));
-            let mut request = client.request(ReceiverStream::new(receiver)).await;
-            request
-                .metadata_mut()
-                .insert("hasleader", MetadataValue::from_static("true"));
-            let mut service = WatchClient::new(channel).max_decoding_message_size(bytes_max);
-            match service.watch(request).await {
-                Ok(responses) => {
-                    return Ok(WatchStream {
-                        endpoint,
-                        requests,
-                        responses: responses.into_inner(),
-                    });
-                }
-                Err(status) if status.code() == Code::Unavailable => {
-                    self.client.switch_endpoint(endpoint);
-                    tokio::time::sleep(PAUSE).await;
-                }
-                Err(status) => return Err(status.into()),
+            _ = requests.try_send(wrap(RequestUnion::CreateRequest(create.clone())));
+            let mut request = client.request(ReceiverStream::new(receiver));
+            require_leader(&mut request);
+            let mut service = WatchClient::new(link.channel()).max_decoding_message_size(bytes_max);
+            let link = Arc::clone(link);
+            async move {
+                let response = service.watch(request).await?;
+                Ok(response.map(|responses| WatchStream {
+                    link,
+                    requests,
+                    responses,
+                }))
             }
-        }
+        };
+        outlast_outage(|| client.authorized(Retry::Idempotent, attempt)).await
+    }
+
+    /// Prepares a new stream with a new token, if that may fix the error with this message. Returns whether it may.
+    fn retry_with_login(&mut self, message: &str) -> bool {
+        self.stream = None;
+        self.rejections += 1;
+        self.needs_login = self.rejections <= LOGINS_MAX && self.client.may_renew_token(message);
+        self.needs_login
     }
 
     /// Records the progress of the watch. Returns `None` while fragments of the response are missing.
-    async fn accept(&mut self, mut response: WatchResponse) -> Result<Option<WatchResponse>> {
+    fn accept(&mut self, mut response: WatchResponse) -> Result<Option<WatchResponse>> {
         if let Some(mut fragments) = self.fragments.take() {
             fragments.events.append(&mut response.events);
             fragments.fragment = response.fragment;
@@ -134,15 +152,12 @@ impl Watcher {
         }
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
         if response.canceled {
-            self.stream = None;
-            if response.created && !self.renewed && self.client.may_renew_token(&response.cancel_reason) {
-                self.renewed = true;
-                self.client.authenticate().await?;
+            if self.retry_with_login(&response.cancel_reason) {
                 return Ok(None);
             }
             return Err(Error::WatchEnded(Box::new(response)));
         }
-        self.renewed = false;
+        self.rejections = 0;
         let next = &mut self.request.start_revision;
         if let Some(last) = response.events.last() {
             *next = kv::event(last)?.kv.mod_revision + 1;

@@ -1,5 +1,6 @@
 //! Tests of the client with fake servers that fail on request.
 
 mod calls;
+mod failover;
 mod server;
 mod streams;

@@ -13,6 +13,8 @@ use tokio::task::JoinHandle;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Server;
 use tonic::{Code, Request, Response, Status, Streaming};
+use tonic_health::ServingStatus;
+use tonic_health::server::{HealthReporter, health_reporter};
 
 type RpcResult<T> = Result<Response<T>, Status>;
 
@@ -37,6 +39,8 @@ pub struct State {
     /// For the next requests. Later ones succeed.
     pub behaviors: VecDeque<Behavior>,
     pub watches: VecDeque<WatchScript>,
+    /// For the next keep-alives. Later ones succeed.
+    pub renewals: VecDeque<Behavior>,
     /// TTLs of the next keep-alive responses. Later ones are 0.
     pub ttls: VecDeque<i64>,
     /// Names of the received requests, with their token.
@@ -49,6 +53,7 @@ pub struct State {
 pub struct FakeServer {
     pub state: Arc<Mutex<State>>,
     pub endpoint: String,
+    health: HealthReporter,
     task: Arc<JoinHandle<()>>,
 }
 
@@ -69,7 +74,9 @@ impl FakeServer {
             ..Default::default()
         }));
         let service = Service(state.clone());
+        let (health, health_service) = health_reporter();
         let server = Server::builder()
+            .add_service(health_service)
             .add_service(KvServer::new(service.clone()))
             .add_service(WatchServer::new(service.clone()))
             .add_service(LeaseServer::new(service.clone()))
@@ -79,8 +86,16 @@ impl FakeServer {
         FakeServer {
             state,
             endpoint,
+            health,
             task: Arc::new(task),
         }
+    }
+
+    /// Fails health checks from now on.
+    pub async fn stop_serving(&self) {
+        self.health
+            .set_service_status("", ServingStatus::NotServing)
+            .await;
     }
 
     pub fn requests(&self) -> Vec<String> {
@@ -182,6 +197,15 @@ impl Lease for Service {
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> RpcResult<Self::LeaseKeepAliveStream> {
         let state = self.0.clone();
+        match state.lock().unwrap().renewals.pop_front() {
+            Some(Behavior::Reject(code, message)) => {
+                return Ok(Response::new(
+                    stream::iter([Err(Status::new(code, message))]).boxed(),
+                ));
+            }
+            Some(Behavior::Hang) => return Ok(Response::new(stream::pending().boxed())),
+            Some(Behavior::Respond) | None => {}
+        }
         let answers = request.into_inner().map(move |request| {
             let id = request?.id;
             let ttl = state.lock().unwrap().ttls.pop_front().unwrap_or(0);

@@ -25,6 +25,7 @@ mod watch_stream;
 mod watches;
 
 mod methods;
+mod outage;
 mod pages;
 mod proxy;
 mod route;

@@ -184,7 +184,7 @@ impl Call {
         };
         let (response, charge) = if matches!(method, Method::Lock | Method::Campaign) {
             // These wait without limit, and their cancellation must remove the caller from the queue.
-            let pooled = connection.acquire(Lane::Waiting).await?;
+            let pooled = connection.data().acquire(Lane::Waiting).await?;
             Box::pin(exchange(pooled.channel())?).await?
         } else {
             let turn = match &self.memory {

@@ -1,38 +1,22 @@
 //! Connections to the members of the cluster.
 
-use client::{ChannelPool, Client, Options, PooledChannel, is_unprocessed, open_channel};
+pub use client::Retry;
+use client::{ChannelPool, Client, Failover, Link, Options, PooledChannel};
 use http::{Request, Response};
 use model::pb::etcdserverpb::ResponseHeader;
-use parking_lot::RwLock;
 use rand::seq::SliceRandom;
 use std::error::Error;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicI64, Ordering};
 use tonic::body::Body;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tower::ServiceExt;
 
-/// Attempts of one request, as in etcd's client. There is a pause after each round of the endpoints.
-const ATTEMPTS_MAX: usize = 100;
-const PAUSE: Duration = Duration::from_millis(25);
-
-/// Whether a request may be sent again after a failure that leaves its outcome unknown.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Retry {
-    /// Always: the request only reads.
-    Idempotent,
-    /// Only if no member can have received it.
-    Unsent,
-}
-
 /// The cluster. All requests go to one member until that fails, so that a client reads its own writes from it.
 pub struct Upstream {
     options: Options,
-    endpoints: RwLock<Arc<[Arc<Endpoint>]>>,
-    /// Number of failures; selects the endpoint.
-    current: AtomicUsize,
+    failover: Failover<Pools>,
     /// See [`Upstream::newest_revision`].
     newest: AtomicI64,
 }
@@ -70,97 +54,51 @@ impl Lane {
     }
 }
 
-struct Endpoint {
-    address: String,
-    /// Connection for all short calls.
-    channel: Channel,
-    /// Indexed by [`Lane`].
-    pools: [ChannelPool; 3],
-}
+/// Connections to a member for calls that stay open, indexed by [`Lane`].
+pub struct Pools([ChannelPool; 3]);
 
-impl Endpoint {
-    fn new(address: &str, options: &Options) -> Result<Endpoint, client::Error> {
+impl Pools {
+    fn new(address: &str, options: &Options) -> Result<Pools, client::Error> {
         let pool = |lane: Lane| ChannelPool::new(address, options, lane.calls_max(), lane.window());
-        Ok(Endpoint {
-            address: address.to_owned(),
-            channel: open_channel(address, options)?,
-            pools: [pool(Lane::Waiting)?, pool(Lane::Relayed)?, pool(Lane::Bulk)?],
-        })
-    }
-}
-
-/// The connections to the member that the proxy uses.
-#[derive(Clone)]
-pub struct Connection {
-    endpoint: Arc<Endpoint>,
-    /// Value of [`Upstream::current`], for [`Upstream::skip`].
-    turn: usize,
-}
-
-impl Connection {
-    /// Returns the address of the member.
-    pub fn address(&self) -> &str {
-        &self.endpoint.address
+        Ok(Pools([
+            pool(Lane::Waiting)?,
+            pool(Lane::Relayed)?,
+            pool(Lane::Bulk)?,
+        ]))
     }
 
-    /// Returns the channel that all short calls share.
-    pub fn channel(&self) -> Channel {
-        self.endpoint.channel.clone()
-    }
-
-    /// Returns a channel with room for a call that stays open.
+    /// Returns a channel with room for a call.
     pub async fn acquire(&self, lane: Lane) -> Result<PooledChannel, Status> {
-        self.endpoint.pools[lane as usize].acquire().await
+        self.0[lane as usize].acquire().await
     }
 }
+
+/// The connections to a member.
+pub type Connection = Arc<Link<Pools>>;
 
 impl Upstream {
     /// Prepares the connections. They are opened by the first request.
     pub fn new(options: Options) -> Result<Upstream, client::Error> {
-        let upstream = Upstream {
-            endpoints: RwLock::new(Arc::from(Vec::new())),
-            current: AtomicUsize::new(0),
-            newest: AtomicI64::new(0),
-            options,
-        };
-        let mut addresses = upstream.options.endpoints.clone();
+        let mut addresses = options.endpoints.clone();
         // Proxies with the same flags distribute themselves over the members.
         addresses.shuffle(&mut rand::rng());
-        upstream.set_endpoints(&addresses)?;
-        Ok(upstream)
-    }
-
-    /// Returns the addresses of the endpoints.
-    pub fn addresses(&self) -> Vec<String> {
-        let endpoints = self.endpoints.read().clone();
-        endpoints
-            .iter()
-            .map(|endpoint| endpoint.address.clone())
-            .collect()
+        Ok(Upstream {
+            failover: Failover::new(&addresses, &options, |address| Pools::new(address, &options))?,
+            newest: AtomicI64::new(0),
+            options,
+        })
     }
 
     /// Replaces the endpoints. Connections to those that remain are kept. Returns whether anything changed.
     pub fn set_endpoints(&self, addresses: &[String]) -> Result<bool, client::Error> {
-        let old = self.endpoints.read().clone();
-        let known = |address: &String| old.iter().find(|endpoint| endpoint.address == *address);
-        if addresses.is_empty()
-            || addresses.len() == old.len() && addresses.iter().all(|a| known(a).is_some())
-        {
-            return Ok(false);
-        }
-        let endpoints = addresses.iter().map(|address| match known(address) {
-            Some(endpoint) => Ok(endpoint.clone()),
-            None => Endpoint::new(address, &self.options).map(Arc::new),
-        });
-        let endpoints = endpoints.collect::<Result<Arc<[_]>, client::Error>>()?;
-        *self.endpoints.write() = endpoints;
-        Ok(true)
+        let pools = |address: &str| Pools::new(address, &self.options);
+        self.failover.set_addresses(addresses, &self.options, pools)
     }
 
     /// Returns a client with connections of its own, for requests of the proxy itself.
     pub async fn client(&self) -> Result<Client, client::Error> {
         let options = Options {
-            endpoints: self.addresses(),
+            endpoints: self.failover.addresses(),
             ..self.options.clone()
         };
         Client::connect(options).await
@@ -185,30 +123,9 @@ impl Upstream {
         &self.options
     }
 
-    /// Returns the number of endpoints.
-    pub fn len(&self) -> usize {
-        self.endpoints.read().len()
-    }
-
-    /// Returns the connection for the next request.
-    pub fn connection(&self) -> Connection {
-        let endpoints = self.endpoints.read();
-        let turn = self.current.load(Ordering::Relaxed);
-        Connection {
-            endpoint: Arc::clone(&endpoints[turn % endpoints.len()]),
-            turn,
-        }
-    }
-
-    /// Uses another endpoint for the next requests, because this one failed.
-    pub fn skip(&self, failed: &Connection) {
-        // Has no effect if another request has already switched.
-        _ = self.current.compare_exchange(
-            failed.turn,
-            failed.turn.wrapping_add(1),
-            Ordering::Relaxed,
-            Ordering::Relaxed,
-        );
+    /// Returns the members, and the choice among them.
+    pub fn failover(&self) -> &Failover<Pools> {
+        &self.failover
     }
 
     /// Sends a request. Repeats it at other endpoints where that is safe.
@@ -225,26 +142,7 @@ impl Upstream {
     where
         F: Future<Output = Result<T, Status>>,
     {
-        let mut attempts = 0;
-        loop {
-            let connection = self.connection();
-            let (is_unprocessed, status) = match call(connection.clone()).await {
-                Ok(response) => return Ok(response),
-                Err(status) => (is_unprocessed(&status), connection_failure(status)),
-            };
-            if status.code() != Code::Unavailable {
-                return Err(status);
-            }
-            // Also if the request is not repeated: the next one should not reach a member without a leader again.
-            self.skip(&connection);
-            attempts += 1;
-            if retry == Retry::Unsent && !is_unprocessed || attempts >= ATTEMPTS_MAX {
-                return Err(status);
-            }
-            if attempts % self.len() == 0 {
-                tokio::time::sleep(PAUSE).await;
-            }
-        }
+        self.failover.call(retry, call).await.map_err(connection_failure)
     }
 }
 

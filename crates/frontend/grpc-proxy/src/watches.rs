@@ -4,13 +4,13 @@
 //! watches have caught up: on a shared stream, one watch would delay the reports of all others.
 
 use crate::namespace::Namespace;
+use crate::outage::Outage;
 use crate::upstream::{Connection, Lane, Upstream, connection_failure};
 use crate::watch_hub::{Action, Caller, Limits, NO_WATCH, WatchHub};
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use futures::StreamExt;
 use http::HeaderMap;
 use http::uri::PathAndQuery;
-use model::Rejection;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
 use parking_lot::Mutex;
@@ -21,13 +21,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
+use tokio::time::Instant;
 use tonic::codec::{BufferSettings, Codec};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
-use tonic::{Code, Request, Status, Streaming};
+use tonic::{Request, Status, Streaming};
 use tonic_prost::{ProstDecoder, ProstEncoder};
 
 /// Pause before a lost watch is opened again.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Interval at which the member of an idle watch is probed, if there are others.
+const PATIENCE: Duration = Duration::from_secs(2);
 /// Time after which a request for progress is repeated. Members ignore it until the watch has caught up.
 const PROGRESS_RETRY: Duration = Duration::from_secs(1);
 
@@ -161,25 +164,31 @@ impl Watches {
 
     /// Receives the responses of an upstream watch. Continues it after a lost connection.
     async fn follow(self: Arc<Self>, id: u64, progress: Arc<Notify>) {
-        let mut failures = 0;
+        let mut outage = Outage::default();
         loop {
             let request = self.state.lock().hub.upstream_request(id);
             let Some((mut request, caller)) = request else {
                 return;
             };
             self.namespace.watch(&mut request);
-            let connection = self.upstream.connection();
-            let error = self
-                .receive(id, &connection, request, &caller, &progress, &mut failures)
-                .await;
-            failures += 1;
-            let error = connection_failure(error);
-            if let Some(error) = final_error(error, caller.requires_leader && failures >= self.upstream.len())
-            {
+            let failover = self.upstream.failover();
+            let connection = failover.current();
+            let error = tokio::select! {
+                biased;
+                error = self.receive(id, &connection, request, &caller, &progress, &mut outage) => error,
+                () = failover.replaced(&connection, PATIENCE) => continue,
+            };
+            let is_leaderless = client::is_leaderless(&error);
+            let error = match connection_failure(error) {
+                error if !client::is_resumable(error.code()) => Some(error),
+                _ if caller.requires_leader => outage.failed(is_leaderless, Instant::now()),
+                _ => None,
+            };
+            if let Some(error) = error {
                 self.update(|hub| hub.fail(id, &error));
                 return;
             }
-            self.upstream.skip(&connection);
+            failover.skip(&connection);
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -192,7 +201,7 @@ impl Watches {
         request: WatchCreateRequest,
         caller: &Caller,
         progress: &Notify,
-        failures: &mut usize,
+        outage: &mut Outage,
     ) -> Status {
         let wants_progress = Arc::new(Notify::new());
         // Boxed, because its state would stay allocated as long as the watch.
@@ -222,7 +231,7 @@ impl Watches {
                 Ok(None) => return Status::unavailable("the member closed the watch"),
                 Err(status) => return status,
             };
-            *failures = 0;
+            *outage = Outage::default();
             is_created |= response.created;
             awaits_progress &= response.watch_id != NO_WATCH;
             self.namespace.strip_events(&mut response.events);
@@ -254,7 +263,7 @@ impl Watches {
         let requests = futures::stream::iter([RequestUnion::CreateRequest(request)]).chain(progress);
         let mut request = Request::new(requests.map(wrap).boxed());
         set_caller(request.metadata_mut(), caller);
-        let pooled = connection.acquire(Lane::Waiting).await?;
+        let pooled = connection.data().acquire(Lane::Waiting).await?;
         let mut client = tonic::client::Grpc::new(pooled.channel())
             .max_decoding_message_size(self.upstream.options().response_bytes_max);
         client
@@ -316,17 +325,6 @@ impl<E: Message + 'static, D: Message + Default + 'static> Codec for SmallBuffer
 
     fn decoder(&mut self) -> ProstDecoder<D> {
         ProstDecoder::new(Self::settings())
-    }
-}
-
-/// Returns the error for the clients if a watch cannot be continued. A server that dies while it sends causes Unknown and
-/// Internal, and one that shuts down Cancelled.
-fn final_error(error: Status, has_no_leader: bool) -> Option<Status> {
-    let no_leader = Rejection::NoLeader.message();
-    match error.code() {
-        _ if has_no_leader => Some(Status::unavailable(no_leader)),
-        Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled => None,
-        _ => Some(error),
     }
 }
 

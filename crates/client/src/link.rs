@@ -1,0 +1,121 @@
+//! One endpoint of a cluster: its connection, and whether it works.
+
+use crate::connection::{Dialer, lazy_channel, transport};
+use crate::{Options, Result};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::metadata::MetadataValue;
+use tonic::transport::{Channel, Endpoint};
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
+
+/// The connection to one endpoint of a [`Failover`](crate::Failover), with data of its user.
+pub struct Link<T> {
+    address: String,
+    transport: Endpoint,
+    pub(crate) dialer: Dialer,
+    state: Mutex<State>,
+    /// Held during a probe, so that concurrent calls share its result.
+    probing: tokio::sync::Mutex<()>,
+    data: T,
+}
+
+struct State {
+    channel: Channel,
+    /// The last finding, and the time until which it holds.
+    health: Option<(Health, Instant)>,
+}
+
+/// State of an endpoint that does not hang.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Health {
+    Works,
+    /// It responds, but has no leader, is a learner, or lacks the health service.
+    Limited,
+    Unreachable,
+}
+
+impl<T> Link<T> {
+    pub(crate) fn new(address: &str, options: &Options, data: T) -> Result<Link<T>> {
+        let dialer = Dialer::new(address, options, "h2")?;
+        let transport = transport(address, &dialer, options)?;
+        Ok(Link {
+            address: address.to_owned(),
+            state: Mutex::new(State {
+                channel: lazy_channel(&transport, &dialer),
+                health: None,
+            }),
+            transport,
+            dialer,
+            probing: tokio::sync::Mutex::new(()),
+            data,
+        })
+    }
+
+    /// Returns the address of the endpoint.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Returns the channel that all calls share.
+    pub fn channel(&self) -> Channel {
+        self.state().channel.clone()
+    }
+
+    /// Returns the data of the user.
+    pub fn data(&self) -> &T {
+        &self.data
+    }
+
+    /// Uses a new connection for later calls. A network can drop the packets of one connection without closing it.
+    pub(crate) fn reconnect(&self) {
+        self.state().channel = lazy_channel(&self.transport, &self.dialer);
+    }
+
+    /// Returns the state of the endpoint, if that is known without a probe.
+    pub(crate) fn health(&self) -> Option<Health> {
+        let (health, until) = self.state().health?;
+        (Instant::now() < until).then_some(health)
+    }
+
+    pub(crate) fn record(&self, health: Health) {
+        let valid = Duration::from_millis(if health == Health::Works { 500 } else { 100 });
+        self.state().health = Some((health, Instant::now() + valid));
+    }
+
+    pub(crate) fn forget_health(&self) {
+        self.state().health = None;
+    }
+
+    /// Asks the endpoint whether it has a leader. The health service needs no login, so no denied request is logged.
+    pub(crate) async fn probe(&self) -> Health {
+        if let Some(health) = self.health() {
+            return health;
+        }
+        let _probing = self.probing.lock().await;
+        if let Some(health) = self.health() {
+            return health;
+        }
+        let mut request = tonic::Request::new(HealthCheckRequest::default());
+        require_leader(&mut request);
+        let health = match HealthClient::new(self.channel()).check(request).await {
+            Ok(response) if response.get_ref().status() == ServingStatus::Serving => Health::Works,
+            Err(status) if crate::failure::is_broken(&status) => Health::Unreachable,
+            _ => Health::Limited,
+        };
+        self.record(health);
+        health
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Makes a call fail when the member has no leader.
+pub(crate) fn require_leader<Q>(request: &mut tonic::Request<Q>) {
+    let value = MetadataValue::from_static("true");
+    request.metadata_mut().insert("hasleader", value);
+}
