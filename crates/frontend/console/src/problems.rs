@@ -19,6 +19,10 @@ pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
     let mut found = Found(Vec::new());
     quorum(overview, &mut found);
     alarms(overview, &mut found);
+    let if_lost = match has_quorum(overview) {
+        true => "If its disk is lost, replace it with `quoratectl member remove` and `member add`.",
+        false => "Members cannot be removed or added without a quorum: see docs/emergency.md.",
+    };
     for member in &overview.members {
         match &member.status {
             Some(status) => check(member, status, &mut found),
@@ -27,8 +31,7 @@ pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
                 Warning,
                 member.id,
                 format!("{} does not respond: {}.", name(member), member.error),
-                "Check that its process runs, and that the other members can reach its peer URLs. If its disk is lost, \
-                 replace it with `quoratectl member remove` and `member add`.",
+                &format!("Check that its process runs, and that the other members can reach its peer URLs. {if_lost}"),
             ),
         }
     }
@@ -61,15 +64,24 @@ fn name(member: &MemberOverview) -> String {
     }
 }
 
-fn quorum(overview: &OverviewResponse, found: &mut Found) {
+/// Returns the number of voters, and of those that may be alive.
+fn voters(overview: &OverviewResponse) -> (usize, usize) {
     let voters = overview.members.iter().filter(|member| !member.is_learner);
-    let (total, alive) = (
-        voters.clone().count(),
-        // The state of a member that runs etcd is unknown, which `migration` reports.
-        voters
-            .filter(|member| member.status.is_some() || member.runs_etcd)
-            .count(),
-    );
+    // The state of a member that runs etcd is unknown, which `migration` reports.
+    let alive = voters
+        .clone()
+        .filter(|member| member.status.is_some() || member.runs_etcd);
+    (voters.count(), alive.count())
+}
+
+/// Returns whether the cluster can change its members. A member names its leader for a moment after the quorum is lost.
+fn has_quorum(overview: &OverviewResponse) -> bool {
+    let (total, alive) = voters(overview);
+    overview.leader != 0 && alive > total / 2
+}
+
+fn quorum(overview: &OverviewResponse, found: &mut Found) {
+    let (total, alive) = voters(overview);
     let quorum = total / 2 + 1;
     if overview.leader == 0 {
         found.add(
@@ -79,8 +91,8 @@ fn quorum(overview: &OverviewResponse, found: &mut Found) {
                 true => format!("There is no leader: {quorum} of {total} voting members are needed."),
                 false => format!("There is no leader: {alive} of {total} voting members respond, and {quorum} are needed."),
             },
-            "Start the missing members, or repair the network between them. If a majority is lost forever, restore a \
-             backup with `quorateutl snapshot restore`.",
+            "Start the missing members, or repair the network between them. If a majority is lost forever, follow \
+             docs/emergency.md: continue from one member, or restore the whole cluster.",
         );
     } else if total > 1 && alive <= quorum && alive < total {
         found.add(
@@ -302,7 +314,14 @@ mod tests {
         let critical =
             "Critical The cluster stops if it loses one more member: 3 of 5 voting members respond.";
         assert_eq!(descriptions(&overview), [critical, &lost(4), &lost(5)]);
+        let advises = |overview: &OverviewResponse, text: &str| {
+            problems(overview)
+                .iter()
+                .any(|problem| problem.advice.contains(text))
+        };
+        assert!(advises(&overview, "member remove"));
         lose(&mut overview, 2);
+        assert!(!advises(&overview, "member remove") && advises(&overview, "docs/emergency.md"));
         overview.leader = 0;
         assert_eq!(
             descriptions(&overview)[0],
