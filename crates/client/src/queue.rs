@@ -104,7 +104,7 @@ impl Holder {
                 None => Ok(true),
             }
         };
-        // An error is no loss while the lease is renewed.
+        // An error does not mean a loss while the lease is renewed.
         let deleted = async {
             while !matches!(is_deleted().await, Ok(true)) {
                 tokio::time::sleep(PAUSE * 5).await;

@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::exit::Failure;
+use client::Outcome;
 use client::pb::etcdserverpb::StatusRequest;
 use std::time::Duration;
 
@@ -9,9 +10,9 @@ use std::time::Duration;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 const NO_LEADER: &str = "The member has no leader, because it cannot reach a majority: start the missing members, \
-                         which 'quoratectl top' lists.";
-const NO_LOGIN: &str =
-    "A login needs a leader: check that a majority of the members runs, or raise --dial-timeout.";
+                         which 'quoratectl top' lists. If they are lost for good, follow docs/emergency.md.";
+const NO_LOGIN: &str = "A login needs a leader: check that a majority of the members runs, or raise --dial-timeout. If the majority \
+     is lost for good, follow docs/emergency.md.";
 const PEER_PORT: &str =
     "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";
 
@@ -92,8 +93,7 @@ pub fn without_transport_errors(message: &str) -> String {
     }
 }
 
-/// Asks the endpoints for their state, if the error can have several causes.
-async fn probe(context: &Context, message: &str) -> Option<&'static str> {
+fn has_unclear_cause(message: &str) -> bool {
     let symptoms = [
         "context deadline exceeded",
         "request timed out",
@@ -101,13 +101,51 @@ async fn probe(context: &Context, message: &str) -> Option<&'static str> {
         "code = Unavailable",
         "does not have this service",
     ];
-    if !symptoms.iter().any(|symptom| message.contains(symptom)) {
+    symptoms.iter().any(|symptom| message.contains(symptom))
+}
+
+/// Returns whether a command, such as `quoratectl lease grant`, makes one change and ends.
+pub fn is_write(command: &str) -> bool {
+    let mut words = command.split(' ').skip(1);
+    match words.next().unwrap_or_default() {
+        "put" | "del" | "txn" | "compaction" | "move-leader" => true,
+        "lease" | "member" | "alarm" | "downgrade" | "auth" | "user" | "role" => !matches!(
+            words.next(),
+            Some("list" | "get" | "status" | "timetolive" | "keep-alive" | "validate")
+        ),
+        _ => false,
+    }
+}
+
+/// Returns what is known about the write of a failed command, unless the error is a rejection, which tells that.
+pub fn outcome(context: &Context, failure: &Failure) -> Option<&'static str> {
+    let message = failure.message.as_deref()?;
+    let is_outage = has_unclear_cause(message) || message.contains("cannot connect to");
+    match context.last_client().and_then(|client| client.last_write()) {
+        Some(Outcome::Unknown) => Some(
+            "The outcome is unknown: the write may have been applied, or may still be. Check before you repeat it.",
+        ),
+        Some(Outcome::Applied) => Some("The write was applied before this error."),
+        Some(Outcome::NotApplied) | None => is_outage.then_some("The write was not applied."),
+    }
+}
+
+/// Asks the endpoints for their state, if the error can have several causes.
+async fn probe(context: &Context, message: &str) -> Option<&'static str> {
+    if !has_unclear_cause(message) {
         return None;
     }
-    let status = async { Some(context.client().await.ok()?.status(StatusRequest {}).await) };
+    let status = async {
+        let client = match context.last_client() {
+            Some(client) => client,
+            None => context.client().await.ok()?,
+        };
+        Some(client.status(StatusRequest {}).await)
+    };
     let has_timed_out = message.contains("context deadline exceeded");
     let limit = if has_timed_out {
-        PROBE_TIMEOUT
+        // The client needs time to pass each endpoint that hangs.
+        PROBE_TIMEOUT * (2 * context.endpoints.len().clamp(1, 5) as u32 - 1)
     } else {
         context.timeout
     };

@@ -9,7 +9,8 @@ use crate::completion::words;
 use crate::exit::{Failure, Result};
 use crate::help::{COMMON, GROUPS, documented};
 use crate::manual;
-use crate::{go, grammar, log, ui, web};
+use crate::{grammar, log, ui, web};
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgAction, ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueHint};
 use std::ffi::OsString;
@@ -69,22 +70,22 @@ pub struct Global {
     #[arg(long, global = true)]
     pub hex: bool,
     /// Timeout for connecting
-    #[arg(long, global = true, default_value = "2s", value_parser = go::parse_duration, value_name = "DURATION")]
+    #[arg(long, global = true, default_value = "2s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
     pub dial_timeout: Duration,
     /// Timeout for short commands
-    #[arg(long, global = true, default_value = "5s", value_parser = go::parse_duration, value_name = "DURATION")]
+    #[arg(long, global = true, default_value = "5s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
     pub command_timeout: Duration,
     /// Idle time after which the connection is checked with a ping
-    #[arg(long, global = true, default_value = "2s", value_parser = go::parse_duration, value_name = "DURATION")]
+    #[arg(long, global = true, default_value = "2s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
     pub keepalive_time: Duration,
     /// Timeout for the response to a ping
-    #[arg(long, global = true, default_value = "6s", value_parser = go::parse_duration, value_name = "DURATION")]
+    #[arg(long, global = true, default_value = "6s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
     pub keepalive_timeout: Duration,
     /// Largest request in bytes, 0 for 2 MiB
-    #[arg(long, global = true, default_value = "0", value_name = "BYTES")]
+    #[arg(long, global = true, default_value = "0", value_parser = grammar::parse_size, value_name = "BYTES")]
     pub max_request_bytes: usize,
     /// Largest response in bytes, 0 for 2 GiB
-    #[arg(long, global = true, default_value = "0", value_name = "BYTES")]
+    #[arg(long, global = true, default_value = "0", value_parser = grammar::parse_size, value_name = "BYTES")]
     pub max_recv_bytes: usize,
     /// Connect without TLS unless an address or a certificate flag requires it
     #[arg(long, global = true, default_value = "true", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL", hide_possible_values = true, action = ArgAction::Set)]
@@ -149,7 +150,7 @@ pub struct Global {
     pub debug: bool,
 }
 
-/// The commands. `t` and `s` are aliases, because etcdctl accepts them and has no other commands with these letters.
+/// The commands. `s`, `t` and `u` are aliases, because etcdctl accepts them and has no other commands with these letters.
 #[derive(Subcommand, Debug)]
 pub enum Command {
     /// Read a key or a range of keys
@@ -194,7 +195,7 @@ pub enum Command {
     #[command(subcommand, infer_subcommands = true)]
     Auth(auth::Command),
     /// Manage users and their roles
-    #[command(subcommand, infer_subcommands = true)]
+    #[command(subcommand, infer_subcommands = true, alias = "u")]
     User(user::Command),
     /// Manage roles and their permissions
     #[command(subcommand, infer_subcommands = true)]
@@ -305,6 +306,23 @@ fn environment(matches: &ArgMatches) -> Result<Vec<OsString>> {
         }
         let mut flag = OsString::from(format!("--{long}="));
         flag.push(value);
+        // etcdctl goes on after an invalid value, and takes a boolean for false.
+        let alone = grammar::adapt(Global::augment_args(
+            clap::Command::new("flag").no_binary_name(true),
+        ));
+        if alone
+            .try_get_matches_from([&flag])
+            .is_err_and(|error| error.kind() == ErrorKind::ValueValidation)
+        {
+            let is_boolean = arg.is_require_equals_set();
+            let message = match is_boolean {
+                true => "environment variable is not a boolean; using false",
+                false => "invalid environment variable; using the default",
+            };
+            log("warn", message, &[("environment-variable", &variable)]);
+            args.extend(is_boolean.then(|| format!("--{long}=false").into()));
+            continue;
+        }
         args.push(flag);
     }
     for (name, value) in std::env::vars_os() {

@@ -7,6 +7,7 @@ use crate::print::{Format, Printer, Report};
 use client::pb::etcdserverpb::{MemberListRequest, ResponseHeader};
 use client::{Client, Options, Tls, Unreachable};
 use std::io::{ErrorKind, IsTerminal, Write};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// The parsed global flags.
@@ -20,6 +21,7 @@ pub struct Context {
     /// Whether the endpoints are other than the default.
     endpoints_given: bool,
     options: Options,
+    last_client: Mutex<Option<Client>>,
 }
 
 impl Context {
@@ -44,6 +46,10 @@ impl Context {
         if endpoints.is_empty() {
             let given = global.endpoints.iter();
             endpoints = given.map(|endpoint| endpoint.trim().to_owned()).collect();
+            // A list that a script has joined often ends with a comma.
+            if endpoints.iter().any(|endpoint| !endpoint.is_empty()) {
+                endpoints.retain(|endpoint| !endpoint.is_empty());
+            }
         }
         let context = Context {
             printer: Printer {
@@ -56,6 +62,7 @@ impl Context {
             timeout_given: invocation.is_given("command-timeout"),
             endpoints_given: invocation.is_given("endpoints") || !global.discovery_srv.is_empty(),
             options: options(global)?,
+            last_client: Mutex::default(),
             endpoints,
         };
         Ok((context, invocation.command))
@@ -63,7 +70,7 @@ impl Context {
 
     /// Connects to one of the endpoints. Each call has the command's timeout.
     pub async fn client(&self) -> Result<Client> {
-        let connected = self.connect(self.endpoints.clone()).await?;
+        let connected = self.connect(self.valid_endpoints()).await?;
         connected.map_err(|endpoints| {
             let hint = self.hint(&endpoints);
             let error = client::Error::Unreachable(endpoints);
@@ -74,6 +81,28 @@ impl Context {
                 None => Failure::error(message),
             }
         })
+    }
+
+    /// Returns the endpoints that are valid addresses, or all if there is none.
+    fn valid_endpoints(&self) -> Vec<String> {
+        let error = |endpoint: &String| client::Endpoint::parse(endpoint).err();
+        let mut endpoints = self.endpoints.clone();
+        if endpoints.iter().any(|endpoint| error(endpoint).is_none()) {
+            endpoints.retain(|endpoint| {
+                error(endpoint)
+                    .inspect(|error| eprintln!("Warning: {error}"))
+                    .is_none()
+            });
+        }
+        endpoints
+    }
+
+    /// Returns the client that was connected last.
+    pub fn last_client(&self) -> Option<Client> {
+        self.last_client
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Connects to one endpoint. If it cannot be reached, returns the reason for a report about all endpoints.
@@ -98,7 +127,11 @@ impl Context {
             ..self.options.clone()
         };
         match Client::connect(options).await {
-            Ok(client) => Ok(Ok(client.with_timeout(Some(self.timeout)))),
+            Ok(client) => {
+                let client = client.with_timeout(Some(self.timeout));
+                *self.last_client.lock().unwrap_or_else(PoisonError::into_inner) = Some(client.clone());
+                Ok(Ok(client))
+            }
             Err(client::Error::Unreachable(endpoints)) => Ok(Err(endpoints)),
             Err(error) => Err(connect_failure(error)),
         }

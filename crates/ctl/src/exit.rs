@@ -90,6 +90,14 @@ impl Failure {
         }
     }
 
+    /// Adds a line to the message.
+    pub(crate) fn with_line(mut self, line: Option<&str>) -> Failure {
+        if let (Some(message), Some(line)) = (&mut self.message, line) {
+            *message = format!("{message}\n{line}");
+        }
+        self
+    }
+
     /// Replaces the general exit code with that of a bad connection.
     pub fn into_connection(self) -> Failure {
         let code = if self.code == 1 { 2 } else { self.code };

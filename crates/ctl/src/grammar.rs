@@ -5,10 +5,12 @@ use crate::exit::Failure;
 use crate::go;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction};
+use std::any::TypeId;
 use std::error::Error;
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal;
 use std::path::Path;
+use std::time::Duration;
 
 /// Adapts a grammar to cobra's rules: boolean flags accept a value (`--prefix=false`), flags can be repeated, and values
 /// can begin with a hyphen.
@@ -20,7 +22,13 @@ pub fn adapt(command: clap::Command) -> clap::Command {
     let mut command = command
         .args_override_self(true)
         .mut_args(|arg| match arg.get_action() {
-            ArgAction::SetTrue => boolean(arg),
+            ArgAction::SetTrue => boolean(arg).value_parser(go::parse_bool),
+            ArgAction::Set
+                if arg.is_require_equals_set()
+                    && arg.get_value_parser().type_id() == TypeId::of::<bool>() =>
+            {
+                arg.value_parser(go::parse_bool)
+            }
             ArgAction::Set | ArgAction::Append
                 if arg.get_long().is_some() && arg.get_num_args().is_none() =>
             {
@@ -187,12 +195,95 @@ fn flag_name(shown: &str) -> String {
     go::quote(name.trim_start_matches('-').as_bytes())
 }
 
-/// Parses a number as Go's flags do, with Go's message for an invalid one.
+/// Parses a number as Go's flags do, with Go's message for an invalid one. A leading zero does not make it octal.
 pub fn parse_int(text: &str) -> Result<i64, String> {
-    text.parse().map_err(|_| {
-        let quoted = go::quote(text.as_bytes());
-        format!("strconv.ParseInt: parsing {quoted}: invalid syntax")
-    })
+    static WARNING: std::sync::Once = std::sync::Once::new();
+    let quoted = go::quote(text.as_bytes());
+    let number = go::parse_integer(text)
+        .ok_or_else(|| format!("strconv.ParseInt: parsing {quoted}: invalid syntax"))?;
+    if text.starts_with('0') && i64::from_str_radix(text, 8).is_ok_and(|octal| octal != number) {
+        // A command line can be parsed several times.
+        WARNING.call_once(|| {
+            eprintln!("Warning: {quoted} is read as {number}. etcd's tools read it as an octal number.")
+        });
+    }
+    Ok(number)
+}
+
+/// Parses a size or a count. A negative one means 0.
+pub(crate) fn parse_size(text: &str) -> Result<usize, String> {
+    // Sizes can exceed Go's signed range.
+    parse_int(text)
+        .map(|number| number.try_into().unwrap_or(0))
+        .or_else(|error| text.parse().map_err(|_| error))
+}
+
+/// Parses a timeout. A negative one means 0.
+pub(crate) fn parse_timeout(text: &str) -> Result<Duration, String> {
+    match text.strip_prefix('-').map(go::parse_duration) {
+        Some(Ok(_)) => Ok(Duration::ZERO),
+        _ => go::parse_duration(text),
+    }
+}
+
+/// Returns the arguments with the names of the command at the front, unless they are there. cobra finds the command
+/// first, so its flags can precede it: `--limit 1 get`.
+pub(crate) fn with_command_first(args: &[OsString], grammar: &clap::Command) -> Option<Vec<OsString>> {
+    let mut moved = args.to_vec();
+    let mut path = vec![grammar];
+    let mut at = 1;
+    while let Some(word) = args.get(at).filter(|word| *word != "--") {
+        let word = word.to_string_lossy();
+        if word.starts_with('-') {
+            let is_named = |arg: &&Arg| match word.strip_prefix("--") {
+                Some(long) => arg.get_long() == Some(long),
+                None => arg.get_short() == word.chars().nth(1),
+            };
+            let known = path
+                .iter()
+                .flat_map(|command| command.get_arguments())
+                .find(is_named);
+            let is_alone = !word.contains('=') && (word.starts_with("--") || word.len() == 2);
+            // As in cobra, a flag that is not known yet has a value. But `--prefix get del` must not delete.
+            if is_alone && !known.is_some_and(Arg::is_require_equals_set) {
+                at += 1;
+                let value = args
+                    .get(at)
+                    .and_then(|value| path[path.len() - 1].find_subcommand(value));
+                if known.is_none() && value.is_some() {
+                    return None;
+                }
+            }
+        } else {
+            let parent = path[path.len() - 1];
+            let abbreviated = || {
+                parent
+                    .get_subcommands()
+                    .find(|sub| sub.get_name().starts_with(&*word))
+            };
+            let Some(command) = parent.find_subcommand(&*word).or_else(abbreviated) else {
+                break;
+            };
+            moved[path.len()..=at].rotate_right(1);
+            path.push(command);
+        }
+        at += 1;
+    }
+    (moved != args).then_some(moved)
+}
+
+/// Returns the arguments without the value of the flag for help that `error` is about. To cobra, it is a boolean flag.
+pub(crate) fn with_plain_help(args: &[OsString], error: &clap::Error) -> Option<Vec<OsString>> {
+    let flag = error.get(ContextKind::InvalidArg)?.to_string();
+    let value = |arg: &OsString| go::parse_bool(arg.to_str()?.strip_prefix("--help=")?).ok();
+    let at = args
+        .iter()
+        .position(|arg| flag == "--help" && value(arg).is_some())?;
+    let mut args = args.to_vec();
+    if value(&args.remove(at))? {
+        args.insert(at, "--help".into());
+    }
+    Some(args)
 }
 
 /// Replaces `--version`, which cobra's commands do not have, with the command `version`.

@@ -12,6 +12,7 @@ mod exit;
 pub mod go;
 pub mod grammar;
 mod help;
+mod job;
 mod log;
 pub mod manual;
 pub mod print;

@@ -190,10 +190,16 @@ pub fn parse(
     let error = loop {
         match grammar.clone().try_get_matches_from(&args) {
             Ok(matches) => return Ok(matches),
-            Err(error) => match grammar::with_lowercase_command(&args, &error, &grammar) {
-                Some(lowercase) => args = lowercase,
-                None => break error,
-            },
+            Err(error) => {
+                let is_unknown = error.kind() == clap::error::ErrorKind::UnknownArgument;
+                let respelled = grammar::with_lowercase_command(&args, &error, &grammar)
+                    .or_else(|| grammar::with_plain_help(&args, &error))
+                    .or_else(|| grammar::with_command_first(&args, &grammar).filter(|_| is_unknown));
+                match respelled {
+                    Some(respelled) => args = respelled,
+                    None => break error,
+                }
+            }
         }
     };
     if !grammar::is_help(&error) {

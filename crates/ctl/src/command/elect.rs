@@ -1,12 +1,12 @@
 //! `elect`
 
-use super::lock::interrupted;
+use super::lock::{cancel, hold, interrupted};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use crate::print::Report;
 use clap::Args;
-use client::pb::etcdserverpb::{RangeRequest, RangeResponse};
+use client::pb::etcdserverpb::RangeResponse;
 use client::{Election, Observer, Session};
 use prost::Message;
 
@@ -59,7 +59,7 @@ async fn observe(context: &Context, name: &str) -> Result {
     let mut observer = Observer::new(&client, name);
     loop {
         let (header, kv) = tokio::select! {
-            next = observer.next() => next.map_err(|_| Failure::error("elect: observer lost"))?,
+            next = observer.next() => next.map_err(|error| Failure::error(format!("elect: observer lost ({error})")))?,
             signal = interrupted() => return signal,
         };
         let response = RangeResponse {
@@ -76,23 +76,11 @@ async fn campaign(context: &Context, name: &str, proposal: &str) -> Result {
     let session = Session::begin(&client, SESSION_TTL).await?;
     let election = tokio::select! {
         election = Election::campaign(&session, name, proposal.to_owned().into()) => election?,
-        signal = interrupted() => {
-            signal?;
-            session.close().await?;
-            return Err(Failure::error("context canceled"));
-        }
+        signal = interrupted() => return signal.and(cancel(context, session).await),
     };
-    let request = RangeRequest {
-        key: election.key().clone(),
-        ..Default::default()
-    };
-    let response = client.range(request).await?;
-    context.print(Report::Get(&response))?;
     tokio::select! {
-        signal = interrupted() => {
-            signal?;
-            Ok(election.resign().await?)
-        }
-        () = session.expired() => Err(Failure::error("elect: session expired")),
+        held = hold(context, &session, election.key()) => held?,
+        () = election.lost() => return Err(Failure::error("elect: session expired: the leadership is lost")),
     }
+    Ok(election.resign().await?)
 }

@@ -4,6 +4,7 @@ use super::alarm;
 use crate::advice;
 use crate::context::{Context, reason};
 use crate::exit::{Failure, Result};
+use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::{Format, Health, Report};
 use clap::{Args, Subcommand};
@@ -56,6 +57,8 @@ pub struct Flags {
 #[derive(Subcommand, Debug)]
 enum Command {
     /// Check whether members can commit a write
+    // Without the alias, `he` could also mean `help`, which etcdctl does not have here.
+    #[command(alias = "he")]
     Health {
         #[arg(hide = true)]
         args: Vec<String>,
@@ -70,7 +73,7 @@ enum Command {
         #[arg(hide = true)]
         args: Vec<String>,
         /// Newest revision to include, 0 for all
-        #[arg(long, default_value_t = 0)]
+        #[arg(long, default_value_t = 0, value_parser = parse_int)]
         rev: i64,
     },
 }

@@ -4,6 +4,7 @@ use super::{is_serializable, key_range};
 use crate::completion::words;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
+use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::{Format, Printer, Report};
 use clap::Args;
@@ -44,7 +45,7 @@ pub struct Flags {
     #[arg(value_name = "FIELD", add = words(&["KEY", "VALUE", "VERSION", "CREATE", "MODIFY"]), long, default_value = "", hide_default_value = true)]
     sort_by: String,
     /// Largest number of keys to print, 0 for all
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 0, value_parser = parse_int)]
     limit: i64,
     /// Read all keys that begin with KEY
     #[arg(long)]
@@ -53,7 +54,7 @@ pub struct Flags {
     #[arg(long)]
     from_key: bool,
     /// Revision to read at, 0 for the latest
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     rev: i64,
     /// Print only keys
     #[arg(long)]
@@ -65,16 +66,16 @@ pub struct Flags {
     #[arg(long)]
     print_value_only: bool,
     /// Smallest create revision
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     min_create_rev: i64,
     /// Largest create revision, 0 for any
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     max_create_rev: i64,
     /// Smallest modification revision
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     min_mod_rev: i64,
     /// Largest modification revision, 0 for any
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     max_mod_rev: i64,
     /// Receive the keys in chunks, for very large results
     #[arg(long)]

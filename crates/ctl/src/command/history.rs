@@ -3,6 +3,7 @@
 use super::{console, single, to_bytes};
 use crate::context::Context;
 use crate::exit::Result;
+use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::console::timed_change;
 use clap::Args;
@@ -40,13 +41,13 @@ pub struct Flags {
     #[arg(long)]
     times: bool,
     /// Oldest revision to show
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     min_rev: i64,
     /// Newest revision to show, 0 for the latest
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     max_rev: i64,
     /// Largest number of changes
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = 100, value_parser = parse_int)]
     limit: i64,
 }
 

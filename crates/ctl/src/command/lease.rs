@@ -1,6 +1,6 @@
 //! `lease`
 
-use super::{none, number_error, single};
+use super::{number_error, single};
 use crate::context::{Context, print_line};
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
@@ -120,8 +120,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 .map_err(Failure::connection)?;
             context.print(Report::TimeToLive(&response, keys))
         }
-        Command::List { args } => {
-            none(&args, "lease list command accepts no arguments")?;
+        Command::List { .. } => {
             let client = context
                 .client_without_timeout()
                 .await

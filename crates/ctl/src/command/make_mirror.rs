@@ -1,8 +1,10 @@
 //! `make-mirror`
 
+use super::mirror_stale::StaleKeys;
 use super::single;
 use crate::context::{Context, credentials, identity, print_line, revision};
 use crate::exit::{Failure, Result};
+use crate::grammar::{parse_int, parse_size};
 use crate::manual::Page;
 use bytes::Bytes;
 use clap::{ArgAction, Args, ValueHint};
@@ -12,8 +14,9 @@ use client::pb::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
 };
 use client::pb::mvccpb::event::EventType;
-use client::{Client, Tls};
+use client::{Client, Outcome, Tls, outlast_outage};
 use std::cell::Cell;
+use std::collections::HashSet;
 use std::time::Duration;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -32,10 +35,13 @@ pub struct Flags {
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
     /// Copy only changes from this revision on, 0 to copy all keys first
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     rev: i64,
+    /// During the first copy, delete keys with the destination's prefix that the source does not have
+    #[arg(long)]
+    prune: bool,
     /// Largest number of operations in one transaction
-    #[arg(value_name = "NUMBER", long, default_value_t = 128)]
+    #[arg(value_name = "NUMBER", long, default_value_t = 128, value_parser = parse_size)]
     max_txn_ops: usize,
     /// Prefix of the keys in the destination cluster
     #[arg(value_name = "PREFIX", long, default_value = "", hide_default_value = true)]
@@ -70,6 +76,8 @@ pub struct Flags {
 
 /// Keys in one read.
 const PAGE: i64 = 1000;
+/// Pause after a write that the destination could not execute.
+const PAUSE: Duration = Duration::from_millis(500);
 /// Interval of printing the number of copied keys.
 const REPORT: Duration = Duration::from_secs(30);
 
@@ -78,6 +86,11 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     if flags.no_dest_prefix && !flags.dest_prefix.is_empty() {
         return Err(Failure::arguments(
             "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
+        ));
+    }
+    if flags.prune && flags.rev > 1 {
+        return Err(Failure::arguments(
+            "`--prune` and `--rev` cannot be set at the same time, choose one",
         ));
     }
     let identity = identity(&flags.dest_cert, &flags.dest_key)?;
@@ -112,6 +125,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             (false, new) => new.to_owned().into(),
         },
         ops_max: flags.max_txn_ops.max(1),
+        prune: flags.prune,
         total: Cell::new(0),
     };
     let reporting = async {
@@ -134,6 +148,7 @@ struct Mirror {
     prefix: Bytes,
     new_prefix: Bytes,
     ops_max: usize,
+    prune: bool,
     total: Cell<u64>,
 }
 
@@ -152,7 +167,12 @@ impl Mirror {
             ..Default::default()
         });
         loop {
-            let response = watcher.next().await?;
+            let response = watcher.next().await.map_err(|error| {
+                Failure::error(format!(
+                    "{error}\nThe mirror is out of date. Start it again without --rev to copy all keys, and with \
+                     --prune to delete those that the source does not have."
+                ))
+            })?;
             let mut ops = Vec::new();
             let mut last = 0;
             for event in &response.events {
@@ -177,29 +197,37 @@ impl Mirror {
     /// Copies all keys as of one revision. Returns the revision.
     async fn copy(&self) -> Result<i64> {
         let (mut key, range_end) = self.range();
-        let mut at = 0;
+        let (mut at, mut stale) = (0, StaleKeys::new(&self.to, self.prune));
         loop {
-            let page = self
-                .from
-                .range(RangeRequest {
-                    key: key.clone(),
-                    range_end: range_end.clone(),
-                    limit: PAGE,
-                    revision: at,
-                    ..Default::default()
-                })
-                .await?;
+            let request = RangeRequest {
+                key: key.clone(),
+                range_end: range_end.clone(),
+                limit: PAGE,
+                revision: at,
+                ..Default::default()
+            };
+            let page = outlast_outage(|| self.from.range(request.clone())).await?;
             if at == 0 {
                 at = revision(&page.header);
+                if self.prefix != self.new_prefix && !self.prefix.is_empty() {
+                    stale.protect(page.header.unwrap_or_default().cluster_id, self.prefix.clone());
+                }
             }
+            // The least key is one zero byte.
+            let first = self.rename(&key).max(Bytes::from_static(&[0]));
+            let mut copied = HashSet::new();
             for found in kv::key_values(&page.kvs)? {
                 key = [&found.key[..], &[0]].concat().into();
-                self.to.put(self.put(&found.key, found.value)).await?;
-                self.total.set(self.total.get() + 1);
+                let put = self.put(&found.key, found.value);
+                copied.insert(put.key.clone());
+                self.execute(&mut vec![Request::RequestPut(put)]).await?;
             }
             if !page.more {
+                stale.check(first, prefix_end(&self.new_prefix), &copied).await?;
+                stale.report();
                 return Ok(at);
             }
+            stale.check(first, self.rename(&key), &copied).await?;
         }
     }
 
@@ -223,20 +251,59 @@ impl Mirror {
         }
     }
 
+    /// Executes changes in one transaction. After a failure with an unknown outcome, it looks before it writes again.
     async fn execute(&self, ops: &mut Vec<Request>) -> Result {
-        if ops.is_empty() {
-            return Ok(());
-        }
-        let op = |request| RequestOp {
-            request: Some(request),
-        };
         let count = ops.len() as u64;
-        let request = TxnRequest {
-            success: ops.drain(..).map(op).collect(),
-            ..Default::default()
+        let ops = std::mem::take(ops);
+        let op = |request: &Request| RequestOp {
+            request: Some(request.clone()),
         };
-        self.to.txn(request).await?;
+        while !ops.is_empty() {
+            let written = match &ops[..] {
+                // A transaction around the largest value could exceed the limit of requests.
+                [Request::RequestPut(put)] => self.to.put(put.clone()).await.map(drop),
+                _ => {
+                    let request = TxnRequest {
+                        success: ops.iter().map(op).collect(),
+                        ..Default::default()
+                    };
+                    self.to.txn(request).await.map(drop)
+                }
+            };
+            match written {
+                Err(error) if error.is_transient() => tokio::time::sleep(PAUSE).await,
+                Err(error) => return Err(error.into()),
+                Ok(()) => break,
+            }
+            if self.to.last_write() == Some(Outcome::Unknown) && self.has_effect(&ops).await? {
+                break;
+            }
+        }
         self.total.set(self.total.get() + count);
         Ok(())
+    }
+
+    /// Returns whether the destination has the result of all these changes.
+    async fn has_effect(&self, ops: &[Request]) -> Result<bool> {
+        for op in ops {
+            let (key, value) = match op {
+                Request::RequestPut(put) => (&put.key, Some(&put.value)),
+                Request::RequestDeleteRange(delete) => (&delete.key, None),
+                _ => continue,
+            };
+            let request = RangeRequest {
+                key: key.clone(),
+                ..Default::default()
+            };
+            let found = match outlast_outage(|| self.to.range(request.clone())).await {
+                // A user who may only write has to repeat the changes.
+                Err(error) if error.is(model::Rejection::PermissionDenied) => return Ok(false),
+                response => kv::key_values(&response?.kvs)?,
+            };
+            if found.first().map(|found| &found.value) != value {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }

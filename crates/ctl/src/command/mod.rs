@@ -22,6 +22,7 @@ pub mod lock;
 pub mod make_mirror;
 pub mod member;
 pub mod migrate;
+mod mirror_stale;
 pub mod move_leader;
 pub mod put;
 pub mod role;
@@ -52,10 +53,14 @@ pub async fn run(invocation: Invocation) -> Result {
         Command::Options => return options(),
         _ => {}
     }
+    let is_write = advice::is_write(&invocation.name);
     let (context, command) = Context::new(invocation).await?;
     match run_with(&context, command).await {
         Ok(()) => Ok(()),
-        Err(failure) => Err(advice::explain(&context, failure).await),
+        Err(failure) => {
+            let outcome = advice::outcome(&context, &failure).filter(|_| is_write);
+            Err(advice::explain(&context, failure).await.with_line(outcome))
+        }
     }
 }
 

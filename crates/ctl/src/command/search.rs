@@ -3,6 +3,7 @@
 use super::{console, to_bytes};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
+use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::console::search_match;
 use crate::progress;
@@ -53,10 +54,10 @@ pub struct Flags {
     #[arg(long)]
     values_only: bool,
     /// Revision to search, 0 for the latest
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     rev: i64,
     /// Largest number of keys to print
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = 100, value_parser = parse_int)]
     limit: i64,
 }
 

@@ -3,6 +3,7 @@
 use super::{console, to_bytes};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
+use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::console::tree;
 use bytes::Bytes;
@@ -34,7 +35,7 @@ pub struct Flags {
     #[arg(long, default_value = "/", value_name = "TEXT")]
     separator: String,
     /// Largest number of lines
-    #[arg(long, default_value_t = 1000)]
+    #[arg(long, default_value_t = 1000, value_parser = parse_int)]
     limit: i64,
 }
 

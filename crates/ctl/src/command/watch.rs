@@ -6,6 +6,7 @@ use super::{key_range, to_bytes};
 use crate::context::{Context, print_line, revision, write_out};
 use crate::exit::{Failure, Result};
 use crate::go::quote;
+use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::{Printer, Report};
 use bytes::Bytes;
@@ -60,7 +61,7 @@ pub struct Flags {
     #[arg(long)]
     prefix: bool,
     /// Revision to start at, 0 for the next change
-    #[arg(value_name = "REVISION", long, default_value_t = 0)]
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     rev: i64,
     /// Print the previous value as well
     #[arg(long)]
@@ -175,6 +176,7 @@ async fn run_for_events(command: &[OsString], response: &WatchResponse) -> Resul
         let event = kv::event(event)?;
         let status = process::Command::new(&command[0])
             .args(&command[1..])
+            .stdin(std::process::Stdio::null())
             .env("ETCD_WATCH_REVISION", revision(&response.header).to_string())
             .env(
                 "ETCD_WATCH_EVENT_TYPE",

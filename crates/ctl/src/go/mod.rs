@@ -2,12 +2,14 @@
 
 mod duration;
 mod json;
+mod number;
 mod quote;
 mod size;
 mod table;
 
 pub use duration::parse_duration;
 pub use json::{Array, Object, json_bytes, json_string};
+pub(crate) use number::{parse_bool, parse_integer};
 pub use quote::{quote, scan_quoted, unquote};
 pub use size::bytes;
 pub use support::go_duration::format as format_duration;

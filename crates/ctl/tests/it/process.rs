@@ -191,6 +191,12 @@ fn commands_can_be_abbreviated_and_boolean_flags_take_a_value() {
     );
 }
 
+/// Fault: `get` is taken for the value of the flag, and its key for the command.
+#[test]
+fn a_switch_before_its_command_does_not_select_another_command() {
+    check(&["--prefix", "get", "del"], 1, "unknown flag: --prefix");
+}
+
 #[test]
 fn version_prints_the_versions_of_etcd_and_quorate() {
     let text = stdout(&["version"]);

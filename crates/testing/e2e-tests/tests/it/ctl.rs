@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 pub struct Ctl {
-    binary: PathBuf,
+    pub binary: PathBuf,
     endpoints: String,
 }
 

@@ -13,6 +13,8 @@ mod console;
 mod console_pages;
 mod crash_loop;
 mod ctl;
+mod ctl_outages;
+mod ctl_spellings;
 mod damage;
 mod dev;
 mod discovery;

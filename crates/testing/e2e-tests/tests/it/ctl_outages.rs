@@ -1,0 +1,195 @@
+//! Commands of quoratectl that run for long, while tokens expire, members restart and the network fails.
+
+use crate::ctl::{Ctl, quoratectl};
+use anyhow::ensure;
+use e2e_tests::{Cluster, Setup, TcpProxy, eventually};
+use std::path::Path;
+use std::process::{Child, Stdio};
+use std::time::Duration;
+use tempfile::NamedTempFile;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A command in the background. Its input stays open.
+struct Tool(Child, NamedTempFile);
+
+impl Tool {
+    fn start(ctl: &Ctl, args: &[&str]) -> Tool {
+        let output = NamedTempFile::new().unwrap();
+        let file = || output.as_file().try_clone().unwrap();
+        let mut command = ctl.command(args);
+        let child = command
+            .stdin(Stdio::piped())
+            .stdout(file())
+            .stderr(file())
+            .spawn();
+        Tool(child.unwrap(), output)
+    }
+
+    /// Waits until the output contains `part`, and returns it.
+    async fn prints(&self, part: &str) -> String {
+        eventually(TIMEOUT, || async {
+            let text = std::fs::read_to_string(self.1.path())?;
+            ensure!(text.contains(part), "no {part:?} in {text:?}");
+            Ok(text)
+        })
+        .await
+    }
+
+    async fn fails_with(mut self, part: &str) {
+        self.prints(part).await;
+        assert_eq!(self.0.wait().unwrap().code(), Some(1));
+    }
+}
+
+impl Drop for Tool {
+    fn drop(&mut self) {
+        _ = self.0.kill();
+        _ = self.0.wait();
+    }
+}
+
+/// Reads its input to the end, and prints its token and three processes that ignore SIGTERM: itself, a child, and an orphan.
+const STUBBORN: &str = r#"trap '' TERM; cat; orphan=$(sleep 300 >/dev/null & echo $!); sleep 300 &
+                          echo $ETCD_LOCK_FENCING_TOKEN $$ $! $orphan running; wait"#;
+
+/// Fault: a command or one of its children runs on without the lock, or the tool does not fail.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_lock_stops_the_command_and_its_children() {
+    let cluster = Cluster::start(1).await;
+    let ctl = quoratectl(&cluster.endpoints());
+    let network = TcpProxy::start(cluster.members[0].client_port).await;
+    let remote = quoratectl(&[format!("127.0.0.1:{}", network.port)]);
+    let mut last_token = 0;
+    for is_cut_off in [false, true] {
+        let ttl = if is_cut_off { "--ttl=6" } else { "--ttl=600" };
+        let tool = Tool::start(&remote, &["lock", ttl, "job", "--", "sh", "-c", STUBBORN]);
+        let text = tool.prints("running").await;
+        let numbers: Vec<u64> = text.split(' ').map_while(|word| word.parse().ok()).collect();
+        assert!(numbers.len() == 4 && numbers[0] > last_token, "{text}");
+        last_token = numbers[0];
+        match is_cut_off {
+            true => network.stall(true),
+            false => drop(ctl.ok(&["del", "--prefix", "job/"])),
+        }
+        tool.fails_with("the lock is lost, and the command was stopped")
+            .await;
+        for pid in &numbers[1..] {
+            assert!(!Path::new(&format!("/proc/{pid}")).exists(), "{pid} of {text}");
+        }
+    }
+    let leader = Tool::start(&ctl, &["elect", "boss", "candidate"]);
+    leader.prints("candidate").await;
+    ctl.ok(&["del", "--prefix", "boss/"]);
+    leader.fails_with("the leadership is lost").await;
+}
+
+/// Fault: a command ends or stalls when its member restarts, which also makes its token invalid.
+#[tokio::test(flavor = "multi_thread")]
+async fn long_commands_survive_a_restart_and_log_in_again() {
+    const ROOT: &str = "--user=root:word";
+    let mut cluster = Setup::default().flag("--bcrypt-cost=4").start(1).await;
+    let endpoint = cluster.members[0].endpoint();
+    let ctl = quoratectl(&cluster.endpoints());
+    for command in [
+        "user add root:word",
+        "role add root",
+        "user grant-role root root",
+        "auth enable",
+    ] {
+        ctl.ok(&command.split(' ').collect::<Vec<_>>());
+    }
+    let mut proxy = cluster.members[0].grpc_proxy(&[]);
+    proxy.start();
+    let proxied = quoratectl(&[proxy.endpoint()]);
+    eventually(TIMEOUT, || async {
+        let (success, text) = proxied.run(&[ROOT, "put", "a/key", "before"], "");
+        ensure!(success, "{text}");
+        Ok(())
+    })
+    .await;
+    let holder = Tool::start(&ctl, &[ROOT, "lock", "--ttl=600", "job"]);
+    holder.prints("job/").await;
+    let waiter = Tool::start(&ctl, &[ROOT, "lock", "--ttl=600", "job", "echo", "acquired"]);
+    let observer = Tool::start(&ctl, &[ROOT, "elect", "--listen", "a"]);
+    let mirror = [
+        ROOT,
+        "make-mirror",
+        "--prefix=a/",
+        "--dest-prefix=b/",
+        "--dest-user=root:word",
+        &endpoint,
+    ];
+    let _mirror = Tool::start(&ctl, &mirror);
+    let of_mirror = Tool::start(&proxied, &[ROOT, "watch", "--rev=1", "b/key"]);
+    of_mirror.prints("before").await;
+    observer.prints("before").await;
+    eventually(TIMEOUT, || async {
+        let queue = ctl.ok(&[ROOT, "get", "--prefix", "job/"]);
+        ensure!(queue.matches("job/").count() == 2, "{queue}");
+        Ok(())
+    })
+    .await;
+
+    cluster.members[0].stop().await;
+    cluster.members[0].start();
+    eventually(TIMEOUT, || async {
+        let (success, text) = ctl.run(&[ROOT, "put", "a/key", "after"], "");
+        ensure!(success, "{text}");
+        Ok(())
+    })
+    .await;
+    of_mirror.prints("after").await;
+    observer.prints("after").await;
+    let key = holder.prints("job/").await;
+    ctl.ok(&[ROOT, "del", key.trim()]);
+    waiter.prints("acquired").await;
+    holder.fails_with("the lock is lost").await;
+}
+
+/// Fault: keys that were deleted while the tool did not run stay unnoticed, or keys are deleted without `--prune`.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_names_or_deletes_stale_keys() {
+    let cluster = Cluster::start(1).await;
+    let ctl = quoratectl(&cluster.endpoints());
+    for key in ["a/2", "b/1", "b/3", "c"] {
+        ctl.ok(&["put", key, "value"]);
+    }
+    let endpoint = cluster.members[0].endpoint();
+    let mirror = |flags: &[&str]| {
+        Tool::start(
+            &ctl,
+            &[&["make-mirror", "--prefix=a/", &endpoint], flags].concat(),
+        )
+    };
+    let keys = || {
+        ctl.ok(&["get", "--prefix", "--keys-only", ""])
+            .replace("\n\n", " ")
+    };
+    let text = mirror(&["--dest-prefix=b/"])
+        .prints("only in the destination: 2")
+        .await;
+    assert!(text.contains("\"b/1\"") && text.contains("\"b/3\""), "{text}");
+    assert_eq!(keys(), "a/2 b/1 b/2 b/3 c ");
+    mirror(&["--dest-prefix=b/", "--prune"])
+        .prints("deleted in the destination: 2")
+        .await;
+    assert_eq!(keys(), "a/2 b/2 c ");
+    mirror(&["--no-dest-prefix", "--prune"])
+        .prints("deleted in the destination: 2")
+        .await;
+    assert_eq!(keys(), "2 a/2 ");
+}
+
+/// Fault: a write that has timed out is reported as a plain failure, although it is executed later.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_write_tells_its_outcome() {
+    let mut cluster = Cluster::start(1).await;
+    let ctl = quoratectl(&cluster.endpoints());
+    cluster.members[0].pause();
+    let (success, text) = ctl.run(&["put", "--command-timeout=300ms", "a", "1"], "");
+    assert!(!success && text.contains("The outcome is unknown"), "{text}");
+    cluster.members[0].kill();
+    let (success, text) = ctl.run(&["put", "a", "1"], "");
+    assert!(!success && text.contains("The write was not applied"), "{text}");
+}
