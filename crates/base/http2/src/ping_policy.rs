@@ -1,18 +1,19 @@
-//! Disconnects clients that ping too often, with the rules of grpc-go's server (`keepalive.EnforcementPolicy`).
+//! Disconnects clients that ping too often, like grpc-go's server (`keepalive.EnforcementPolicy`).
 //!
 //! Pings keep a connection alive through firewalls, and show that the server is reachable. Thousands of idle clients that
 //! ping every second cost more than their requests. A client may ping at any time after the server has sent it something.
+//!
+//! etcd allows a client without an open request one ping in two hours. jetcd and Rust's etcd-client ping more often by
+//! default, so the same interval applies here with and without requests.
 
 use crate::error::{Error, Reason};
 use std::time::{Duration, Instant};
 
 /// Pings that may come too early, one after the other.
 const STRIKES_MAX: u32 = 2;
-/// Minimum time between pings of a client without an open request: nothing depends on such a connection.
-const IDLE_INTERVAL: Duration = Duration::from_secs(2 * 3600);
 
 pub(crate) struct PingPolicy {
-    /// Minimum time between the pings of a client that has open requests; `None` allows any number.
+    /// Minimum time between the pings of a client; `None` allows any number.
     interval_min: Option<Duration>,
     now: Option<Instant>,
     last_ping: Option<Instant>,
@@ -42,22 +43,18 @@ impl PingPolicy {
     }
 
     /// Checks a ping of the client. Fails after repeated violations.
-    pub fn received(&mut self, open_requests: usize) -> Result<(), Error> {
+    pub fn received(&mut self) -> Result<(), Error> {
         let (Some(interval_min), Some(now)) = (self.interval_min, self.now) else {
             return Ok(());
         };
         let last = self.last_ping.replace(now);
-        if std::mem::take(&mut self.has_sent) {
-            self.strikes = 0;
-            return Ok(());
-        }
-        let interval_min = match open_requests {
-            0 => IDLE_INTERVAL,
-            _ => interval_min,
+        let is_early = last.is_some_and(|last| now.saturating_duration_since(last) < interval_min);
+        let has_sent = std::mem::take(&mut self.has_sent);
+        self.strikes = if is_early && !has_sent {
+            self.strikes + 1
+        } else {
+            0
         };
-        if last.is_some_and(|last| now.saturating_duration_since(last) < interval_min) {
-            self.strikes += 1;
-        }
         match self.strikes > STRIKES_MAX {
             // Clients of grpc-go double their interval when they see this text.
             true => Err(Error::new(Reason::ENHANCE_YOUR_CALM, "too_many_pings")),
@@ -73,18 +70,14 @@ mod tests {
     const MIN: Duration = Duration::from_secs(5);
 
     /// Pings every `interval`, and returns the number of the ping that ends the connection.
-    fn last_ping(
-        open_requests: usize,
-        interval: Duration,
-        mut before: impl FnMut(&mut PingPolicy),
-    ) -> Option<u32> {
+    fn last_ping(interval: Duration, mut before: impl FnMut(&mut PingPolicy)) -> Option<u32> {
         #[expect(clippy::disallowed_methods, reason = "a start for the times of the test")]
         let start = Instant::now();
         let mut policy = PingPolicy::new(Some(MIN));
         (1..100).find(|number| {
             policy.advance(start + interval * *number);
             before(&mut policy);
-            policy.received(open_requests).is_err()
+            policy.received().is_err()
         })
     }
 
@@ -93,19 +86,13 @@ mod tests {
     fn the_third_early_ping_ends_the_connection() {
         let second = Duration::from_secs(1);
         assert_eq!(
-            last_ping(1, second, |_| {}),
+            last_ping(second, |_| {}),
             Some(4),
             "the first ping is never early"
         );
-        assert_eq!(last_ping(1, MIN, |_| {}), None);
+        assert_eq!(last_ping(MIN, |_| {}), None);
         assert_eq!(
-            last_ping(0, MIN, |_| {}),
-            Some(4),
-            "without a request, nothing needs a ping"
-        );
-        assert_eq!(last_ping(0, IDLE_INTERVAL, |_| {}), None);
-        assert_eq!(
-            last_ping(1, second, PingPolicy::sent),
+            last_ping(second, PingPolicy::sent),
             None,
             "responses allow further pings"
         );
@@ -116,6 +103,17 @@ mod tests {
                 policy.sent();
             }
         };
-        assert_eq!(last_ping(1, second, sometimes), None);
+        assert_eq!(last_ping(second, sometimes), None);
+    }
+
+    /// Fault: a client that pings at the minimum interval loses its connection, because the network delays some pings.
+    #[test]
+    fn a_timely_ping_makes_up_for_early_ones() {
+        let mut count = 0;
+        let jitter = |policy: &mut PingPolicy| {
+            count += 1;
+            policy.now = policy.now.map(|now| now + Duration::from_millis(count % 2));
+        };
+        assert_eq!(last_ping(MIN, jitter), None);
     }
 }

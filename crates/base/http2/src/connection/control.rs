@@ -140,7 +140,7 @@ impl Connection {
         }
         if !header.has(flag::ACK) {
             self.output.frame(frame::PING, flag::ACK, 0, payload);
-            self.pings.received(self.streams.len())?;
+            self.pings.received()?;
         } else if payload == SHUTDOWN_PING && self.shutdown == Shutdown::Announced {
             self.shutdown = Shutdown::After(StreamId(self.last_stream));
             self.go_away(self.last_stream, Error::new(Reason::NO_ERROR, ""));
