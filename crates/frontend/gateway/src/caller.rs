@@ -8,6 +8,9 @@ use node::Caller;
 use std::sync::Arc;
 use tonic::Status;
 
+/// A caller without valid credentials can send this much of a request before it is rejected.
+pub(crate) const ANONYMOUS_BYTES_MAX: usize = 16 << 10;
+
 /// Credentials sent with a call. Streams keep them and check them again for every request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Credentials {

@@ -113,4 +113,5 @@ pub use serve::serve;
 pub use serve_service::serve_service;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};
+pub use transport::content_type::is_call;
 pub use transport::preface_timeout::PrefaceTimeout;

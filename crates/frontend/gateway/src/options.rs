@@ -171,6 +171,11 @@ impl Options {
     pub(crate) fn message_bytes_max(&self) -> usize {
         self.request_bytes_max.saturating_add(512 * 1024)
     }
+
+    /// Returns the bytes that are read and discarded of a request that has its response. The longest legal ones are JSON.
+    pub(crate) fn discarded_bytes_max(&self) -> usize {
+        self.message_bytes_max().saturating_mul(2)
+    }
 }
 
 /// Returns one thread per processor, at most four. Four threads handle more writes than the single apply thread can

@@ -11,7 +11,7 @@ use crate::transport::client_body::ClientBody;
 use crate::transport::content_type::is_call;
 use crate::transport::grpc_frames::GrpcFrameParser;
 use crate::transport::limited_body::LimitedBody;
-use crate::transport::{refusal, threads};
+use crate::transport::{refusal, request_path, threads};
 use admission::memory::{CallCharge, Charge, ConnectionMemory};
 use api::methods::{Effect, Kind, Method};
 use api::outcome::Outcome;
@@ -31,7 +31,8 @@ use tower::{Service, ServiceExt};
 /// Serves `service` until `shutdown` resolves, then drains like [`serve`](crate::serve()). Its clients have the limits of
 /// a member's: on connections, frames, the size and time of requests, and the memory of requests and unread responses.
 ///
-/// The service gets gRPC calls and other HTTP requests, on the RPC threads. The extensions of each request contain the
+/// The service gets gRPC calls and other HTTP requests, on the RPC threads. It must tell them apart with
+/// [`is_call`](crate::is_call), because the limits apply to those calls. The extensions of each request contain the
 /// [`AllowedProtocols`](crate::AllowedProtocols) of its listener, and the `Arc<ConnectionMemory>` of its connection.
 ///
 /// These options apply: `rpc_threads`, `request_bytes_max`, `client_memory_max`, `connections_max`,
@@ -87,18 +88,21 @@ impl Handler for Connection {
 }
 
 impl Connection {
-    async fn call(&self, request: Request<ClientBody>) -> Result<Response<Body>, Status> {
+    async fn call(&self, mut request: Request<ClientBody>) -> Result<Response<Body>, Status> {
         let (memory, transport) = (&self.client.memory, &self.client.transport);
         if !is_call(&request) {
-            return Ok((self.service.0)(request.map(Body::new)).await);
+            request_path::unescape(&mut request);
+            let uri = request.uri().clone();
+            let response = (self.service.0)(request.map(Body::new)).await;
+            return Ok(request_path::redirect_unclean(&uri, response));
         }
         let charge = memory.start_call()?;
         let method = Method::find(request.uri().path()).ok();
         // A newer server behind the service can have more methods.
         let kind = method.map_or(Kind::BidiStream, Method::kind);
-        let (parts, body) = request.into_parts();
+        let (mut parts, body) = request.into_parts();
         let bytes_max = transport.options.message_bytes_max();
-        let body = LimitedBody::new(body, kind, bytes_max, Arc::clone(memory));
+        let body = LimitedBody::new(body, &mut parts.headers, kind, bytes_max, Arc::clone(memory));
         let (body, _request_charge) = match kind {
             Kind::BidiStream => (Body::new(body), None),
             _ => read_whole(body).await?,

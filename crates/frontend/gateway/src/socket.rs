@@ -1,13 +1,14 @@
 //! Listeners and the connections they accept.
 
 use admission::client_identity::CertificateName;
-use rustix::net::RecvFlags;
+use rustix::net::{RecvFlags, sockopt};
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
@@ -124,6 +125,8 @@ impl Accept {
                 from.set_ip(from.ip().to_canonical());
                 // Requests and responses are written in one piece, so Nagle's algorithm would only add latency.
                 stream.set_nodelay(true)?;
+                // Some sandboxes lack the options, and the connection works without them.
+                let _ = enable_keepalive(&stream);
                 stream.into_std().map(|stream| Accepted::Tcp(stream, from))
             }
             Accept::Unix(listener) => {
@@ -132,6 +135,14 @@ impl Accept {
             }
         }
     }
+}
+
+/// Lets the kernel probe an idle connection, with etcd's times. HTTP/1 has no other way to notice a client that has
+/// vanished, or to keep the connection of a quiet watch in the table of a firewall.
+fn enable_keepalive(stream: &TcpStream) -> rustix::io::Result<()> {
+    sockopt::set_tcp_keepidle(stream, Duration::from_secs(30))?;
+    sockopt::set_tcp_keepintvl(stream, Duration::from_secs(15))?;
+    sockopt::set_socket_keepalive(stream, true)
 }
 
 impl Accepted {

@@ -61,7 +61,7 @@ pub fn encode(message: &impl Message) -> Bytes {
 pub fn decode<T: Message + Default>(message: &Bytes) -> Result<T, Status> {
     if message[0] != 0 {
         return Err(Status::unimplemented(
-            "grpc: compressed messages are not supported",
+            "grpc: a compressed message needs the header grpc-encoding: gzip",
         ));
     }
     T::decode(message.slice(PREFIX_LEN..))

@@ -23,10 +23,14 @@ const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 /// Handles a request that is not a gRPC call.
 pub async fn respond(proxy: &Arc<Proxy>, method: Method, uri: Uri) -> Response<Body> {
     let path = uri.path();
+    // Health checks of load balancers.
+    if method == Method::OPTIONS && path == "*" {
+        return page(StatusCode::OK, "text/plain", "");
+    }
     if !matches!(path, "/metrics" | "/health" | "/proxy/metrics" | "/proxy/health") {
         return page(StatusCode::NOT_FOUND, "text/plain", "404 page not found\n");
     }
-    if method != Method::GET {
+    if method != Method::GET && path.ends_with("/health") {
         return page(
             StatusCode::METHOD_NOT_ALLOWED,
             "text/plain",

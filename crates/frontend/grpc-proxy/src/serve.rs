@@ -3,7 +3,7 @@
 use crate::proxy::Proxy;
 use crate::{pages, route};
 use gateway::{Accept, AllowedProtocols, Secure, Socket, TlsConnection};
-use http::{Request, header};
+use http::Request;
 use std::convert::Infallible;
 use std::io;
 use std::pin::Pin;
@@ -110,9 +110,7 @@ pub async fn serve(
 }
 
 fn is_call(request: &Request<Body>) -> bool {
-    let content_type = request.headers().get(header::CONTENT_TYPE);
-    request.extensions().get() == Some(&AllowedProtocols::All)
-        && content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
+    request.extensions().get() == Some(&AllowedProtocols::All) && gateway::is_call(request)
 }
 
 /// Performs TLS handshakes. The name in a client's certificate is not a user, because it cannot be passed on.

@@ -31,6 +31,12 @@ pub(crate) enum ResponseBody {
     Stream(UnsyncBoxBody<Bytes, Status>),
 }
 
+impl Default for ResponseBody {
+    fn default() -> ResponseBody {
+        ResponseBody::Whole(Full::default())
+    }
+}
+
 impl ResponseBody {
     /// Returns what the call of this response has changed.
     pub fn outcome(&self) -> Outcome {

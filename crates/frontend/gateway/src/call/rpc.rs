@@ -49,16 +49,23 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
     let Admitted { charge, delay } = match admit(connection, &call, headers) {
         Ok(admitted) => admitted,
         Err(status) => {
-            Box::pin(describe_rejected(connection, &call, request.into_body())).await;
+            Box::pin(describe_rejected(connection, &call, request)).await;
             let response = unary::error_response(status);
             return RpcBody::response(call, memory, None, response, None, None).map(ResponseBody::Rpc);
         }
     };
     let timeout = timeout(request.headers());
-    let request = request.map(|source| {
-        let (rpc_thread, account) = (Arc::clone(rpc_thread), call.account.clone());
-        RequestBody::new(source, rpc_thread, Arc::clone(memory), method, account)
-    });
+    let (mut parts, source) = request.into_parts();
+    let (rpc, account) = (Arc::clone(rpc_thread), call.account.clone());
+    let body = RequestBody::new(
+        source,
+        &mut parts.headers,
+        rpc,
+        Arc::clone(memory),
+        method,
+        account,
+    );
+    let request = Request::from_parts(parts, body);
     let mut permission = None;
     let response = with_timeout(
         timeout,
@@ -93,6 +100,9 @@ async fn handle(
         Box::pin(tokio::time::sleep(delay)).await;
     }
     let (parts, mut body) = request.into_parts();
+    if body.is_compressed() {
+        Box::pin(body.restrict_compressed(&parts)).await;
+    }
     // The handlers of streams of requests check each of them.
     if method.kind() != Kind::BidiStream {
         let framed = unary::receive(&parts, &mut body).await?;
@@ -130,14 +140,15 @@ async fn handle(
 }
 
 /// Gives the audit log the request of a call that was not admitted. A long request is recorded without its parameters.
-async fn describe_rejected(connection: &Connection, call: &RpcMetricsGuard, source: RequestSource) {
+async fn describe_rejected(connection: &Connection, call: &RpcMetricsGuard, request: Request<RequestSource>) {
     const BYTES_MAX: usize = 64 << 10;
     let (kind, memory) = (call.method.kind(), &connection.client.memory);
     let audited = call.account.as_ref().and_then(|account| account.audited.as_ref());
     let Some(audited) = audited.filter(|_| kind != Kind::BidiStream) else {
         return;
     };
-    let read = LimitedBody::new(source, kind, BYTES_MAX, Arc::clone(memory)).collect();
+    let (mut parts, source) = request.into_parts();
+    let read = LimitedBody::new(source, &mut parts.headers, kind, BYTES_MAX, Arc::clone(memory)).collect();
     let request = match memory.start_call() {
         Ok(_charge) => Some(read.await),
         // Without memory for the call, only a request that has arrived is described.

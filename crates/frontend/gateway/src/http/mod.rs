@@ -14,6 +14,7 @@ use crate::http_message::{body, method_not_allowed, not_found, text};
 use crate::json;
 use crate::socket::AllowedProtocols;
 use crate::transport::client_body::ClientBody;
+use crate::transport::request_path;
 use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
@@ -24,6 +25,8 @@ pub(crate) async fn handle(
     connection: &Connection,
     mut request: Request<ClientBody>,
 ) -> Response<ResponseBody> {
+    request_path::unescape(&mut request);
+    let uri = request.uri().clone();
     access::rewrite_legacy_path(&mut request);
     if let Some(rejection) = access::rejection(connection, &request) {
         drain_body(request.into_body()).await;
@@ -32,7 +35,7 @@ pub(crate) async fn handle(
     let cors = access::cors(&connection.rpc_thread.shared.options, request.headers());
     let mut response = match request.method() {
         &Method::OPTIONS => text(StatusCode::OK, ""),
-        _ => route(connection, request).await,
+        _ => request_path::redirect_unclean(&uri, route(connection, request).await),
     };
     if let Some(cors) = cors {
         response.headers_mut().extend(cors);

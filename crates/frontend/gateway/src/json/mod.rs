@@ -15,6 +15,7 @@ mod request;
 mod response;
 mod schema;
 pub(crate) mod socket;
+mod spellings;
 mod split;
 mod stream;
 

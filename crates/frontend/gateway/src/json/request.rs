@@ -4,7 +4,7 @@ use super::messages;
 use super::response::LARGE_MESSAGE_BYTES;
 use super::schema::Schema;
 use crate::call::connection::Connection;
-use crate::caller::Credentials;
+use crate::caller::{ANONYMOUS_BYTES_MAX, Credentials};
 use crate::rpc_thread::RpcThread;
 use crate::transport::client_body::MESSAGE_TIMEOUT;
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
@@ -17,9 +17,6 @@ use std::task::Context;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Sleep;
 use tonic::Status;
-
-/// A caller without valid credentials can send this much of a request before it is rejected.
-pub(super) const ANONYMOUS_BYTES_MAX: usize = 16 << 10;
 
 /// Limits and charges the request object that is arriving.
 pub(super) struct RequestLimiter {

@@ -4,6 +4,7 @@ use super::encoder::JsonEncoder;
 use super::error::malformed;
 use super::layout::Layout;
 use super::message_bytes::MessageBytes;
+use super::spellings;
 use api::methods::Method;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor};
@@ -39,18 +40,25 @@ fn load(pool: &DescriptorPool, method: Method) -> Option<Schema> {
 
 impl Schema {
     /// Converts a JSON request to protobuf. Empty input is an empty message. Fields can have their .proto name or be in
-    /// camel case; unknown fields are ignored.
+    /// camel case. Unknown fields are ignored, and so is text after the object, as in etcd.
     pub fn decode_request(&self, json: &[u8]) -> Result<Vec<u8>, Status> {
         if json.iter().all(u8::is_ascii_whitespace) {
             return Ok(Vec::new());
         }
-        let mut deserializer = serde_json::Deserializer::from_slice(json);
         let options = DeserializeOptions::new().deny_unknown_fields(false);
-        let message =
-            DynamicMessage::deserialize_with_options(self.request.clone(), &mut deserializer, &options)
-                .map_err(malformed)?;
-        deserializer.end().map_err(malformed)?;
-        Ok(message.encode_to_vec())
+        let text = || serde_json::Deserializer::from_slice(json);
+        let message = DynamicMessage::deserialize_with_options(self.request.clone(), &mut text(), &options);
+        // Only requests with an unusual spelling pay for a second pass.
+        let message = message.or_else(|error| {
+            let Some(Ok(mut tree)) = text().into_iter().next() else {
+                return Err(error);
+            };
+            match spellings::normalize(&self.request, &mut tree) {
+                true => DynamicMessage::deserialize_with_options(self.request.clone(), tree, &options),
+                false => Err(error),
+            }
+        });
+        Ok(message.map_err(malformed)?.encode_to_vec())
     }
 
     /// Returns an upper bound for the memory that converting a request needs: the library first builds a tree of it.
@@ -115,6 +123,26 @@ mod tests {
     }
 
     #[test]
+    fn unusual_spellings_mean_the_same_at_any_depth() {
+        let txn = |fields: &str, rest: &str| -> pb::TxnRequest {
+            let json = format!(
+                r#"{{"failure":[{{"requestTxn":{{"success":[{{"request_range":{{{fields}}}}}]}}}}]}}"#
+            );
+            request(Method::Txn, &(json + rest))
+        };
+        assert_eq!(
+            txn(
+                r#""key":"Zm\r\n9v\n","rangeEnd":"YQ==\n","limit":"1e+06","revision":"7.0","sort_order":2.0"#,
+                "}"
+            ),
+            txn(
+                r#""key":"Zm9v","rangeEnd":"YQ==","limit":1000000,"revision":7,"sort_order":2"#,
+                ""
+            ),
+        );
+    }
+
+    #[test]
     fn oneof_members_are_fields_of_their_message() {
         let txn: pb::TxnRequest = request(
             Method::Txn,
@@ -138,7 +166,14 @@ mod tests {
     fn an_empty_body_is_an_empty_message_and_invalid_json_is_rejected() {
         let status: pb::StatusRequest = request(Method::Status, " \n");
         assert_eq!(status, pb::StatusRequest {});
-        for json in ["{", "[]", "{}{}", r#"{"key":"!"}"#, r#"{"limit":"x"}"#] {
+        for json in [
+            "{",
+            "[]",
+            r#"{"key":"!\n"}"#,
+            r#"{"limit":"x"}"#,
+            r#"{"limit":"1.5"}"#,
+            r#"{"limit":"1e17"}"#,
+        ] {
             let error = find(Method::Range)
                 .unwrap()
                 .decode_request(json.as_bytes())

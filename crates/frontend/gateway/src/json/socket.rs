@@ -2,22 +2,23 @@
 //! Meant for browsers, which cannot send a request body while they read the response.
 //!
 //! The token can be sent as `Authorization`. Browsers cannot set headers here, so it can also be the second of the
-//! protocols `Bearer, TOKEN`.
+//! protocols `Bearer, TOKEN`, or the cookie `token`.
 
 use super::messages::MessageReader;
 use super::partial_message::{ChargedStream, PartialMessage};
-use super::request::{self, ANONYMOUS_BYTES_MAX, call_permit, json_bytes_max};
+use super::request::{self, call_permit, json_bytes_max};
 use super::response::{Envelope, JsonChunks};
 use super::schema::{self, Schema};
+use super::split::JsonObjectSplitter;
 use super::{error, metadata, paths};
 use crate::call::connection::Connection;
 use crate::call::response_body::ResponseBody;
 use crate::call::rpc;
-use crate::caller::Credentials;
+use crate::caller::{ANONYMOUS_BYTES_MAX, Credentials};
 use crate::http_message;
 use crate::messages::request_body::RequestSource;
 use crate::transport::client_body::{ClientBody, MESSAGE_TIMEOUT};
-use admission::memory::ConnectionMemory;
+use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use api::methods::{Kind, Method};
 use bytes::Bytes;
 use futures::stream::{SplitSink, SplitStream};
@@ -114,22 +115,28 @@ pub(crate) async fn handle(
     response
 }
 
-/// Returns the headers, with a token from the protocols as `Authorization`, and the selected protocol.
+/// Returns the headers, with a token from the protocols or a cookie as `Authorization`, and the selected protocol.
 fn with_token(headers: &HeaderMap) -> (HeaderMap, Option<HeaderValue>) {
+    let items = |name, separator| {
+        let values = headers
+            .get_all(name)
+            .iter()
+            .filter_map(|value| value.to_str().ok());
+        values
+            .flat_map(move |value| value.split(separator))
+            .map(str::trim)
+    };
+    let mut protocols = items(header::SEC_WEBSOCKET_PROTOCOL, ',');
+    let is_bearer = protocols.next() == Some(BEARER);
+    let cookie = items(header::COOKIE, ';').find_map(|cookie| cookie.strip_prefix("token="));
+    // The cookie can belong to another service of the same host, so it comes last.
+    let cookie = cookie.filter(|_| !headers.contains_key(header::AUTHORIZATION));
+    let token = protocols.next().filter(|_| is_bearer).or(cookie);
     let mut found = headers.clone();
-    let protocols = headers
-        .get(header::SEC_WEBSOCKET_PROTOCOL)
-        .and_then(|protocols| protocols.to_str().ok());
-    let token = protocols.and_then(|protocols| protocols.split_once(','));
-    match token {
-        Some((first, token)) if first.trim() == BEARER => {
-            if let Ok(value) = HeaderValue::from_str(&format!("{BEARER} {}", token.trim())) {
-                found.insert(header::AUTHORIZATION, value);
-            }
-            (found, Some(HeaderValue::from_static(BEARER)))
-        }
-        _ => (found, None),
+    if let Some(Ok(value)) = token.map(|token| format!("{BEARER} {}", token.trim_matches('"')).parse()) {
+        found.insert(header::AUTHORIZATION, value);
     }
+    (found, is_bearer.then(|| HeaderValue::from_static(BEARER)))
 }
 
 /// One call over one WebSocket.
@@ -166,6 +173,7 @@ impl Call {
             schema: self.schema,
             is_single: self.method.kind() != Kind::BidiStream,
             too_large,
+            objects: None,
         };
         let responding = async {
             let response = rpc::call(&self.connection, request).await;
@@ -240,6 +248,8 @@ struct Requests {
     /// Whether the method takes one request. Further ones are ignored.
     is_single: bool,
     too_large: Status,
+    /// The rest of the last message, and the charge for it.
+    objects: Option<(JsonObjectSplitter, Option<Charge>)>,
 }
 
 impl Requests {
@@ -247,7 +257,7 @@ impl Requests {
     async fn forward(mut self, sender: mpsc::Sender<Result<Frame<Bytes>, Status>>) {
         let mut sender = Some(sender);
         loop {
-            let json = match (self.next(sender.is_some()).await, &sender) {
+            let json = match (self.next_request(sender.is_some()).await, &sender) {
                 (Ok(Some(json)), Some(_)) => json,
                 (Ok(Some(_)), None) => continue,
                 (Ok(None), _) | (Err(_), None) => return,
@@ -267,6 +277,30 @@ impl Requests {
             };
             if self.is_single || is_invalid || call_ended {
                 sender = None;
+            }
+        }
+    }
+
+    /// Returns the next request. A message of a stream can contain any number of them.
+    async fn next_request(&mut self, is_awaited: bool) -> Result<Option<Bytes>, Status> {
+        loop {
+            if let Some((mut objects, charge)) = self.objects.take().filter(|_| is_awaited) {
+                if let Some(object) = objects.next().map_err(error::malformed)? {
+                    self.objects = Some((objects, charge));
+                    return Ok(Some(object));
+                }
+                if objects.is_inside() {
+                    return Err(error::malformed("unexpected end of the message"));
+                }
+            }
+            match self.next(is_awaited).await? {
+                Some(message) if !self.is_single => {
+                    let charge = (message.len() >= SMALL_BYTES).then(|| self.memory.charge(message.len()));
+                    let mut objects = JsonObjectSplitter::new(usize::MAX);
+                    objects.push(&message);
+                    self.objects = Some((objects, charge.transpose()?));
+                }
+                message => return Ok(message),
             }
         }
     }
@@ -351,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn the_second_protocol_can_be_the_token() {
+    fn the_second_protocol_or_a_cookie_can_be_the_token() {
         let headers = |protocols: &'static str| {
             HeaderMap::from_iter([(
                 header::SEC_WEBSOCKET_PROTOCOL,
@@ -363,5 +397,10 @@ mod tests {
         assert_eq!(protocol.unwrap(), "Bearer");
         let (found, protocol) = with_token(&headers("graphql-ws"));
         assert!(!found.contains_key(header::AUTHORIZATION) && protocol.is_none());
+        for (protocols, token) in [("Bearer", "Bearer abc.2"), ("Bearer,abc.1", "Bearer abc.1")] {
+            let mut both = headers(protocols);
+            both.insert(header::COOKIE, HeaderValue::from_static("mytoken=x; token=abc.2"));
+            assert_eq!(with_token(&both).0[header::AUTHORIZATION], token);
+        }
     }
 }

@@ -11,12 +11,15 @@ pub(super) struct JsonObjectSplitter {
     in_string: bool,
     escaped: bool,
     bytes_max: usize,
+    has_object: bool,
+    /// Whether other text has followed an object. etcd ignores it, and everything after it.
+    has_ended: bool,
 }
 
 /// Error in the sequence of objects.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Error {
-    /// Neither an object nor whitespace between objects.
+    /// Neither an object nor whitespace at the start.
     NotAnObject,
     /// An object of more than this number of bytes.
     TooLarge(usize),
@@ -41,12 +44,16 @@ impl JsonObjectSplitter {
             in_string: false,
             escaped: false,
             bytes_max,
+            has_object: false,
+            has_ended: false,
         }
     }
 
     /// Appends the next bytes of the body.
     pub fn push(&mut self, bytes: &[u8]) {
-        self.buffer.extend_from_slice(bytes);
+        if !self.has_ended {
+            self.buffer.extend_from_slice(bytes);
+        }
     }
 
     /// Returns the next complete object. Only its braces and strings are checked, not its contents.
@@ -67,6 +74,7 @@ impl JsonObjectSplitter {
                     if self.depth == 0 {
                         let object = self.buffer.split_to(self.scanned).freeze();
                         self.scanned = 0;
+                        self.has_object = true;
                         return Ok(Some(object));
                     }
                 }
@@ -75,6 +83,7 @@ impl JsonObjectSplitter {
                     let _ = self.buffer.split_to(self.scanned);
                     self.scanned = 0;
                 }
+                _ if self.has_object => (self.buffer, self.has_ended) = (BytesMut::new(), true),
                 _ => return Err(Error::NotAnObject),
             }
         }
@@ -128,7 +137,11 @@ mod tests {
     #[test]
     fn other_values_and_large_objects_are_rejected() {
         assert_eq!(split("[]", 1), Err(Error::NotAnObject));
-        assert_eq!(split("{} 5", 1), Err(Error::NotAnObject));
+        assert_eq!(
+            split("{}} {} {", 1).unwrap(),
+            ["{}"],
+            "text after an object ends the body"
+        );
         assert_eq!(split("}", 1), Err(Error::NotAnObject));
         assert_eq!(
             split(&format!("{{\"a\":\"{}\"}}", "x".repeat(200)), 7),

@@ -1,7 +1,7 @@
 //! Requests on their way to handlers.
 
 use crate::accounting::CallAccount;
-use crate::caller::Credentials;
+use crate::caller::{ANONYMOUS_BYTES_MAX, Credentials};
 use crate::rpc_thread::RpcThread;
 use crate::transport::client_body::ClientBody;
 use crate::transport::limited_body::LimitedBody;
@@ -62,6 +62,7 @@ pub(crate) struct RequestBody {
 impl RequestBody {
     pub fn new(
         source: RequestSource,
+        headers: &mut http::HeaderMap,
         rpc_thread: Arc<RpcThread>,
         memory: Arc<ConnectionMemory>,
         method: Method,
@@ -69,7 +70,7 @@ impl RequestBody {
     ) -> RequestBody {
         let bytes_max = rpc_thread.shared.options.message_bytes_max();
         RequestBody {
-            body: LimitedBody::new(source, method.kind(), bytes_max, memory),
+            body: LimitedBody::new(source, headers, method.kind(), bytes_max, memory),
             received: Bytes::new(),
             rpc_thread,
             method,
@@ -100,6 +101,20 @@ impl RequestBody {
     /// Returns the account of the connection that the request came from.
     pub fn memory(&self) -> &Arc<ConnectionMemory> {
         self.body.memory()
+    }
+
+    /// Limits a compressed request of a caller without valid credentials. Its length is not known in advance.
+    pub async fn restrict_compressed(&mut self, parts: &http::request::Parts) {
+        if let Err(status) = self.check_caller(parts, usize::MAX).await
+            && let Some(decompressor) = self.body.decompressor()
+        {
+            decompressor.restrict(ANONYMOUS_BYTES_MAX, status);
+        }
+    }
+
+    /// Returns whether the messages can be compressed.
+    pub fn is_compressed(&mut self) -> bool {
+        self.body.decompressor().is_some()
     }
 
     /// Rejects a caller without valid credentials before the rest of a large request is received.

@@ -109,7 +109,7 @@ fn decode<M: Message + Default>(mut bytes: Bytes) -> Result<M, Status> {
     };
     if *compressed != 0 {
         return Err(Status::unimplemented(
-            "grpc: compressed requests are not supported",
+            "grpc: a compressed message needs the header grpc-encoding: gzip",
         ));
     }
     let len = frame_len(&bytes) - HEADER;

@@ -27,6 +27,8 @@ pub(crate) struct Transport {
     pub phase: watch::Sender<Phase>,
     /// Memory that clients make this server hold.
     pub memory: Arc<MemoryAccount>,
+    /// Number of listeners that accept no connections, because the limit is reached.
+    pub(super) full_listeners: watch::Sender<usize>,
     pub(super) departures: Mutex<Departures>,
 }
 
@@ -36,6 +38,7 @@ impl Transport {
             memory: MemoryAccount::new(options.client_memory_max),
             options,
             phase: watch::Sender::new(Phase::Serving),
+            full_listeners: watch::Sender::new(0),
             departures: Mutex::default(),
         })
     }

@@ -4,7 +4,9 @@ use super::http2::request_body::RequestStream;
 use bytes::Bytes;
 use http_body::{Body, Frame};
 use hyper::body::Incoming;
+use parking_lot::Mutex;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tonic::Status;
@@ -14,8 +16,8 @@ pub(crate) const MESSAGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Body of a request from a client's connection.
 pub(crate) enum ClientBody {
-    /// A body over HTTP/1.
-    Http1(Incoming),
+    /// A body over HTTP/1. The connection reads what the handler leaves.
+    Http1(Arc<Mutex<Incoming>>),
     /// A body over HTTP/2 that is still arriving.
     Http2(RequestStream),
     /// A complete body.
@@ -31,7 +33,7 @@ impl Body for ClientBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         match &mut *self {
-            ClientBody::Http1(body) => Pin::new(body)
+            ClientBody::Http1(body) => Pin::new(&mut *body.lock())
                 .poll_frame(cx)
                 .map_err(|error| Status::cancelled(error.to_string())),
             ClientBody::Http2(body) => body.poll_data(cx).map_ok(Frame::data),
@@ -42,7 +44,7 @@ impl Body for ClientBody {
 
     fn is_end_stream(&self) -> bool {
         match self {
-            ClientBody::Http1(body) => body.is_end_stream(),
+            ClientBody::Http1(body) => body.lock().is_end_stream(),
             ClientBody::Http2(body) => body.is_end(),
             ClientBody::Whole(bytes) => bytes.is_empty(),
         }

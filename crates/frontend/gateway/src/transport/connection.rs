@@ -2,20 +2,12 @@
 
 use super::application::{Application, Handler};
 use super::client::{Client, ConnectionGuard, Phase, Transport};
-use super::client_body::ClientBody;
-use super::protocol::{self, Protocol, Rewound};
-use super::{http2, refusal};
+use super::protocol::{self, Protocol};
+use super::{http1, http2, refusal};
 use crate::backpressure::Backpressure;
 use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, Socket};
 use admission::client_identity::ClientIdentity;
-use http::Request;
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
 use std::io;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -24,8 +16,6 @@ use tokio::sync::OwnedSemaphorePermit;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for the first bytes of a connection, which identify its protocol.
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time limit for the headers of an HTTP/1 request.
-const HTTP1_HEADERS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An accepted connection on its way to an RPC thread.
 pub(super) struct AcceptedConnection {
@@ -90,41 +80,9 @@ pub(super) async fn connection<A: Application>(
                 http2::serve::serve(client, handler, socket, received).await;
             }
         }
-        Ok(Ok((Protocol::Http1, received))) => {
-            serve_http1(&client, handler, Rewound::new(received, socket)).await
-        }
+        Ok(Ok((Protocol::Http1, received))) => http1::serve(&client, handler, socket, received).await,
         // Idle connections, and those that the client has closed.
         Ok(Err(_)) | Err(_) => {}
-    }
-}
-
-async fn serve_http1(client: &Client, handler: Arc<impl Handler>, socket: Rewound<Socket>) {
-    let mut phase = client.transport.phase.subscribe();
-    let memory = &client.memory;
-    let service = service_fn(move |request: Request<Incoming>| {
-        let handler = Arc::clone(&handler);
-        async move { Ok::<_, Infallible>(handler.handle(request.map(ClientBody::Http1)).await) }
-    });
-    let mut builder = http1::Builder::new();
-    builder
-        .timer(TokioTimer::new())
-        .header_read_timeout(HTTP1_HEADERS_TIMEOUT);
-    let mut served = pin!(
-        builder
-            .serve_connection(TokioIo::new(socket), service)
-            .with_upgrades()
-    );
-    tokio::select! {
-        // Connection errors are the client's concern and are not logged.
-        _ = served.as_mut() => return,
-        _ = phase.wait_for(|phase| *phase != Phase::Serving) => {}
-        () = memory.evicted() => return,
-    };
-    served.as_mut().graceful_shutdown();
-    tokio::select! {
-        _ = served => {}
-        () = memory.evicted() => {}
-        _ = phase.wait_for(|phase| *phase == Phase::Closed) => {}
     }
 }
 

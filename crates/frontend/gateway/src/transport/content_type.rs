@@ -4,7 +4,7 @@ use http::{HeaderValue, Request, Version, header};
 
 /// Returns whether a request is a gRPC call. gRPC over HTTP/1 would let web pages bypass the access checks of other
 /// requests.
-pub(crate) fn is_call<B>(request: &Request<B>) -> bool {
+pub fn is_call<B>(request: &Request<B>) -> bool {
     let content_type = request.headers().get(header::CONTENT_TYPE);
     request.version() == Version::HTTP_2 && is_grpc(content_type.map(HeaderValue::as_bytes))
 }

@@ -2,10 +2,12 @@
 
 use super::client_body::MESSAGE_TIMEOUT;
 use super::grpc_frames::{FrameStats, GrpcFrameParser};
+use super::gzip::Decompressor;
 use super::refusal::malformed;
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES, UNREAD_BYTES};
 use api::methods::Kind;
 use bytes::Bytes;
+use http::HeaderMap;
 use http_body::{Body, Frame, SizeHint};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use std::task::{Context, Poll, ready};
 use tokio::time::Sleep;
 use tonic::Status;
 
-/// The request messages of a call. Charges them, and rejects messages that are too large or too slow.
+/// The request messages of a call. Charges and decompresses them, and rejects messages that are too large or too slow.
 pub(crate) struct LimitedBody<B> {
     source: B,
     kind: Kind,
@@ -28,11 +30,21 @@ pub(crate) struct LimitedBody<B> {
     is_unread: bool,
     /// Set while a message has been received in part.
     deadline: Option<Pin<Box<Sleep>>>,
+    decompressor: Option<Box<Decompressor>>,
+    /// Length of the longest message of the decompressor. It stays charged: the handler of a stream keeps its buffer, and
+    /// a few bytes can have made it grow.
+    decompressed: usize,
 }
 
 impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
-    /// Wraps the body of a call whose messages can have `bytes_max` bytes each.
-    pub fn new(source: B, kind: Kind, bytes_max: usize, memory: Arc<ConnectionMemory>) -> LimitedBody<B> {
+    /// Wraps the body of a call whose messages can have `bytes_max` bytes each. Takes their encoding from `headers`.
+    pub fn new(
+        source: B,
+        headers: &mut HeaderMap,
+        kind: Kind,
+        bytes_max: usize,
+        memory: Arc<ConnectionMemory>,
+    ) -> LimitedBody<B> {
         LimitedBody {
             source,
             kind,
@@ -43,7 +55,14 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             received: 0,
             is_unread: false,
             deadline: None,
+            decompressor: Decompressor::take(headers),
+            decompressed: 0,
         }
+    }
+
+    /// Returns the decompressor, if the messages can be compressed.
+    pub fn decompressor(&mut self) -> Option<&mut Decompressor> {
+        self.decompressor.as_deref_mut()
     }
 
     /// Returns the charge for the request, to be held until it has been handled.
@@ -58,6 +77,50 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
 
     /// Returns the next frame. Passes the messages that begin in it to `count`.
     pub fn poll_counted(
+        &mut self,
+        cx: &mut Context<'_>,
+        count: impl FnOnce(FrameStats),
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let Some(mut decompressor) = self.decompressor.take() else {
+            return self.poll_source(cx, count);
+        };
+        let polled = self.poll_decompressed(cx, &mut decompressor);
+        self.decompressor = Some(decompressor);
+        Poll::Ready(ready!(polled).transpose().map(|message| {
+            let message = message?;
+            // Has no error: the decompressor has checked the length.
+            count(
+                GrpcFrameParser::default()
+                    .feed(&message, usize::MAX)
+                    .unwrap_or_default(),
+            );
+            Ok(Frame::data(message))
+        }))
+    }
+
+    /// Returns the next whole message.
+    fn poll_decompressed(
+        &mut self,
+        cx: &mut Context<'_>,
+        decompressor: &mut Decompressor,
+    ) -> Poll<Result<Option<Bytes>, Status>> {
+        loop {
+            let message = decompressor.next(self.bytes_max, |len| {
+                self.decompressed = self.decompressed.max(len);
+                self.charge_received(0)
+            })?;
+            if message.is_some() {
+                return Poll::Ready(Ok(message));
+            }
+            match ready!(self.poll_source(cx, |_| {})).transpose()? {
+                Some(frame) => decompressor.push(frame.data_ref().map_or(&[], |data| data)),
+                None if decompressor.buffered() == 0 => return Poll::Ready(Ok(None)),
+                None => return Poll::Ready(Err(Status::internal("unexpected EOF"))),
+            }
+        }
+    }
+
+    fn poll_source(
         &mut self,
         cx: &mut Context<'_>,
         count: impl FnOnce(FrameStats),
@@ -100,6 +163,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             _ => self.received + len,
         };
         self.received = bytes;
+        let bytes = bytes + self.decompressed;
         match &self.charge {
             // An open charge counts as a lack of progress, whatever its size.
             Some(_) if bytes < SMALL_BYTES => {
@@ -137,10 +201,103 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> Body for LimitedBody<B> {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.source.is_end_stream()
+        self.source.is_end_stream() && self.decompressor.as_ref().is_none_or(|rest| rest.buffered() == 0)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.source.size_hint()
+        match self.decompressor {
+            Some(_) => SizeHint::default(),
+            None => self.source.size_hint(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use admission::memory::MemoryAccount;
+    use flate2::{Compression, write::GzEncoder};
+    use http_body_util::{BodyExt, StreamBody};
+    use std::io::Write;
+    use tonic::Code;
+
+    const MIB: usize = 1 << 20;
+
+    fn framed(flag: u8, message: &[u8]) -> Vec<u8> {
+        [&[flag][..], &(message.len() as u32).to_be_bytes(), message].concat()
+    }
+
+    fn compressed(len: usize) -> Vec<u8> {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(&vec![7; len]).unwrap();
+        framed(1, &encoder.finish().unwrap())
+    }
+
+    fn body(
+        bytes: &[u8],
+        chunk: usize,
+        memory_max: usize,
+    ) -> LimitedBody<impl Body<Data = Bytes, Error = Status> + Unpin + use<>> {
+        let frames = bytes
+            .chunks(chunk)
+            .map(|data| Ok(Frame::data(Bytes::copy_from_slice(data))));
+        let source = StreamBody::new(futures::stream::iter(frames.collect::<Vec<_>>()));
+        let mut headers = HeaderMap::new();
+        headers.insert("grpc-encoding", "gzip".parse().unwrap());
+        let memory = MemoryAccount::new(memory_max).connect(None);
+        LimitedBody::new(source, &mut headers, Kind::BidiStream, MIB, memory)
+    }
+
+    #[tokio::test]
+    async fn compressed_and_plain_messages_can_alternate_in_any_chunks() {
+        let sent = [compressed(0), framed(0, b"plain"), compressed(70_000)].concat();
+        let expected = [framed(0, b""), framed(0, b"plain"), framed(0, &[7; 70_000])].concat();
+        for chunk in [1, 7, sent.len()] {
+            let received = body(&sent, chunk, MIB).collect().await.unwrap();
+            assert_eq!(received.to_bytes(), expected);
+        }
+    }
+
+    /// Fault: one frame expands to many messages at once, or a decompressed message is not charged.
+    #[tokio::test]
+    async fn messages_are_decompressed_and_charged_one_at_a_time() {
+        let sent = compressed(MIB).repeat(5);
+        let mut body = body(&sent, sent.len(), 2 * MIB);
+        for _ in 0..5 {
+            let frame = body.frame().await.unwrap().unwrap();
+            assert_eq!(frame.into_data().unwrap().len(), 5 + MIB);
+            assert!((MIB..2 * MIB).contains(&body.memory().used()));
+        }
+        assert!(body.frame().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn limits_apply_to_the_decompressed_message() {
+        let valid = compressed(MIB);
+        for (sent, memory_max, code, text) in [
+            (
+                compressed(MIB + 1),
+                8 * MIB,
+                Code::ResourceExhausted,
+                "after decompression",
+            ),
+            (valid.clone(), MIB / 2, Code::Unknown, "too many requests"),
+            (valid[..100].to_vec(), 8 * MIB, Code::Internal, "unexpected EOF"),
+            (
+                framed(1, &valid[5..100]),
+                8 * MIB,
+                Code::Internal,
+                "failed to decompress",
+            ),
+            (
+                framed(1, b"not gzip at all"),
+                8 * MIB,
+                Code::Internal,
+                "failed to decompress",
+            ),
+        ] {
+            let error = body(&sent, 1000, memory_max).collect().await.unwrap_err();
+            assert!(error.code() == code && error.message().contains(text), "{error}");
+        }
     }
 }

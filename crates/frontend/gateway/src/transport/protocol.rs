@@ -1,10 +1,7 @@
 //! Tells HTTP/2 from HTTP/1 by the first bytes of a connection.
 
-use bytes::{Buf, Bytes};
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Version of HTTP that a client speaks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,61 +28,6 @@ pub(crate) async fn detect(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<
     }
 }
 
-/// A connection from which bytes have been read that belong to its reader.
-pub(crate) struct Rewound<S> {
-    received: Bytes,
-    stream: S,
-}
-
-impl<S> Rewound<S> {
-    /// Returns `received` to the front of the stream.
-    pub fn new(received: Vec<u8>, stream: S) -> Rewound<S> {
-        Rewound {
-            received: received.into(),
-            stream,
-        }
-    }
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for Rewound<S> {
-    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let this = self.get_mut();
-        if this.received.is_empty() {
-            return Pin::new(&mut this.stream).poll_read(cx, buf);
-        }
-        let len = this.received.len().min(buf.remaining());
-        buf.put_slice(&this.received[..len]);
-        this.received.advance(len);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Rewound<S> {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write(cx, buf)
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().stream).poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().stream).poll_shutdown(cx)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -101,13 +43,9 @@ mod tests {
             let (mut client, mut server) = tokio::io::duplex(5);
             let bytes = sent.to_vec();
             tokio::spawn(async move { client.write_all(&bytes).await });
-            let (detected, received) = detect(&mut server).await.unwrap();
+            let (detected, mut all) = detect(&mut server).await.unwrap();
             assert_eq!(detected, protocol);
-            let mut all = Vec::new();
-            Rewound::new(received, server)
-                .read_to_end(&mut all)
-                .await
-                .unwrap();
+            server.read_to_end(&mut all).await.unwrap();
             assert_eq!(all, sent);
         }
         let (client, mut server) = tokio::io::duplex(5);

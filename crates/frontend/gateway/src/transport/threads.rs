@@ -34,6 +34,7 @@ pub(crate) async fn serve<A: Application>(
     for listener in listeners {
         tasks.spawn(accept(
             listener,
+            Arc::clone(&transport),
             Arc::clone(&workers),
             Arc::clone(&connection_limit),
         ));
@@ -124,14 +125,22 @@ async fn wait_until_drained(connections: &[Arc<watch::Sender<usize>>]) {
 }
 
 /// Accepts connections from one listener and sends each to the thread with the fewest.
-async fn accept(listener: Listener, workers: Arc<Vec<WorkerSender>>, connection_limit: Arc<Semaphore>) {
+async fn accept(
+    listener: Listener,
+    transport: Arc<Transport>,
+    workers: Arc<Vec<WorkerSender>>,
+    connection_limit: Arc<Semaphore>,
+) {
     loop {
         // Connections that are not accepted wait in the kernel and cost no file descriptor.
         let permit = match Arc::clone(&connection_limit).try_acquire_owned() {
             Ok(permit) => permit,
             Err(_) => {
                 tracing::warn!("client connection limit reached; new connections wait in the accept backlog");
-                match Arc::clone(&connection_limit).acquire_owned().await {
+                transport.full_listeners.send_modify(|count| *count += 1);
+                let permit = Arc::clone(&connection_limit).acquire_owned().await;
+                transport.full_listeners.send_modify(|count| *count -= 1);
+                match permit {
                     Ok(permit) => permit,
                     Err(_) => return,
                 }

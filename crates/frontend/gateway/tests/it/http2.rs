@@ -196,3 +196,49 @@ async fn large_values_pass_any_window() {
     }
     server.stop().await;
 }
+
+/// Returns the status and its text for a call with one compressed message.
+async fn call_with_gzip(server: &Server, path: &str, message: impl prost::Message) -> (String, String) {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    std::io::Write::write_all(&mut encoder, &message.encode_to_vec()).unwrap();
+    let compressed = encoder.finish().unwrap();
+    let body = [&[1][..], &(compressed.len() as u32).to_be_bytes(), &compressed].concat();
+    let request = Request::post(format!("{}{path}", server.url()))
+        .header("content-type", "application/grpc")
+        .header("grpc-encoding", "gzip");
+    let mut client = connect(server).await;
+    let response = within(client.send_request(request.body(body.into()).unwrap())).await;
+    let (head, body) = response.unwrap().into_parts();
+    let body = within(body.collect()).await.unwrap();
+    let status = tonic::Status::from_header_map(body.trailers().unwrap_or(&head.headers)).unwrap();
+    (format!("{:?}", status.code()), status.message().to_owned())
+}
+
+/// Fault: compressed requests are refused, or let a caller without a login make the server hold megabytes.
+#[tokio::test]
+async fn compressed_requests_have_the_limits_of_plain_ones() {
+    let server = Server::start().await;
+    let put = |len| pb::PutRequest {
+        key: "a".into(),
+        value: vec![7; len].into(),
+        ..Default::default()
+    };
+    let call = async |len| call_with_gzip(&server, "/etcdserverpb.KV/Put", put(len)).await;
+    assert_eq!(call(1 << 20).await.0, "Ok");
+    let stored = server.kv().await.range(get("a")).await.unwrap().into_inner();
+    assert_eq!(kv(&stored.kvs[0]).value, put(1 << 20).value);
+    assert_eq!(call(3 << 20).await.0, "ResourceExhausted");
+    let renewal = pb::LeaseKeepAliveRequest { id: 5 };
+    let renewed = call_with_gzip(&server, "/etcdserverpb.Lease/LeaseKeepAlive", renewal).await;
+    assert_eq!(renewed.0, "Ok");
+
+    crate::support::enable_auth(&server).await;
+    assert_eq!(call(3 << 20).await.1, "etcdserver: user name is empty");
+    let login = pb::AuthenticateRequest {
+        name: "ada".into(),
+        password: "ada's".into(),
+    };
+    let logged_in = call_with_gzip(&server, "/etcdserverpb.Auth/Authenticate", login).await;
+    assert_eq!(logged_in.0, "Ok");
+    server.stop().await;
+}

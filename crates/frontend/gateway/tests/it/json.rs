@@ -361,3 +361,20 @@ async fn large_requests_without_login_are_rejected_before_they_are_complete() {
     }
     server.stop().await;
 }
+
+/// Fault: a client that sends its whole request before it reads gets a reset, and does not learn that it must log in.
+#[tokio::test]
+async fn connections_survive_a_request_that_is_rejected_early() {
+    let server = Server::start().await;
+    enable_auth(&server).await;
+    let mut socket = post_in_part(&server, "/v3/kv/put", 2_000_000, &unfinished_object(2_000_000)).await;
+    let next = b"GET /version HTTP/1.1\r\nhost: test\r\nconnection: close\r\n\r\n";
+    socket.write_all(next).await.unwrap();
+    let mut responses = String::new();
+    within(socket.read_to_string(&mut responses)).await.unwrap();
+    assert!(
+        responses.contains("user name is empty") && responses.contains("etcdcluster"),
+        "{responses}"
+    );
+    server.stop().await;
+}

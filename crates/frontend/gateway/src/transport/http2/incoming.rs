@@ -50,7 +50,7 @@ impl<H: Handler> Incoming<'_, H> {
             return http2.send_headers(stream, StatusCode::BAD_REQUEST, &HeaderMap::new(), true);
         };
         let awaits_end = body.is_none() && request_end::is_finite(&request);
-        let discarded_max = awaits_end.then(|| request_end::discarded_max(self.client));
+        let discarded_max = awaits_end.then(|| self.client.transport.options.discarded_bytes_max());
         let request = request.map(|()| match body {
             Some(body) => ClientBody::Whole(body),
             None => ClientBody::Http2(RequestStream::new(stream, self.shared, self.state, discarded_max)),

@@ -24,11 +24,6 @@ pub(super) fn is_finite<B>(request: &Request<B>) -> bool {
     }
 }
 
-/// Returns the bytes that are discarded of a request. The longest legal ones are JSON.
-pub(super) fn discarded_max(client: &Client) -> usize {
-    client.transport.options.message_bytes_max().saturating_mul(2)
-}
-
 /// Returns whether an error is sent without waiting: the request is malformed or late, or belongs to another server.
 pub(super) fn is_urgent(status: &Status) -> bool {
     status.code() == Code::DeadlineExceeded || refusal::is_refusal(status) || refusal::is_malformed(status)
