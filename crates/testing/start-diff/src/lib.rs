@@ -3,11 +3,13 @@
 //!
 //! [`certificates`] generates [`Case`]s. Their probes use a TLS implementation that checks nothing, so each result is the
 //! decision of the program under test. [`settings`] generates YAML files, flags, variables and URLs.
+//! [`wire`] compares running servers, with the raw bytes of unusual clients.
 
 pub mod certificates;
 mod member;
 mod probe;
 pub mod settings;
+pub mod wire;
 
 pub use member::{Product, observe};
 pub use probe::Identity;

@@ -80,7 +80,7 @@ impl Drop for Process {
 }
 
 /// Binds a port without listening. A server can still bind it, but the kernel does not give it to another test.
-fn reserve() -> (Socket, SocketAddr) {
+pub(crate) fn reserve() -> (Socket, SocketAddr) {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
     socket.set_reuse_address(true).expect("an option");
     socket

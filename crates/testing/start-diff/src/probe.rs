@@ -136,7 +136,7 @@ impl Signer for Key {
 }
 
 #[derive(Debug)]
-struct AcceptAll;
+pub(crate) struct AcceptAll;
 
 type Verified = Result<HandshakeSignatureValid, Error>;
 

@@ -2,9 +2,10 @@
 
 mod check;
 mod settings;
+mod wire;
 
 use start_diff::{Case, Product, certificates, observe};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 
@@ -27,6 +28,12 @@ fn quorate() -> Product {
         server: variable("QUORATE_BIN").unwrap_or_else(|| built("quorate")),
         tool: variable("QUORATECTL_BIN").unwrap_or_else(|| built("quoratectl")),
     }
+}
+
+fn etcd_minor(etcd: &Path) -> u32 {
+    let version = Command::new(etcd).arg("--version").output().unwrap().stdout;
+    let version = String::from_utf8(version).unwrap();
+    version.split('.').nth(1).unwrap().parse().unwrap()
 }
 
 fn has_current_go(etcd: &Product) -> bool {

@@ -1,8 +1,7 @@
 //! Files, flags, variables and URLs. With `START_DIFF_SEEDS`, every variation also runs in every medium.
 
-use crate::{quorate, seeds, variable};
+use crate::{etcd_minor, quorate, seeds, variable};
 use start_diff::settings::{compare, random, single};
-use std::process::Command;
 use std::sync::Mutex;
 
 /// Fault: a setting has another effect than in etcd, or `quorate check` misjudges it.
@@ -13,14 +12,7 @@ fn settings_have_the_same_effect_as_in_etcd() {
         variable("ETCD_BIN").expect("ETCD_BIN names an etcd"),
         quorate().server,
     );
-    let version = Command::new(&etcd).arg("--version").output().unwrap().stdout;
-    let minor = String::from_utf8(version)
-        .unwrap()
-        .split('.')
-        .nth(1)
-        .unwrap()
-        .parse()
-        .unwrap();
+    let minor = etcd_minor(&etcd);
     let mut inputs = single(variable("START_DIFF_SEEDS").is_some());
     inputs.extend(seeds("0..6").map(random));
     println!("{} cases", inputs.len());
