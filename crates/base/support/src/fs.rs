@@ -1,8 +1,31 @@
-//! Durable changes of directories.
+//! Durable changes of directories, and the errors of damaged files.
 
 use std::fs::File;
 use std::io;
 use std::path::Path;
+
+/// Error numbers with which a read reports lost data. A bad sector is EIO through the page cache, and ENODATA with
+/// `O_DIRECT`. A wrong checksum of the device is EILSEQ. File systems report their own damage as EBADMSG or EUCLEAN.
+#[cfg(target_os = "linux")]
+pub const DAMAGE_ERRORS: &[i32] = &[5, 61, 84, 74, 117];
+/// Error numbers with which a read reports lost data: EIO.
+#[cfg(not(target_os = "linux"))]
+pub const DAMAGE_ERRORS: &[i32] = &[5];
+
+/// Returns whether the error of a read reports lost data. A short outage of a disk does too, so read again first.
+pub fn reports_damage(error: &io::Error) -> bool {
+    error
+        .raw_os_error()
+        .is_some_and(|number| DAMAGE_ERRORS.contains(&number))
+}
+
+/// Returns where a text has the system's message for one of [`DAMAGE_ERRORS`], for libraries that return only texts.
+pub fn find_damage_message(text: &str) -> Option<usize> {
+    DAMAGE_ERRORS.iter().find_map(|number| {
+        let error = io::Error::from_raw_os_error(*number).to_string();
+        text.find(error.split(" (os error").next()?)
+    })
+}
 
 /// Syncs a directory, which makes the names in it durable. An empty path is the current directory.
 pub fn sync_dir(path: &Path) -> io::Result<()> {

@@ -169,6 +169,15 @@ impl Backend for HoldingBackend {
         self.engine.purge(family, keys, keep)
     }
 
+    fn try_purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<bool> {
+        self.engine.try_purge(family, keys, keep)
+    }
+
     fn sizes(&self) -> Result<Sizes> {
         self.engine.sizes()
     }

@@ -1,6 +1,7 @@
 //! Errors of the log.
 
 use std::io;
+use support::fs::reports_damage;
 use thiserror::Error;
 
 /// Result of a log operation.
@@ -59,6 +60,22 @@ pub enum Error {
     Released(u64),
 }
 
+/// Runs `read`, and again if the disk reports damage. The second report is [`Error::Corrupt`].
+pub(crate) fn read_with_retry<T>(
+    file: &str,
+    offset: u64,
+    mut read: impl FnMut() -> io::Result<T>,
+) -> Result<T> {
+    let result = match read() {
+        Err(error) if reports_damage(&error) => read(),
+        result => result,
+    };
+    result.map_err(|error| match reports_damage(&error) {
+        true => Error::corrupt(file, offset, format!("the disk cannot read the file: {error}")),
+        false => Error::io("read", file, error),
+    })
+}
+
 impl Error {
     pub(crate) fn io(operation: &'static str, file: impl Into<String>, source: io::Error) -> Self {
         Self::Io {
@@ -74,5 +91,36 @@ impl Error {
             offset,
             reason: reason.into(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rustix::io::Errno;
+
+    fn read_after(errors: &[Errno]) -> Result<()> {
+        let mut errors = errors.iter();
+        read_with_retry("file", 8, || {
+            errors.next().map_or(Ok(()), |errno| Err((*errno).into()))
+        })
+    }
+
+    #[test]
+    fn a_file_is_corrupt_if_the_disk_reports_damage_twice() {
+        for errno in [
+            Errno::IO,
+            Errno::NODATA,
+            Errno::ILSEQ,
+            Errno::BADMSG,
+            Errno::UCLEAN,
+        ] {
+            read_after(&[errno]).unwrap();
+            assert!(
+                matches!(read_after(&[errno; 2]), Err(Error::Corrupt { offset: 8, .. })),
+                "{errno}"
+            );
+        }
+        assert!(matches!(read_after(&[Errno::NOMEM]), Err(Error::Io { .. })));
     }
 }

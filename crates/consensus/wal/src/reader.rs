@@ -2,6 +2,7 @@
 
 mod verify;
 
+use crate::error::read_with_retry;
 use crate::frame::{ALIGN, Frame, RecordType};
 use crate::record::EntryView;
 use crate::segment::{Index, Segment};
@@ -73,10 +74,7 @@ impl Reader {
 }
 
 fn read(segment: &Segment, start: u64, offsets: &[u64], first: u64, bytes_max: u64) -> Result<Vec<Entry>> {
-    let file_bytes = segment
-        .file
-        .size()
-        .map_err(|source| Error::io("measure", &segment.name, source))?;
+    let file_bytes = read_with_retry(&segment.name, 0, || segment.file.size())?;
     let mut window = Window {
         segment,
         file_bytes,
@@ -155,8 +153,8 @@ impl Window<'_> {
         if !within {
             self.start = at;
             self.bytes.resize(bytes.max(WINDOW_BYTES), 0);
-            let read = self.segment.file.read_at(&mut self.bytes, at);
-            let read = read.map_err(|source| Error::io("read", &self.segment.name, source))?;
+            let Segment { name, file, .. } = self.segment;
+            let read = read_with_retry(name, at, || file.read_at(&mut self.bytes, at))?;
             self.bytes.truncate(read);
         }
         let from = (at - self.start) as usize;

@@ -160,8 +160,8 @@ fn list_segments(dir: &dyn Dir) -> Result<(NumberedNames, Vec<String>)> {
 }
 
 fn read(file: &dyn File, name: &str) -> Result<Vec<u8>> {
-    let failed = |source| Error::io("read", name, source);
-    let bytes = file.size().map_err(failed)?;
+    use crate::error::read_with_retry;
+    let bytes = read_with_retry(name, 0, || file.size())?;
     if bytes > SEGMENT_BYTES_MAX {
         return Err(Error::corrupt(
             name,
@@ -170,7 +170,7 @@ fn read(file: &dyn File, name: &str) -> Result<Vec<u8>> {
         ));
     }
     let mut content = vec![0; bytes as usize];
-    let read = file.read_at(&mut content, 0).map_err(failed)?;
+    let read = read_with_retry(name, 0, || file.read_at(&mut content, 0))?;
     content.truncate(read);
     Ok(content)
 }

@@ -32,6 +32,8 @@ pub enum PurgeProgress {
     },
     /// The work can continue when older views are dropped.
     WaitsForReaders,
+    /// The work can continue when the engine has finished its own work on the same files.
+    WaitsForEngine,
 }
 
 /// State between steps.
@@ -62,6 +64,8 @@ struct Pass {
     /// Pins of the views before that one.
     readers: Vec<Weak<()>>,
     rewrites: Vec<Rewrite>,
+    /// Whether a rewrite has failed. The others still run, and the next pass is due at once.
+    has_failed: bool,
 }
 
 impl Store {
@@ -95,7 +99,9 @@ impl Store {
             Stage::Due(reclaimed) if !is_durable(&*engine, *reclaimed)? => return needs_flush,
             Stage::Due(_) => purger.stage = self.plan(purger)?.map_or(Stage::Idle, Stage::Planned),
             Stage::Planned(pass) if pass.rewrites.is_empty() => {
-                purger.settled = pass.reclaimed;
+                if !pass.has_failed {
+                    purger.settled = pass.reclaimed;
+                }
                 (purger.is_requested, purger.stage) = (false, Stage::Idle);
             }
             Stage::Planned(pass) => {
@@ -107,7 +113,7 @@ impl Store {
                 {
                     return Ok(PurgeProgress::WaitsForReaders);
                 }
-                pass.rewrite_next(&*engine)?;
+                return pass.rewrite_next(&*engine);
             }
         }
         Ok(PurgeProgress::More)
@@ -144,24 +150,31 @@ impl Store {
             retained: Arc::new(retained),
             reclaimed,
             readers,
+            has_failed: false,
         }))
     }
 }
 
 impl Pass {
-    fn rewrite_next(&mut self, engine: &dyn Backend) -> Result<()> {
+    fn rewrite_next(&mut self, engine: &dyn Backend) -> Result<PurgeProgress> {
         let Some(rewrite) = self.rewrites.pop() else {
-            return Ok(());
+            return Ok(PurgeProgress::More);
         };
         let retained = self.retained.clone();
         let keep: KeyFilter =
             Arc::new(move |key| RevisionKey::decode(key).is_none_or(|at| retained.contains(at)));
         failpoint::point!("storeBeforePurge");
-        Ok(engine.purge(
+        let purged = engine.try_purge(
             ColumnFamily::Log,
             &rewrite.keys,
             rewrite.keeps_some.then_some(keep),
-        )?)
+        );
+        if purged.inspect_err(|_| self.has_failed = true)? {
+            return Ok(PurgeProgress::More);
+        }
+        // The other rewrites run first.
+        self.rewrites.insert(0, rewrite);
+        Ok(PurgeProgress::WaitsForEngine)
     }
 }
 

@@ -5,6 +5,7 @@ use crate::count_index::KeyCountIndex;
 use crate::format::{LogRow, Row};
 use crate::history::{self, ChangesLimit};
 use crate::history_index::HistoryIndex;
+use crate::meta::CompactionProgress;
 use crate::page_count_cache::PageCountCache;
 use crate::reader::{Arena, Order, Reader, missing_in_log};
 use crate::{EncodedRange, Error, Kv, Read, Result, RevisionChanges, UsageChanges, range_count};
@@ -54,6 +55,12 @@ impl View {
     /// Returns the changes counted since [`crate::Store::count_usage`]; `None` until the first commit after it.
     pub fn usage_changes(&self) -> Option<&Arc<UsageChanges>> {
         self.usage.as_ref()
+    }
+
+    /// Returns the accounted size of all versions that compaction had removed by then. While a view is held, the space of
+    /// those that are removed later stays in use.
+    pub fn compacted_bytes(&self) -> Result<u64> {
+        Ok(CompactionProgress::load(&*self.snapshot)?.reclaimed)
     }
 
     /// Returns the history from revision `from` (inclusive) on, in whole revisions and in order. Empty if `from` is in

@@ -4,7 +4,7 @@ use crate::error::runtime_error;
 use crate::key::{decode, encode_bounds};
 use fjall::{Iter, Keyspace, Readable, Snapshot, UserKey, UserValue};
 use std::ops::Bound;
-use storage::{Cursor, DamageRecord, Result};
+use storage::{Cursor, DamageRecord, Result, read_with_retry};
 
 /// A cursor over a range. fjall's iterator cannot seek, so a seek creates a new one.
 pub struct RangeCursor<'a> {
@@ -13,6 +13,8 @@ pub struct RangeCursor<'a> {
     damage: &'a DamageRecord,
     low: Bound<Vec<u8>>,
     high: Bound<Vec<u8>>,
+    /// Lower bound since the last seek.
+    sought: Option<Bound<Vec<u8>>>,
     /// `None` at the end of the range, or if the range is empty.
     iterator: Option<Iter>,
     row: Option<(UserKey, UserValue)>,
@@ -33,15 +35,41 @@ impl<'a> RangeCursor<'a> {
             damage,
             low,
             high,
+            sought: None,
             iterator,
             row: None,
         }
     }
 
-    fn set_row(&mut self, row: Option<fjall::Guard>) -> Result<Option<(&[u8], &[u8])>> {
-        self.row = row
-            .map(|row| row.into_inner().map_err(|e| self.damage.note(runtime_error(e))))
-            .transpose()?;
+    /// Returns an iterator over the rows that were not returned yet. One that has failed may have skipped some.
+    fn resume(&self, is_forward: bool) -> Option<Iter> {
+        let low = self
+            .sought
+            .as_ref()
+            .unwrap_or(&self.low)
+            .as_ref()
+            .map(Vec::as_slice);
+        let high = self.high.as_ref().map(Vec::as_slice);
+        let bounds = match &self.row {
+            None => (low, high),
+            Some((key, _)) if is_forward => (Bound::Excluded(decode(key)), high),
+            Some((key, _)) => (low, Bound::Excluded(decode(key))),
+        };
+        iterate(self.snapshot, self.keyspace, bounds)
+    }
+
+    fn step(&mut self, is_forward: bool) -> Result<Option<(&[u8], &[u8])>> {
+        let row = read_with_retry(|| {
+            let row = self.iterator.as_mut().and_then(|rows| match is_forward {
+                true => rows.next(),
+                false => rows.next_back(),
+            });
+            row.map(fjall::Guard::into_inner).transpose().map_err(|error| {
+                self.iterator = self.resume(is_forward);
+                runtime_error(error)
+            })
+        });
+        self.row = row.map_err(|error| self.damage.note(error))?;
         if self.row.is_none() {
             self.iterator = None;
         }
@@ -55,13 +83,11 @@ fn iterate(snapshot: &Snapshot, keyspace: &Keyspace, bounds: (Bound<&[u8]>, Boun
 
 impl Cursor for RangeCursor<'_> {
     fn next(&mut self) -> Result<Option<(&[u8], &[u8])>> {
-        let row = self.iterator.as_mut().and_then(Iterator::next);
-        self.set_row(row)
+        self.step(true)
     }
 
     fn prev(&mut self) -> Result<Option<(&[u8], &[u8])>> {
-        let row = self.iterator.as_mut().and_then(DoubleEndedIterator::next_back);
-        self.set_row(row)
+        self.step(false)
     }
 
     fn seek(&mut self, key: &[u8]) -> Result<()> {
@@ -70,8 +96,8 @@ impl Cursor for RangeCursor<'_> {
             Bound::Excluded(low) if low[..] >= *key => Bound::Excluded(&low[..]),
             _ => Bound::Included(key),
         };
-        let high = self.high.as_ref().map(Vec::as_slice);
-        self.iterator = iterate(self.snapshot, self.keyspace, (low, high));
+        (self.sought, self.row) = (Some(low.map(<[u8]>::to_vec)), None);
+        self.iterator = self.resume(true);
         Ok(())
     }
 }

@@ -35,12 +35,13 @@ pub fn prepare(path: &Path) -> Result<()> {
             }
         }
     }
-    if path.join(MARKER).exists() {
+    if path.join(MARKER).try_exists().map_err(|e| open_error(path, e))? {
         return Ok(());
     }
     let unfinished = match fs::read_dir(path.join(KEYSPACES)) {
         Ok(mut keyspaces) => keyspaces.next().is_none(),
-        Err(e) => e.kind() == io::ErrorKind::NotFound,
+        Err(e) if e.kind() == io::ErrorKind::NotFound => true,
+        Err(e) => return Err(open_error(path, e)),
     };
     if !unfinished {
         return Err(open_error(

@@ -14,7 +14,8 @@ use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{
-    Backend, Batch, ColumnFamily, Cursor, DamageRecord, Error, FailStop, Op, Result, Sizes, Snapshot,
+    Backend, Batch, ColumnFamily, Cursor, DamageRecord, Error, FailStop, Op, Pace, Result, Sizes, Snapshot,
+    is_disk_error, read_with_retry, verify_rows,
 };
 use support::fs::sync_parent;
 
@@ -36,7 +37,7 @@ struct Engine {
 /// store and all of its snapshots are dropped.
 pub fn open(path: &Path, options: Options) -> Result<Arc<dyn Backend>> {
     let is_new = !path.exists();
-    let db = Db::open(path, options)?;
+    let db = read_with_retry(|| Db::open(path, options))?;
     if is_new {
         sync_parent(path).map_err(|e| open_error(path, e))?;
     }
@@ -79,6 +80,12 @@ impl Db {
     /// Converts an error, and records it if it is damage.
     fn error(&self, error: fjall::Error) -> Error {
         self.damage.note(runtime_error(error))
+    }
+
+    /// Returns a copy of the value that `get` finds. fjall's own would keep its whole block in memory.
+    fn read(&self, get: impl Fn() -> fjall::Result<Option<fjall::UserValue>>) -> Result<Option<Bytes>> {
+        let value = read_with_retry(|| get().map_err(runtime_error)).map_err(|e| self.damage.note(e))?;
+        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
     /// Fails if a flush or a compaction has failed. fjall then rejects writes, and its workers have ended.
@@ -158,15 +165,30 @@ impl Db {
     }
 }
 
+impl Engine {
+    /// Returns the damage that may have caused `error`, or else `error`. fjall names neither the file of an I/O error nor
+    /// the error that has ended its workers, so this reads all rows.
+    fn diagnose(&self, error: Error) -> Error {
+        let has_lost_workers = matches!(
+            self.db.database.persist(PersistMode::Buffer),
+            Err(fjall::Error::Poisoned)
+        );
+        if !has_lost_workers && !is_disk_error(&error) {
+            return error;
+        }
+        match self
+            .snapshot()
+            .and_then(|rows| verify_rows(&*rows, Pace::UNLIMITED))
+        {
+            Err(damage @ Error::Corrupt(_)) => damage,
+            _ => error,
+        }
+    }
+}
+
 impl Backend for Engine {
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
-        let value = self
-            .db
-            .keyspace(family)
-            .get(encode(key))
-            .map_err(|e| self.db.error(e))?;
-        // Copy the value: fjall's would keep its whole block in memory.
-        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+        self.db.read(|| self.db.keyspace(family).get(encode(key)))
     }
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
@@ -178,7 +200,7 @@ impl Backend for Engine {
 
     fn write(&self, batch: Batch) -> Result<()> {
         self.fail_stop.guard(|| {
-            let net = self.db.net_changes(batch)?;
+            let net = self.db.net_changes(batch).map_err(|e| self.diagnose(e))?;
             let mut out = fjall::OwnedWriteBatch::with_capacity(self.db.database.clone(), net.len());
             for ((family, key), value) in net {
                 let keyspace = self.db.keyspace(family);
@@ -187,7 +209,7 @@ impl Backend for Engine {
                     None => out.remove(keyspace, encode(&key)),
                 }
             }
-            out.commit().map_err(runtime_error)
+            out.commit().map_err(|e| self.diagnose(runtime_error(e)))
         })
     }
 
@@ -196,7 +218,7 @@ impl Backend for Engine {
             self.db
                 .database
                 .persist(PersistMode::SyncData)
-                .map_err(runtime_error)
+                .map_err(|e| self.diagnose(runtime_error(e)))
         })
     }
 
@@ -224,7 +246,7 @@ impl Backend for Engine {
             // The first error matters more than a failed cleanup, and the next attempt cleans up as well.
             let _ = fs::remove_dir_all(&unfinished);
         }
-        copied?;
+        copied.map_err(|e| self.diagnose(e))?;
         fs::rename(&unfinished, dir)
             .and_then(|()| sync_parent(dir))
             .map_err(failed)
@@ -232,8 +254,10 @@ impl Backend for Engine {
 
     fn defragment(&self) -> Result<()> {
         for keyspace in &self.db.keyspaces {
-            self.db.flush_memtable(keyspace)?;
-            keyspace.major_compact().map_err(|e| self.db.error(e))?;
+            self.db.flush_memtable(keyspace).map_err(|e| self.diagnose(e))?;
+            keyspace
+                .major_compact()
+                .map_err(|e| self.diagnose(self.db.error(e)))?;
         }
         self.db.check_background()
     }
@@ -267,11 +291,8 @@ struct OwnedSnapshot {
 
 impl Snapshot for OwnedSnapshot {
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
-        let value = self
-            .snapshot
-            .get(self.db.keyspace(family), encode(key))
-            .map_err(|e| self.db.error(e))?;
-        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+        self.db
+            .read(|| self.snapshot.get(self.db.keyspace(family), encode(key)))
     }
 
     fn scan(

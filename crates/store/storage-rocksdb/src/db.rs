@@ -1,12 +1,12 @@
 //! Wrappers of RocksDB's handles. They contain all lifetime extensions of this crate.
 
-use crate::error::runtime_error;
+use crate::error::{runtime_error, unconfirmed_error};
 use crate::info_log::InfoLog;
 use bytes::Bytes;
 use rocksdb::{DB, ReadOptions, SnapshotWithThreadMode};
 use std::mem::transmute;
 use std::sync::Arc;
-use storage::{ColumnFamily, Error, Result, ValueVisitor};
+use storage::{ColumnFamily, Error, Result, ValueVisitor, is_disk_error, read_with_retry};
 
 /// An open database with the handles of its column families. Otherwise RocksDB would look them up by name for every
 /// row.
@@ -59,10 +59,11 @@ impl Db {
 
     /// Returns the value of `key`, copied once.
     pub fn get(&self, family: ColumnFamily, key: &[u8], read: &ReadOptions) -> Result<Option<Bytes>> {
-        let value = self
-            .rocks
-            .get_pinned_cf_opt(self.family(family), key, read)
-            .map_err(|e| self.error(e))?;
+        let value = read_with_retry(|| {
+            let value = self.rocks.get_pinned_cf_opt(self.family(family), key, read);
+            value.map_err(|e| unconfirmed_error(e.into_string()))
+        });
+        let value = value.map_err(|e| self.log.damage.note(e))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
@@ -81,7 +82,14 @@ impl Db {
         for (position, value) in values.into_iter().enumerate() {
             match value {
                 Ok(value) => visit(position, Ok(value.as_deref())),
-                Err(error) => visit(position, Err(self.error(error))),
+                Err(error) => match self.error(error) {
+                    // The second read has succeeded.
+                    error if is_disk_error(&error) => match self.get(family, keys[position].as_ref(), read) {
+                        Ok(value) => visit(position, Ok(value.as_deref())),
+                        Err(error) => visit(position, Err(error)),
+                    },
+                    error => visit(position, Err(error)),
+                },
             }
         }
     }

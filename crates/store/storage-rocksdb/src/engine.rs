@@ -28,7 +28,7 @@ use std::path::Path;
 use std::sync::Arc;
 use storage::{
     Backend, Batch, CheckpointVerifier, ColumnFamily, Cursor, Error, Extent, FailStop, KeyFilter, Op, Pace,
-    Result, Sizes, Snapshot, Trouble, ValueVisitor, Verified,
+    Result, Sizes, Snapshot, Trouble, ValueVisitor, Verified, read_with_retry,
 };
 use support::fs::sync_parent;
 
@@ -51,7 +51,7 @@ struct Engine {
 /// The directory stays locked until the store and all of its snapshots are dropped. Within this process the lock
 /// belongs to the path: after the directory was moved, its old path is still locked.
 pub fn open(path: &Path, options: Options) -> Result<Arc<dyn Backend>> {
-    let files_bytes = check_directory(path)?;
+    let files_bytes = read_with_retry(|| check_directory(path))?;
     open_with(path, Settings::new(options, files_bytes))
 }
 
@@ -105,7 +105,11 @@ fn check_directory(path: &Path) -> Result<u64> {
         }
         bytes += entry.metadata().map_err(|e| open_error(path, e))?.len();
     }
-    if path.join("CURRENT").exists() {
+    if path
+        .join("CURRENT")
+        .try_exists()
+        .map_err(|e| open_error(path, e))?
+    {
         if let Some(corruption) = manifest::find_corruption(path).map_err(|e| open_error(path, e))? {
             return Err(Error::Corrupt(corruption));
         }
@@ -267,9 +271,18 @@ impl Backend for Engine {
         keys: &RangeInclusive<Bytes>,
         keep: Option<KeyFilter>,
     ) -> Result<()> {
+        self.try_purge(family, keys, keep).map(drop)
+    }
+
+    fn try_purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<bool> {
         match family {
             ColumnFamily::Log => tables::purge(&self.db, &self.purge, keys, keep),
-            _ => Ok(()),
+            _ => Ok(true),
         }
     }
 

@@ -18,6 +18,14 @@ const WRITE_BUFFERS_DIVISOR: usize = 3;
 /// Larger memtables make inserts slower, and a restart longer.
 const WRITE_BUFFERS_BYTES_MAX: usize = 96 * MIB;
 
+/// RocksDB divides a cache once, into a power of two of shards with at least 32 MiB, and large blocks evict each other in
+/// small shards. The crate `rocksdb` cannot set their number, so the cache is created small and resized. This size gives
+/// two shards.
+const CREATED_BYTES_MIN: usize = 127 * MIB;
+/// The table of a cache has room for some 15 times its created size in blocks of 8 KiB (`CalcMaxUsableLength`), and
+/// evicts beyond that. A large store gets room for twice the cache that it needs when it is opened.
+const CREATED_DIVISOR: usize = 8;
+
 /// The block cache and the memtables of all column families. The memtables are charged to the cache.
 pub struct Memory {
     pub cache: Cache,
@@ -33,8 +41,10 @@ pub struct Memory {
 impl Memory {
     pub fn new(limit: usize, files_bytes: u64) -> Memory {
         let limit = limit.max(16 * MIB);
+        let needed = bytes_for_files(usize::try_from(files_bytes).unwrap_or(usize::MAX)).min(limit);
+        let created = (needed / CREATED_DIVISOR).max(CREATED_BYTES_MIN).min(limit);
         // 0: the cache holds blocks of all sizes and the charges of memtables, so there is no typical entry size.
-        let cache = Cache::new_hyper_clock_cache(limit, 0);
+        let cache = Cache::new_hyper_clock_cache(created, 0);
         // No stalls by this manager: writers wait only when RocksDB has too many memtables to flush.
         let write_buffers = WriteBufferManager::new_write_buffer_manager_with_cache(
             write_buffers_bytes(limit),
@@ -92,7 +102,7 @@ impl Memory {
     fn resize(&self) {
         let written = self.written.load(Relaxed).max(self.written_before.load(Relaxed));
         let for_writes = (written / WRITTEN_DIVISOR).min(WRITE_BUFFERS_BYTES_MAX) * WRITE_BUFFERS_DIVISOR;
-        let for_files = BASE_BYTES + self.files_bytes.load(Relaxed) / FILES_DIVISOR;
+        let for_files = bytes_for_files(self.files_bytes.load(Relaxed));
         let wanted = for_files.max(for_writes).min(self.limit);
         let left = self.limit - self.reserved.load(Relaxed).min(reservable_bytes(self.limit));
         // Clones refer to the same cache.
@@ -100,6 +110,10 @@ impl Memory {
         self.write_buffers
             .set_buffer_size(write_buffers_bytes(wanted).min(left / 3 * 2));
     }
+}
+
+fn bytes_for_files(files_bytes: usize) -> usize {
+    BASE_BYTES + files_bytes / FILES_DIVISOR
 }
 
 fn write_buffers_bytes(memory: usize) -> usize {

@@ -85,13 +85,13 @@ pub fn extents(db: &Db) -> Result<Vec<Extent>> {
     Ok(files(db, ColumnFamily::Log)?.iter().map(extent).collect())
 }
 
-/// Purges rows of `log`.
+/// Purges rows of `log`. Returns false if a compaction holds their files.
 pub fn purge(
     db: &Db,
     active: &ActivePurge,
     keys: &RangeInclusive<Bytes>,
     keep: Option<KeyFilter>,
-) -> Result<()> {
+) -> Result<bool> {
     if keep.is_none() {
         // Removes the files within the range without reading them, except for those of level 0.
         let removed =
@@ -112,7 +112,7 @@ pub fn purge(
     clippy::disallowed_methods,
     reason = "RocksDB does not signal the end of a compaction"
 )]
-fn rewrite_overlapping(db: &Db, keys: &RangeInclusive<Bytes>) -> Result<()> {
+fn rewrite_overlapping(db: &Db, keys: &RangeInclusive<Bytes>) -> Result<bool> {
     for _ in 0..ATTEMPTS {
         let mut files = files(db, ColumnFamily::Log)?;
         files.retain(|file| {
@@ -120,11 +120,11 @@ fn rewrite_overlapping(db: &Db, keys: &RangeInclusive<Bytes>) -> Result<()> {
             own.start() <= keys.end() && keys.start() <= own.end()
         });
         if files.is_empty() || rewrite(db, ColumnFamily::Log, &files, LAST_LEVEL)? {
-            break;
+            return Ok(true);
         }
         std::thread::sleep(RETRY_PAUSE);
     }
-    Ok(())
+    Ok(false)
 }
 
 /// Merges one run of small files in each column family.

@@ -2,7 +2,7 @@
 //!
 //! A scan would not do: it skips filters and shadowed files, and takes blocks from the cache instead of the disk.
 
-use crate::error::{classify_open_error, error_of_text, open_error};
+use crate::error::{open_error, unconfirmed_error};
 use crate::manifest;
 use librocksdb_sys as ffi;
 use rocksdb::{AsRawPtr, DB};
@@ -10,7 +10,7 @@ use std::ffi::{CStr, c_char, c_int};
 use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
-use storage::{Error, Pace, Result, Verified};
+use storage::{Error, Pace, Result, Verified, read_with_retry};
 
 /// Interval at which the pace is asked whether to continue.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -43,10 +43,11 @@ pub fn checkpoint(dir: &Path, source: Source, pace: Pace<'_>) -> Result<Verified
     // RocksDB cannot be interrupted. After an interruption, the thread ends at the next file that has been removed.
     let thread = std::thread::Builder::new().name("verify-tables".to_owned());
     let spawned = thread.spawn(move || {
-        let result = match verify(&owned, source, rate) {
-            // Some file systems reject `O_DIRECT`. Damage is only reported if an ordinary read fails too or returns it.
-            Err(Error::Engine(_) | Error::Open { .. }) if source == Source::Disk => {
-                verify(&owned, Source::Cache, rate)
+        // The second pass has the same source, because the page cache may still have what the disk has lost.
+        let verify = |source| read_with_retry(|| verify(&owned, source, rate));
+        let result = match verify(source) {
+            Err(Error::Engine(text)) if source == Source::Disk && rejects_direct_reads(&text) => {
+                verify(Source::Cache)
             }
             result => result,
         };
@@ -63,6 +64,11 @@ pub fn checkpoint(dir: &Path, source: Source, pace: Pace<'_>) -> Result<Verified
             }
         }
     }
+}
+
+/// Returns whether a status can come from a file system without `O_DIRECT`: EINVAL, EOPNOTSUPP, or RocksDB's own check.
+fn rejects_direct_reads(text: &str) -> bool {
+    text.contains("Invalid argument") || text.contains("not supported")
 }
 
 /// Returns the size of the files.
@@ -89,11 +95,11 @@ fn verify(dir: &Path, source: Source, bytes_per_second: Option<u64>) -> Result<u
             ffi::rocksdb_ratelimiter_destroy(limiter);
         }
     }
-    let families = DB::list_cf(&options, dir).map_err(|e| classify_open_error(dir, e))?;
-    let db =
-        DB::open_cf_for_read_only(&options, dir, families, false).map_err(|e| classify_open_error(dir, e))?;
+    let failed = |error: rocksdb::Error| unconfirmed_error(error.into_string());
+    let families = DB::list_cf(&options, dir).map_err(failed)?;
+    let db = DB::open_cf_for_read_only(&options, dir, families, false).map_err(failed)?;
     verify_tables(&db)?;
-    let files = db.live_files().map_err(|e| classify_open_error(dir, e))?;
+    let files = db.live_files().map_err(failed)?;
     Ok(files.iter().map(|file| file.size as u64).sum())
 }
 
@@ -117,5 +123,5 @@ fn verify_tables(db: &DB) -> Result<()> {
         ffi::rocksdb_free(error.cast());
         text
     };
-    Err(error_of_text(text))
+    Err(unconfirmed_error(text))
 }

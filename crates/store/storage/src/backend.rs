@@ -62,6 +62,16 @@ pub trait Backend: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Like [`Backend::purge`], but returns false if other work of the engine holds the rows. Call it again later.
+    fn try_purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<bool> {
+        self.purge(family, keys, keep).map(|()| true)
+    }
+
     /// Does a bounded amount of housekeeping, such as merging small files. Called every few seconds.
     fn maintain(&self) -> Result<()> {
         Ok(())

@@ -148,6 +148,15 @@ impl Backend for FaultyBackend {
         self.inner.purge(family, keys, keep)
     }
 
+    fn try_purge(
+        &self,
+        family: ColumnFamily,
+        keys: &RangeInclusive<Bytes>,
+        keep: Option<KeyFilter>,
+    ) -> Result<bool> {
+        self.inner.try_purge(family, keys, keep)
+    }
+
     fn maintain(&self) -> Result<()> {
         self.inner.maintain()
     }

@@ -66,6 +66,28 @@ pub fn verify_rows(rows: &dyn Snapshot, pace: Pace<'_>) -> Result<Verified> {
     Ok(Verified::Intact { bytes })
 }
 
+/// Returns whether an error has a disk's report of damage that no second read has confirmed yet.
+pub fn is_disk_error(error: &Error) -> bool {
+    match error {
+        Error::Engine(text) | Error::Open { reason: text, .. } => {
+            support::fs::find_damage_message(text).is_some()
+        }
+        Error::Locked { .. } | Error::Corrupt(_) => false,
+    }
+}
+
+/// Runs `read`, and again if the disk reports damage. The second report is [`Error::Corrupt`].
+#[inline]
+pub fn read_with_retry<T>(mut read: impl FnMut() -> Result<T>) -> Result<T> {
+    match read() {
+        Err(error) if is_disk_error(&error) => read().map_err(|error| match is_disk_error(&error) {
+            true => Error::Corrupt(error.to_string()),
+            false => error,
+        }),
+        result => result,
+    }
+}
+
 /// The first damage that an engine has met, for [`Backend::damage`](crate::Backend::damage).
 #[derive(Debug, Default)]
 pub struct DamageRecord(OnceLock<String>);
@@ -97,4 +119,28 @@ pub struct Trouble {
     pub write_stalls: u64,
     /// Whether writes are delayed or stopped at present.
     pub is_stalled: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read_after(errors: &[i32]) -> Result<()> {
+        let error = |number: &i32| Error::Engine(format!("{:?}", std::io::Error::from_raw_os_error(*number)));
+        let mut errors = errors.iter().map(error);
+        read_with_retry(|| errors.next().map_or(Ok(()), Err))
+    }
+
+    #[test]
+    fn a_store_is_corrupt_if_the_disk_reports_damage_twice() {
+        for &number in support::fs::DAMAGE_ERRORS {
+            read_after(&[number]).unwrap();
+            assert!(
+                matches!(read_after(&[number; 2]), Err(Error::Corrupt(_))),
+                "{number}"
+            );
+        }
+        const ENOMEM: i32 = 12;
+        assert!(matches!(read_after(&[ENOMEM]), Err(Error::Engine(_))));
+    }
 }

@@ -20,5 +20,7 @@ pub use backend::{Backend, Cursor, Error, Result, Sizes, Snapshot, ValueVisitor}
 pub use batch::{Batch, Op};
 pub use failstop::FailStop;
 pub use family::ColumnFamily;
-pub use integrity::{CheckpointVerifier, DamageRecord, Pace, Trouble, Verified, verify_rows};
+pub use integrity::{
+    CheckpointVerifier, DamageRecord, Pace, Trouble, Verified, is_disk_error, read_with_retry, verify_rows,
+};
 pub use purge::{Extent, KeyFilter};

@@ -40,7 +40,9 @@ fn defragment(dir: &Path, timeout: Duration) -> Result {
             let _defragmenting = progress::bar("defragmenting");
             keys.request_purge();
             backend.flush().map_err(Failure::error)?;
-            while keys.purge_step().map_err(Failure::error)? == mvcc::PurgeProgress::More {}
+            while let mvcc::PurgeProgress::More | mvcc::PurgeProgress::WaitsForEngine =
+                keys.purge_step().map_err(Failure::error)?
+            {}
             backend.defragment().map_err(Failure::error)?;
             keys.reset_allocated_size().map_err(Failure::error)?;
             backend.flush().map_err(Failure::error)?;

@@ -1,6 +1,7 @@
 //! Compares the checksums of a log while it is being written.
 
 use super::{Reader, Window};
+use crate::error::read_with_retry;
 use crate::frame::ALIGN;
 use crate::segment::Segment;
 use crate::{Error, Result};
@@ -54,10 +55,9 @@ fn verify_segment(
     running_crc: &mut Option<u32>,
     proceed: &dyn Fn(u64) -> bool,
 ) -> Result<Option<u64>> {
-    let file_bytes = segment.file.size();
     let mut window = Window {
         segment,
-        file_bytes: file_bytes.map_err(|source| Error::io("measure", &segment.name, source))?,
+        file_bytes: read_with_retry(&segment.name, 0, || segment.file.size())?,
         start: 0,
         bytes: Vec::new(),
     };

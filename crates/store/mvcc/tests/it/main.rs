@@ -8,6 +8,7 @@ mod faults;
 mod hashes;
 mod import;
 mod model;
+mod purge;
 mod random;
 mod scenarios;
 mod scripts;

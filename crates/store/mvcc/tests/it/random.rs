@@ -244,7 +244,9 @@ impl<E: Engine> Run<E> {
         self.held = None;
         self.flush();
         self.fixture.store.request_purge();
-        while self.fixture.store.purge_step().unwrap() == PurgeProgress::More {}
+        while let PurgeProgress::More | PurgeProgress::WaitsForEngine =
+            self.fixture.store.purge_step().unwrap()
+        {}
         assert_eq!(self.fixture.store.purge_step().unwrap(), PurgeProgress::Idle);
         self.check();
         let snapshot = E::handle(&self.fixture.backend).snapshot().unwrap();

@@ -155,3 +155,30 @@ fn small_memory_budget_is_kept_and_space_is_freed() {
     let reclaimed = store.sizes().unwrap();
     assert!(reclaimed.disk < full.disk / 10, "{full:?} {reclaimed:?}");
 }
+
+/// Catches a small cache with the many shards of its limit, in which large blocks evict each other.
+#[test]
+fn large_values_of_a_small_store_stay_in_the_cache() {
+    let scratch = tempfile::tempdir().unwrap();
+    let options = Options {
+        memory_bytes: 8 << 30,
+        ..Options::default()
+    };
+    let store = open(scratch.path(), options).unwrap();
+    let mut batch = Batch::new();
+    (0..10).for_each(|key| batch.put(ColumnFamily::Log, vec![key], vec![key; 900_000]));
+    store.write(batch).unwrap();
+    store.flush().unwrap();
+    let read_all = || (0..10).for_each(|key| drop(store.get(ColumnFamily::Log, &[key]).unwrap().unwrap()));
+    read_all();
+    // A read from the files now fails.
+    for file in std::fs::read_dir(scratch.path())
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
+        if file.extension().is_some_and(|extension| extension == "sst") {
+            std::fs::write(file, []).unwrap();
+        }
+    }
+    read_all();
+}
