@@ -10,6 +10,7 @@
 #
 # Beside common.sh's variables, the manifest sets POD_NAME, PEER_SCHEME, RESTORE, AUTH, VOLUME for the member's volume, and
 # POD_DIR for a directory that is deleted with the pod. The arguments are flags for quorate.
+# MEMORY_REQUEST has the bytes that a container without a memory limit requests.
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 
@@ -33,6 +34,11 @@ for variable in $(compgen -e ETCD_); do
         ;;
     esac
 done
+
+# Without a limit, the caches would follow the memory of the node, and pods above their request are evicted first.
+if [[ -n ${MEMORY_REQUEST:-} && -z ${ETCD_STORAGE_MEMORY_BYTES:-} && " ${settings[*]}" != *" --storage-memory-bytes="* ]]; then
+    settings+=("--storage-memory-bytes=$((MEMORY_REQUEST / 4 > 96 << 20 ? MEMORY_REQUEST / 4 : 96 << 20))")
+fi
 
 data=$VOLUME/data
 # Flags for the first start. Their presence means that the volume belongs to a member.

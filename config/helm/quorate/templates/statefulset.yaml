@@ -107,6 +107,10 @@ spec:
               value: {{ .Values.auth.enabled | quote }}
             - name: RESTORE
               value: {{ .Values.restore.enabled | quote }}
+            {{- if and ((.Values.resources).requests).memory (not ((.Values.resources).limits).memory) }}
+            - name: MEMORY_REQUEST
+              valueFrom: {resourceFieldRef: {resource: requests.memory}}
+            {{- end }}
             {{- include "quorate.clientEnv" . | nindent 12 }}
             {{- if .Values.tls.client.enabled }}
             # For quoratectl in `kubectl exec`. The certificate has no entry for 127.0.0.1.

@@ -30,22 +30,21 @@ fn total(text: &str) -> Option<usize> {
 }
 
 /// Returns the lowest limit of the process's control group and those above it. `text` is `/proc/self/cgroup`. Knows
-/// version 2 (`memory.max`) and version 1 (`memory.limit_in_bytes`).
+/// version 2 (`memory.max`, and `memory.high`, above which the kernel throttles) and version 1 (`memory.limit_in_bytes`).
 fn group_limit(root: &Path, text: &str) -> Option<usize> {
     let limits = text.lines().filter_map(|line| {
         let mut parts = line.splitn(3, ':').skip(1);
         let (controllers, path) = (parts.next()?, parts.next()?);
-        let (mut directory, file): (PathBuf, _) = match controllers {
-            "" => (root.to_owned(), "memory.max"),
-            "memory" => (root.join("memory"), "memory.limit_in_bytes"),
+        let (mut directory, files): (PathBuf, &[&str]) = match controllers {
+            "" => (root.to_owned(), &["memory.max", "memory.high"]),
+            "memory" => (root.join("memory"), &["memory.limit_in_bytes"]),
             _ => return None,
         };
         let read = |directory: &Path| -> Option<usize> {
-            std::fs::read_to_string(directory.join(file))
-                .ok()?
-                .trim()
-                .parse()
-                .ok()
+            let texts = files
+                .iter()
+                .flat_map(|file| std::fs::read_to_string(directory.join(file)));
+            texts.flat_map(|text| text.trim().parse()).min()
         };
         // In a container, the path may be that of the host, while only the root is visible.
         let mut lowest = read(&directory);
@@ -81,6 +80,10 @@ mod tests {
         write("pod/container/memory.max", "max\n");
         assert_eq!(group_limit(root.path(), "0::/pod/container\n"), Some(1_000_000));
         assert_eq!(group_limit(root.path(), "0::/\n"), None);
+        write("pod/memory.high", "max\n");
+        write("pod/container/memory.high", "900000\n");
+        assert_eq!(group_limit(root.path(), "0::/pod/container\n"), Some(900_000));
+        assert_eq!(group_limit(root.path(), "0::/pod\n"), Some(1_000_000));
         write("memory/docker/memory.limit_in_bytes", "500000\n");
         assert_eq!(
             group_limit(root.path(), "4:memory:/docker\n3:cpu:/docker\n"),
