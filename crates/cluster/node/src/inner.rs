@@ -72,6 +72,20 @@ impl NodeInner {
             .map_err(|error| Error::Fault(format!("blocking task failed: {error}")))
     }
 
+    /// Like [`NodeInner::blocking`], but skips the work if the caller has gone before a thread is free. Otherwise clients
+    /// that cancel and repeat large reads would fill the queue of these threads.
+    pub async fn blocking_read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T> {
+        let caller = Arc::new(());
+        let waiting = Arc::downgrade(&caller);
+        let result = self
+            .blocking(move || (waiting.strong_count() > 0).then(read))
+            .await?;
+        result.ok_or_else(|| Error::Fault("a read was skipped".to_owned()))
+    }
+
     /// Proposes commands without waiting for their results.
     pub fn propose_and_forget(&self, commands: impl IntoIterator<Item = Command>) -> Result<(), Rejection> {
         let entries = commands.into_iter().map(|command| command.encode()).collect();

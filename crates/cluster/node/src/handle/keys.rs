@@ -97,7 +97,7 @@ impl Handle {
         };
         let result = match is_short(&request) {
             true => read(&view, &request),
-            false => self.node.blocking(move || read(&view, &request)).await?,
+            false => self.node.blocking_read(move || read(&view, &request)).await?,
         };
         RequestStats::finished_read(self.node.clock.now());
         self.end_range(started, caller, result)
@@ -197,7 +197,7 @@ impl Handle {
             true => txn::read_only(&view, &request),
             false => {
                 self.node
-                    .blocking(move || txn::read_only(&view, &request))
+                    .blocking_read(move || txn::read_only(&view, &request))
                     .await?
             }
         };

@@ -119,7 +119,7 @@ impl Handle {
         let timer = self.node.metrics.hash_kv.start_timer();
         let hash = self
             .node
-            .blocking(move || hash(&store))
+            .blocking_read(move || hash(&store))
             .await?
             .map_err(Error::from)?;
         timer.observe_duration();
@@ -139,7 +139,7 @@ impl Handle {
         let timer = self.node.metrics.hash.start_timer();
         let (hash, revision) = self
             .node
-            .blocking(move || store.hash())
+            .blocking_read(move || store.hash())
             .await?
             .map_err(Error::from)?;
         timer.observe_duration();

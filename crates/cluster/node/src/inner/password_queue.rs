@@ -14,12 +14,17 @@ use tokio::sync::oneshot;
 /// Concurrent checks. Few, because key requests have priority.
 const CONCURRENT_MAX: usize = 2;
 
+/// Minimum number of new waiters between two removals of the canceled ones.
+const SWEEP_INTERVAL_MIN: usize = 64;
+
 pub(crate) struct PasswordQueue {
     state: Mutex<State>,
 }
 
 struct State {
     free: usize,
+    /// New waiters until the canceled ones are removed. No limit of their clients counts them any more.
+    until_sweep: usize,
     waiting: Turns<Option<IpAddr>, Turns<String, VecDeque<oneshot::Sender<Permit>>>>,
 }
 
@@ -34,6 +39,7 @@ impl PasswordQueue {
         Arc::new(PasswordQueue {
             state: Mutex::new(State {
                 free: CONCURRENT_MAX,
+                until_sweep: 0,
                 waiting: Turns::default(),
             }),
         })
@@ -47,6 +53,13 @@ impl PasswordQueue {
                 state.free -= 1;
                 return Permit::new(self);
             }
+            state.until_sweep = match state.until_sweep {
+                0 => state
+                    .waiting
+                    .keep(&|sender| !sender.is_closed())
+                    .max(SWEEP_INTERVAL_MIN),
+                left => left - 1,
+            };
             let (sender, receiver) = oneshot::channel();
             let users = state.waiting.source(address);
             users.source(user.to_owned()).push_back(sender);
@@ -102,6 +115,9 @@ trait Waiting {
     fn next(&mut self) -> Option<Self::Item>;
 
     fn is_empty(&self) -> bool;
+
+    /// Removes the items that are not wanted, and returns the number of the others.
+    fn keep(&mut self, is_wanted: &dyn Fn(&Self::Item) -> bool) -> usize;
 }
 
 impl<T> Waiting for VecDeque<T> {
@@ -113,6 +129,11 @@ impl<T> Waiting for VecDeque<T> {
 
     fn is_empty(&self) -> bool {
         VecDeque::is_empty(self)
+    }
+
+    fn keep(&mut self, is_wanted: &dyn Fn(&T) -> bool) -> usize {
+        self.retain(is_wanted);
+        self.len()
     }
 }
 
@@ -137,6 +158,13 @@ impl<K: Clone + Eq + Hash, Q: Default> Turns<K, Q> {
 
 impl<K: Clone + Eq + Hash, Q: Waiting> Waiting for Turns<K, Q> {
     type Item = Q::Item;
+
+    fn keep(&mut self, is_wanted: &dyn Fn(&Q::Item) -> bool) -> usize {
+        let kept = self.sources.values_mut().map(|items| items.keep(is_wanted)).sum();
+        self.sources.retain(|_, items| !items.is_empty());
+        self.order.retain(|key| self.sources.contains_key(key));
+        kept
+    }
 
     fn next(&mut self) -> Option<Q::Item> {
         let key = self.order.pop_front()?;
@@ -222,5 +250,21 @@ mod tests {
         drop(unseen);
         running.clear();
         assert_eq!(queue.state.lock().free, CONCURRENT_MAX);
+    }
+
+    #[test]
+    fn canceled_waiters_do_not_accumulate() {
+        let queue = PasswordQueue::new();
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        let poll_once = |user: usize| {
+            let user = user.to_string();
+            std::pin::pin!(queue.acquire(None, &user)).poll(&mut context)
+        };
+        let polled: Vec<_> = (0..1000).map(poll_once).collect();
+        assert_eq!(
+            polled.iter().filter(|poll| poll.is_ready()).count(),
+            CONCURRENT_MAX
+        );
+        assert!(queue.state.lock().waiting.keep(&|_| true) <= SWEEP_INTERVAL_MIN + 1);
     }
 }

@@ -1,13 +1,16 @@
 //! How long a connection has held memory without progress.
 
 use parking_lot::Mutex;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// Calls that a connection can have open without a check for progress: with fewer, the clock need not be read.
 const UNCHECKED_CALLS: usize = 12;
+
+/// Number of later charges after which an open one no longer keeps their entries.
+const RECENT_CHARGES_MAX: usize = 1024;
 
 /// Shared by a connection and the account, which can evict the connection.
 #[derive(Default)]
@@ -31,12 +34,19 @@ struct OpenCharges {
     first: u64,
     /// `None` for a charge that has ended before an older one.
     started: VecDeque<Option<Instant>>,
+    /// Open charges before the first entry, such as a response that its client does not read.
+    older: BTreeMap<u64, Instant>,
 }
 
 impl Activity {
     /// Registers a charge and returns its number.
     pub fn begin(&self, now: Instant) -> u64 {
         let mut charges = self.charges.lock();
+        if charges.started.len() == RECENT_CHARGES_MAX {
+            let (number, started) = (charges.first, charges.started.pop_front().flatten());
+            charges.older.extend(started.map(|started| (number, started)));
+            charges.first += 1;
+        }
         charges.started.push_back(Some(now));
         charges.first + charges.started.len() as u64 - 1
     }
@@ -44,9 +54,12 @@ impl Activity {
     /// Removes a charge.
     pub fn end(&self, number: u64) {
         let mut charges = self.charges.lock();
-        let index = (number - charges.first) as usize;
-        if let Some(started) = charges.started.get_mut(index) {
-            *started = None;
+        match number
+            .checked_sub(charges.first)
+            .and_then(|index| charges.started.get_mut(index as usize))
+        {
+            Some(started) => *started = None,
+            None => drop(charges.older.remove(&number)),
         }
         while let Some(None) = charges.started.front() {
             charges.started.pop_front();
@@ -84,7 +97,11 @@ impl Activity {
     /// Returns how long the connection has held the same memory: the age of its oldest open charge, or the time since many
     /// open calls were last replaced by others.
     pub fn stalled(&self, now: Instant) -> Duration {
-        let oldest = self.charges.lock().started.front().copied().flatten();
+        let oldest = {
+            let charges = self.charges.lock();
+            let older = charges.older.values().next().copied();
+            older.or_else(|| *charges.started.front()?)
+        };
         let calls = match self.open_calls.load(Ordering::Relaxed) {
             ..=UNCHECKED_CALLS => None,
             _ => *self.calls_progress.lock(),
@@ -152,6 +169,12 @@ mod tests {
         assert_eq!(activity.stalled(at(10)), Duration::ZERO);
         let fourth = activity.begin(at(11));
         assert_eq!(activity.stalled(at(12)), Duration::from_secs(1));
+        for _ in 0..3 * RECENT_CHARGES_MAX {
+            activity.end(activity.begin(at(12)));
+        }
+        assert!(activity.charges.lock().started.len() <= RECENT_CHARGES_MAX);
+        assert_eq!(activity.stalled(at(13)), Duration::from_secs(2));
         activity.end(fourth);
+        assert_eq!(activity.stalled(at(13)), Duration::ZERO);
     }
 }

@@ -5,9 +5,9 @@
 
 use rustix::process::setpriority_process;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::OnceLock;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use tokio::sync::oneshot;
+use std::sync::{Arc, OnceLock};
+use tokio::sync::{Semaphore, oneshot};
 use tonic::Status;
 
 /// Nice value of the thread.
@@ -15,9 +15,12 @@ const PRIORITY: i32 = 10;
 
 type Job = Box<dyn FnOnce() + Send>;
 
+/// Slices that the thread has at a time. Others wait in their calls, so that a canceled call drops its view at once.
+const JOBS_MAX: usize = 16;
+
 /// Starts with the first query.
 #[derive(Default)]
-pub(crate) struct QueryThread(OnceLock<Sender<Job>>);
+pub(crate) struct QueryThread(OnceLock<(Sender<Job>, Arc<Semaphore>)>);
 
 impl QueryThread {
     /// Runs a slice of a query, unless its caller has given up before its turn. A slice should take some milliseconds.
@@ -25,13 +28,18 @@ impl QueryThread {
         &self,
         slice: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
+        let (jobs, room) = self
+            .0
+            .get_or_init(|| (start(), Arc::new(Semaphore::new(JOBS_MAX))));
+        let permit = Arc::clone(room).acquire_owned().await;
         let (sender, result) = oneshot::channel();
         let job = move || {
+            let _permit = permit;
             if !sender.is_closed() {
                 let _ = sender.send(slice());
             }
         };
-        if self.0.get_or_init(start).send(Box::new(job)).is_err() {
+        if jobs.send(Box::new(job)).is_err() {
             return Err(Status::unavailable("cannot start a thread for queries"));
         }
         result
