@@ -19,12 +19,11 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
 
 /// Size of the parts in which a database is sent, in bytes.
 const PART_BYTES: usize = 256 << 10;
@@ -81,7 +80,7 @@ async fn transfer(shared: &Shared, member: &RemoteMember, message: Bytes) -> Res
     let message = with_snapshot(&message, &export.metadata, &data)?;
     let mut connection = shared.client(member.id).connect_any(&member.urls()).await?;
     let progress = Arc::new(Mutex::new(Progress::Sending(Instant::now())));
-    let body = database_body(encode_message(&message), export, progress.clone());
+    let (body, _parts) = database_body(encode_message(&message), export, progress.clone());
     let answer = async {
         let response = connection.send(Method::POST, "/raft/snapshot", "application/octet-stream", body);
         read(response.await?).await
@@ -116,11 +115,27 @@ async fn stalled(progress: &Mutex<Progress>) {
     }
 }
 
+/// Ends the writing thread, and with it its view of the store, on drop. A connection can outlive its request while the
+/// receiver does not read.
+struct CloseOnDrop(Arc<Mutex<mpsc::Receiver<io::Result<Frame<Bytes>>>>>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.lock().close();
+    }
+}
+
 /// Returns a body with the message and the database, which a separate thread writes as it is sent.
-fn database_body(message: Bytes, export: Export, progress: Arc<Mutex<Progress>>) -> RequestBody {
+fn database_body(
+    message: Bytes,
+    export: Export,
+    progress: Arc<Mutex<Progress>>,
+) -> (RequestBody, CloseOnDrop) {
     let (sender, receiver) = mpsc::channel::<io::Result<Frame<Bytes>>>(4);
     // The channel is empty.
     let _ = sender.try_send(Ok(Frame::data(message)));
+    let is_complete = Arc::new(AtomicBool::new(false));
+    let completed = is_complete.clone();
     tokio::task::spawn_blocking(move || {
         let mut writer = ChannelWriter {
             sender: sender.clone(),
@@ -128,12 +143,23 @@ fn database_body(message: Bytes, export: Export, progress: Arc<Mutex<Progress>>)
             progress: progress.clone(),
         };
         match (export.write)(&mut writer).and_then(|()| writer.flush()) {
-            Ok(()) => *progress.lock() = Progress::Sent(Instant::now()),
+            Ok(()) => {
+                completed.store(true, Ordering::Release);
+                *progress.lock() = Progress::Sent(Instant::now());
+            }
             // Ends the request without its last chunk, so that etcd does not accept a partial database.
             Err(error) => drop(sender.blocking_send(Err(error))),
         }
     });
-    StreamBody::new(ReceiverStream::new(receiver)).boxed_unsync()
+    let receiver = Arc::new(Mutex::new(receiver));
+    let guard = CloseOnDrop(receiver.clone());
+    let parts = futures::stream::poll_fn(move |context| {
+        receiver.lock().poll_recv(context).map(|part| match part {
+            None if !is_complete.load(Ordering::Acquire) => Some(Err(io::ErrorKind::BrokenPipe.into())),
+            part => part,
+        })
+    });
+    (StreamBody::new(parts).boxed_unsync(), guard)
 }
 
 /// Writes to a channel in parts. Blocks while the channel is full.

@@ -94,7 +94,7 @@ pub struct ConsoleOptions {
     pub enabled: bool,
     /// `--console-descriptors`: types of Kubernetes objects.
     pub descriptors: Option<console::Descriptors>,
-    /// Directory whose disk is shown.
+    /// Directory whose disk is shown. Snapshots for slow clients are buffered there.
     pub data_dir: PathBuf,
     /// Memory that the process may use, in bytes; 0 if unknown.
     pub memory_limit: u64,

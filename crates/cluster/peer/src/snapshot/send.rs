@@ -29,6 +29,11 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Timeout for the receiver to accept a part. Longer stalls do not resolve by waiting.
 const STALL: Duration = Duration::from_secs(30);
 
+/// Time for the receiver to sync and verify all files, plus a second for each [`FINISH_BYTES_PER_SECOND`]. Without a
+/// limit, a receiver whose disk hangs would keep the checkpoint, and block the transfers to other members.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(600);
+const FINISH_BYTES_PER_SECOND: u64 = 1 << 20;
+
 /// Sends a snapshot to a member, with retries, and reports the outcome to raft.
 pub(crate) async fn send(
     shared: Arc<Shared>,
@@ -200,8 +205,12 @@ async fn attempt(
         }
     }
     drop(chunks);
-    // The receiver now syncs all files, for which there is no time limit. A lost connection ends the wait.
-    match next(&mut progress).await {
+    let bytes: u64 = begin.files.iter().map(|file| file.bytes).sum();
+    let limit = FINISH_TIMEOUT + Duration::from_secs(bytes / FINISH_BYTES_PER_SECOND);
+    let end = tokio::time::timeout(limit, next(&mut progress)).await;
+    match end.map_err(|_| {
+        AttemptError::Permanent("timed out waiting for the receiver to save the files".to_owned())
+    })? {
         Ok(end) if end.done => Ok(()),
         Ok(_) => Err(AttemptError::Permanent(
             "the receiver expects more data than the snapshot has".to_owned(),

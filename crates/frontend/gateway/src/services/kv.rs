@@ -272,9 +272,9 @@ impl kv_server::Kv for Kv {
             .map_err(single_proposal_status)?;
         Ok(Response::new(range_stream::chunks(
             Arc::clone(shared),
-            view,
+            &view,
             request,
-        )?))
+        )))
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {

@@ -87,8 +87,9 @@ impl maintenance_server::Maintenance for Maintenance {
             ));
         };
         let source = self.0.node.snapshot(&caller).await.map_err(status)?;
-        let permits = Arc::clone(&self.0.snapshots);
-        Ok(Response::new(snapshot::blobs(source, writer, permits).await?))
+        Ok(Response::new(
+            snapshot::blobs(Arc::clone(&self.0), source, writer).await?,
+        ))
     }
 
     async fn move_leader(

@@ -1,5 +1,8 @@
 //! Streams a range in chunks of one revision, so that neither side holds the whole response. A chunk ends after the key
 //! that reaches the size limit of a request.
+//!
+//! Each chunk is read from the newest view, because a view that waited for the client would keep compacted history on
+//! disk. A compaction beyond the revision ends the stream, as in etcd.
 
 use crate::messages::responses::Responses;
 use crate::shared::Shared;
@@ -18,7 +21,6 @@ const INLINE_KEYS: usize = 80;
 
 struct Stream {
     shared: Arc<Shared>,
-    view: Arc<View>,
     range: KeyRange,
     next_key: Option<Bytes>,
     revision: i64,
@@ -34,14 +36,17 @@ struct Stream {
 /// Returns the responses to a validated request. `view` must be recent enough for it.
 pub(super) fn chunks(
     shared: Arc<Shared>,
-    view: Arc<View>,
+    view: &View,
     request: pb::RangeRequest,
-) -> Result<Responses<pb::RangeStreamResponse>, Status> {
+) -> Responses<pb::RangeStreamResponse> {
     let revision = if request.revision > 0 {
         request.revision
     } else {
         view.revision().0
     };
+    if let Err(error) = view.check_revision(revision) {
+        return Box::pin(stream::iter([Err(read_error(error))]));
+    }
     let state = Stream {
         range: KeyRange::new(request.key, request.range_end),
         next_key: None,
@@ -57,9 +62,8 @@ pub(super) fn chunks(
         sent: 0,
         ended: false,
         shared,
-        view,
     };
-    Ok(Box::pin(stream::try_unfold(state, |mut state| async move {
+    Box::pin(stream::try_unfold(state, |mut state| async move {
         if state.ended {
             return Ok::<_, Status>(None);
         }
@@ -70,7 +74,7 @@ pub(super) fn chunks(
         tokio::task::spawn_blocking(move || Ok(Some((state.next()?, state))))
             .await
             .map_err(|error| Status::unknown(error.to_string()))?
-    })))
+    }))
 }
 
 /// Splits a complete response into chunks of the usual size.
@@ -104,6 +108,7 @@ pub(super) fn split(shared: &Shared, mut response: pb::RangeResponse) -> Respons
 
 impl Stream {
     fn next(&mut self) -> Result<pb::RangeStreamResponse, Status> {
+        let view = self.shared.node.view();
         let limit = self
             .remaining
             .map_or(self.chunk_keys, |remaining| remaining.min(self.chunk_keys));
@@ -112,8 +117,7 @@ impl Stream {
                 kvs: Vec::new(),
                 next: None,
             },
-            _ => self
-                .view
+            _ => view
                 .chunk(
                     &self.range,
                     self.next_key.as_ref(),
@@ -133,15 +137,13 @@ impl Stream {
             *remaining -= chunk.kvs.len().min(*remaining);
         }
         self.next_key = chunk.next;
-        // A view prevents compaction from removing its data, so a slow client must not hold one for long.
-        self.view = self.shared.node.view();
         let mut response = pb::RangeResponse {
             kvs: chunk.kvs,
             ..Default::default()
         };
         if self.next_key.is_none() || self.remaining == Some(0) {
             self.ended = true;
-            response.count = self.view.count(&self.range, self.revision).map_err(read_error)? as i64;
+            response.count = view.count(&self.range, self.revision).map_err(read_error)? as i64;
             response.more = limit > 0 && response.count > self.sent;
             let mut header = Some(pb::ResponseHeader {
                 revision: self.header_revision,

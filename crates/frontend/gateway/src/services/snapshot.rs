@@ -1,16 +1,20 @@
 //! Streams a snapshot: the backup file in blobs, then the SHA-256 of the whole file.
 
+mod spill;
+
 use crate::messages::responses::Responses;
 use crate::options::SnapshotWriter;
+use crate::shared::Shared;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use model::pb::etcdserverpb as pb;
 use rustix::process::setpriority_process;
 use sha2::{Digest, Sha256};
+use spill::Spill;
 use std::io::{self, Write};
 use std::mem;
 use std::sync::Arc;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tonic::Status;
 
@@ -20,7 +24,7 @@ const BLOB_BYTES: usize = 32 * 1024;
 const BATCH_BLOBS: usize = 8;
 /// Number of batches that can be buffered for the client.
 const BATCHES_AHEAD: usize = 2;
-/// Maximum number of concurrent snapshots. Each holds a thread and a view of the store until its client has read it.
+/// Maximum number of concurrent snapshots. Each holds a thread, and a view of the store or a file, until its client has read it.
 pub(crate) const SNAPSHOTS_MAX: usize = 16;
 
 /// Nice value of the snapshot thread.
@@ -28,19 +32,23 @@ const BACKGROUND_PRIORITY: i32 = 10;
 
 type Batch = Result<Vec<pb::SnapshotResponse>, Status>;
 
-/// Streams the backup while it is written. The complete file exists neither in memory nor on disk.
+/// Streams the backup while it is written. It is buffered on disk only for a slow client; see [`spill`].
 pub(super) async fn blobs(
+    shared: Arc<Shared>,
     source: node::SnapshotSource,
     writer: SnapshotWriter,
-    permits: Arc<Semaphore>,
 ) -> Result<Responses<pb::SnapshotResponse>, Status> {
-    let Ok(permit) = permits.try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&shared.snapshots).try_acquire_owned() else {
         return Err(Status::resource_exhausted(format!(
             "too many concurrent snapshots (maximum {SNAPSHOTS_MAX}); retry when one has finished"
         )));
     };
     let version = source.version.clone();
-    let backup = spawn_blocking(move || writer(source))
+    let prepare = move || {
+        let compacted_bytes = source.view.compacted_bytes().map_err(io::Error::other)?;
+        writer(source).map(|backup| (backup, compacted_bytes))
+    };
+    let (backup, compacted_bytes) = spawn_blocking(prepare)
         .await
         .map_err(|error| Status::unknown(error.to_string()))?
         .map_err(|error| Status::unknown(error.to_string()))?;
@@ -50,7 +58,9 @@ pub(super) async fn blobs(
         // Clients wait for puts, but not for the backup. Without permission to change the priority, the backup only
         // slows other work more.
         let _ = setpriority_process(Some(rustix::thread::gettid()), BACKGROUND_PRIORITY);
-        let mut out = Blobs::new(backup.bytes, version, sender.clone());
+        let blobs = Blobs::new(backup.bytes, version, sender.clone());
+        let mut out = Spill::new(&shared, compacted_bytes, blobs);
+        // Drops the view when it returns.
         let written = (backup.write)(&mut out);
         if let Err(error) = written.and_then(|()| out.end()) {
             // Fails only if the client has disconnected.

@@ -18,6 +18,7 @@ mod lease;
 mod limits;
 mod maintenance;
 mod paths;
+mod paused;
 mod policy;
 mod queue;
 mod quorum_loss;
