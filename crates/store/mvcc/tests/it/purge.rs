@@ -54,7 +54,7 @@ impl Backend for Refusing {
 
 /// Compacts 100 versions of a key, purges until the store is idle, and returns the number of records that remain.
 fn records_left(refusals: Vec<Result<bool>>) -> usize {
-    let backend = Arc::new(Refusing(MemoryBackend::new(), Mutex::new(refusals)));
+    let backend = Arc::new(Refusing(MemoryBackend::new().with_purges(), Mutex::new(refusals)));
     let (store, mut writer) = Store::open(backend.clone(), OPTIONS).unwrap();
     store.allow_newest_format(true);
     for version in 1..=100 {
