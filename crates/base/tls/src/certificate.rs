@@ -30,7 +30,7 @@ pub trait Resolver {
 impl Certificate {
     /// Parses a certificate. Returns `None` if it is invalid.
     pub fn parse(der: &CertificateDer<'_>) -> Option<Certificate> {
-        x509::Certificate::from_der(der)
+        x509::Certificate::from_der_tolerantly(der)
             .ok()
             .as_ref()
             .map(Certificate::new)

@@ -6,9 +6,9 @@ use crate::{Error, files};
 use rustls::CertificateError;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
-use x509::Certificate;
+use x509::{Certificate, pem};
 
-/// A revocation list in a file, which is reloaded if it has changed before a handshake.
+/// The revocation lists of a file, which is reloaded if it has changed before a handshake.
 #[derive(Debug)]
 pub(crate) struct Crl {
     path: PathBuf,
@@ -64,15 +64,43 @@ impl Crl {
     }
 }
 
+/// Returns the error that would make a revocation file reject all certificates.
+pub fn check_crl(path: &Path) -> Result<(), Error> {
+    revoked_serials(path).map(drop)
+}
+
+/// Returns the serial numbers of all lists in a file. A damaged list is an error, because it may revoke any certificate.
 fn revoked_serials(path: &Path) -> Result<HashSet<Vec<u8>>, Error> {
+    let unusable = |reason: String| files::unusable(path, "certificate revocation list", reason);
     let bytes = files::read(path)?;
-    let blocks = x509::pem::parse(&bytes).blocks;
-    let list = blocks.into_iter().find(|block| block.label == "X509 CRL");
-    let serials = x509::revoked_serials(&list.map_or(bytes, |block| block.der));
-    let serials = serials.map_err(|error| Error::Content {
-        path: path.to_owned(),
-        what: "certificate revocation list",
-        reason: error.to_string(),
-    })?;
-    Ok(serials.into_iter().collect())
+    let pem::File { blocks, damaged } = pem::parse(&bytes);
+    if let Some(line) = damaged.first() {
+        return Err(unusable(format!("the PEM block in line {line} is damaged")));
+    }
+    if blocks.is_empty() {
+        let serials = x509::revoked_serials(&bytes).map_err(|error| unusable(error.to_string()))?;
+        return Ok(serials.into_iter().collect());
+    }
+    let end = b"-----END ";
+    if bytes.windows(end.len()).filter(|part| part == end).count() > blocks.len() {
+        return Err(unusable("a PEM block lacks its BEGIN line".to_owned()));
+    }
+    if bytes.iter().any(|byte| (1..b'\t').contains(byte)) {
+        return Err(unusable(
+            "the file mixes PEM and DER; convert all lists to PEM".to_owned(),
+        ));
+    }
+    let mut lists = Vec::new();
+    for pem::Block { label, der, line, .. } in blocks {
+        match x509::revoked_serials(&der) {
+            Ok(serials) => lists.push(serials),
+            Err(error) if label.contains("CRL") => return Err(unusable(format!("line {line}: {error}"))),
+            // Some files also have the certificates of the CAs.
+            Err(_) => {}
+        }
+    }
+    match lists.is_empty() {
+        true => Err(unusable("the file has no PEM block X509 CRL".to_owned())),
+        false => Ok(lists.into_iter().flatten().collect()),
+    }
 }

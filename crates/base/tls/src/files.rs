@@ -26,7 +26,7 @@ fn read_pem(path: &Path) -> Result<pem::File, Error> {
     Ok(file)
 }
 
-fn unusable(path: &Path, what: &'static str, reason: impl ToString) -> Error {
+pub(crate) fn unusable(path: &Path, what: &'static str, reason: impl ToString) -> Error {
     Error::Content {
         path: path.to_owned(),
         what,
@@ -60,7 +60,7 @@ pub(crate) fn chain(path: &Path) -> Result<Chain, Error> {
     let first = der
         .first()
         .ok_or_else(|| unusable(path, "certificate", lacks(&file, "CERTIFICATE")))?;
-    let leaf = Certificate::from_der(first)
+    let leaf = Certificate::from_der_tolerantly(first)
         .map_err(|error| unusable(path, "certificate", format!("x509: {error}")))?;
     Ok(Chain { leaf, der })
 }
@@ -109,13 +109,15 @@ pub(crate) fn trusted_roots(path: Option<&Path>) -> Result<TrustedRoots, Error> 
     let Some(path) = path else {
         // Some systems have a few that cannot be parsed. The others are still usable.
         let system = rustls_native_certs::load_native_certs().certs;
-        let parsed = system.iter().filter_map(|der| Certificate::from_der(der).ok());
+        let parsed = system
+            .iter()
+            .filter_map(|der| Certificate::from_der_tolerantly(der).ok());
         return Ok(TrustedRoots::new(parsed.collect()));
     };
     let mut certificates = Vec::new();
     // etcd ignores the labels in this file.
     for pem::Block { label, der, line, .. } in read_pem(path)?.blocks {
-        match Certificate::from_der(&der) {
+        match Certificate::from_der_tolerantly(&der) {
             Ok(certificate) => certificates.push(certificate),
             Err(error) if label == "CERTIFICATE" => {
                 return Err(unusable(

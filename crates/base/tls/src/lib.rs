@@ -28,6 +28,7 @@ mod reloading_config;
 
 pub use certificate::{Certificate, Resolver};
 pub use client::Client;
+pub use crl::check_crl;
 pub use error::Error;
 pub use expiry::{CertificateInUse, certificates_in_use};
 pub use go_errors::{explain_rejection, to_go_error};

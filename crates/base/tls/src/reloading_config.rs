@@ -126,7 +126,7 @@ impl<C> Loader<C> {
             let parsed = key
                 .cert
                 .iter()
-                .filter_map(|der| x509::Certificate::from_der(der).ok());
+                .filter_map(|der| x509::Certificate::from_der_tolerantly(der).ok());
             certificates.extend(expiry::describe(&pair.certificate, &parsed.collect::<Vec<_>>()));
         }
         if let (Some(path), Some(roots)) = (trusted_ca, &roots) {

@@ -2,6 +2,7 @@
 
 use crate::crl::Crl;
 use crate::{AllowedNames, signatures};
+use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -9,6 +10,7 @@ use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, ProtocolVersion,
     SignatureScheme,
 };
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +70,7 @@ pub(crate) fn failed(reason: impl fmt::Display) -> Error {
 
 /// Parses a certificate of the other side.
 pub(crate) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
-    let certificate = Certificate::from_der(der)
+    let certificate = Certificate::from_der_tolerantly(der)
         .map_err(|error| VerificationFailure(format!("tls: failed to parse certificate: x509: {error}")))?;
     match certificate.public_key().key_type() {
         KeyType::Rsa(bits) if bits > RSA_BITS_MAX => Err(failed(format_args!(
@@ -79,6 +81,19 @@ pub(crate) fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
     }
 }
 
+/// Logs the flaw of an accepted chain. Every handshake with that chain finds it again.
+fn warn_once(flaw: String) {
+    const REMEMBERED_MAX: usize = 100;
+    static LOGGED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut logged = LOGGED.lock();
+    if logged.len() < REMEMBERED_MAX && logged.insert(flaw.clone()) {
+        tracing::warn!(
+            flaw,
+            "accepted a certificate that etcd and Go clients reject; replace it"
+        );
+    }
+}
+
 /// The certificates that the other side sent.
 struct Presented {
     leaf: Certificate,
@@ -86,11 +101,11 @@ struct Presented {
 }
 
 impl Presented {
-    /// As in Go, all certificates must be well-formed, even those that no chain needs.
+    /// Leaves out intermediates that cannot be parsed, because the chain may not need them.
     fn parse(leaf: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>]) -> Result<Presented, Error> {
         Ok(Presented {
             leaf: parse(leaf)?,
-            intermediates: intermediates.iter().map(parse).collect::<Result<_, _>>()?,
+            intermediates: intermediates.iter().flat_map(parse).collect(),
         })
     }
 
@@ -98,8 +113,11 @@ impl Presented {
     fn verify(&self, roots: &TrustedRoots, purpose: Purpose, time: UnixTime) -> Result<(), Error> {
         let now = Date(i64::try_from(time.as_secs()).unwrap_or(i64::MAX));
         let unix = |date: Date| UnixTime::since_unix_epoch(Duration::from_secs(date.0.max(0).unsigned_abs()));
-        let fault = match roots.verify(&self.leaf, &self.intermediates, purpose, now) {
-            Ok(()) => return Ok(()),
+        let fault = match roots.verify_tolerantly(&self.leaf, &self.intermediates, purpose, now) {
+            Ok(flaw) => {
+                flaw.into_iter().for_each(warn_once);
+                return Ok(());
+            }
             Err(VerifyError::Other(reason)) => return Err(failed(reason)),
             Err(VerifyError::UnknownAuthority) => CertificateError::UnknownIssuer,
             Err(VerifyError::BadSignature) => CertificateError::BadSignature,

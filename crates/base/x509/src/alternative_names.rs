@@ -1,7 +1,7 @@
 //! The extension subjectAltName, and the hosts for which it makes a certificate valid.
 
 use crate::der::{Reader, SEQUENCE, primitive};
-use crate::syntax;
+use crate::{Error, syntax};
 use std::net::IpAddr;
 
 /// Tags of the types of GeneralName that are evaluated.
@@ -23,17 +23,24 @@ impl AlternativeNames {
     pub fn read(value: &mut Reader<'_>) -> Option<AlternativeNames> {
         let mut names = AlternativeNames::default();
         for (tag, content) in value.enter(SEQUENCE)?.all(Reader::any)? {
+            let text = || String::from_utf8_lossy(content).into_owned();
             match tag {
-                EMAIL => names.emails.push(ascii(content)?),
-                DNS => names.dns.push(ascii(content)?),
-                URI => names
-                    .uris
-                    .push(ascii(content).filter(|uri| syntax::uri_authority(uri).is_some())?),
+                EMAIL => names.emails.push(text()),
+                DNS => names.dns.push(text()),
+                URI => names.uris.push(text()),
                 IP => names.ips.push(ip_address(content)?),
                 _ => {}
             }
         }
         Some(names)
+    }
+
+    /// Returns an error if Go cannot parse one of the names.
+    pub fn flaw(&self) -> Option<Error> {
+        let mut texts = self.emails.iter().chain(&self.dns).chain(&self.uris);
+        let is_valid = texts.all(|text| text.is_ascii())
+            && self.uris.iter().all(|uri| syntax::uri_authority(uri).is_some());
+        (!is_valid).then(|| Error::malformed("alternative name"))
     }
 
     /// Returns whether a host name or an IP address is among the names.

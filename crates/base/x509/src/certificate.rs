@@ -3,6 +3,7 @@
 use crate::der::{self, INTEGER, Reader, SEQUENCE, constructed, primitive};
 use crate::extensions::Extensions;
 use crate::name::Name;
+use crate::public_key::Public;
 use crate::{Date, Error, PublicKey, Scheme};
 use std::net::IpAddr;
 
@@ -21,11 +22,20 @@ pub struct Certificate {
     serial: Vec<u8>,
     validity: (Date, Date),
     public_key: PublicKey,
+    /// The first reason for which Go cannot parse it.
+    pub(crate) flaw: Option<Error>,
 }
 
 impl Certificate {
     /// Parses the content of a PEM block `CERTIFICATE`.
     pub fn from_der(der: &[u8]) -> Result<Certificate, Error> {
+        let certificate = Certificate::from_der_tolerantly(der)?;
+        certificate.flaw.clone().map_or(Ok(certificate), Err)
+    }
+
+    /// Like [`Certificate::from_der`], but accepts flaws in fields that restrict nothing, such as a negative serial number.
+    pub fn from_der_tolerantly(der: &[u8]) -> Result<Certificate, Error> {
+        let mut flaws = Vec::new();
         let mut input = Reader(der);
         let mut outer = part("certificate", input.enter(SEQUENCE))?;
         if !input.is_empty() {
@@ -37,10 +47,12 @@ impl Certificate {
 
         let mut fields = part("certificate", Reader(signed).enter(SEQUENCE))?;
         let version = part("version", version(&mut fields))?;
-        let serial = part("serial number", fields.integer(INTEGER))?;
-        if serial[0] >= 0x80 {
-            return Err(Error::new("negative serial number"));
+        match fields.clone().integer(INTEGER) {
+            None => flaws.push(Error::malformed("serial number")),
+            Some([0x80..=0xff, ..]) => flaws.push(Error::new("negative serial number")),
+            Some(_) => {}
         }
+        let serial = part("serial number", fields.take(INTEGER))?;
         if fields.whole(SEQUENCE) != Some(algorithm) {
             return Err(Error::new(
                 "inner and outer signature algorithm identifiers don't match",
@@ -53,11 +65,12 @@ impl Certificate {
             is_version_3: version == 3,
             serial: der::without_leading_zeros(serial).to_vec(),
             // The remaining fields are read in the order of the encoding.
-            issuer: part("issuer", Name::read(&mut fields))?,
+            issuer: part("issuer", Name::read(&mut fields, &mut flaws))?,
             validity: part("validity", validity(&mut fields))?,
-            subject: part("subject", Name::read(&mut fields))?,
-            public_key: PublicKey::from_der(part("public key", fields.whole(SEQUENCE))?)?,
-            extensions: extensions(fields, version)?,
+            subject: part("subject", Name::read(&mut fields, &mut flaws))?,
+            public_key: public_key(part("public key", fields.whole(SEQUENCE))?, &mut flaws),
+            extensions: extensions(fields, version, &mut flaws)?,
+            flaw: flaws.into_iter().next(),
         })
     }
 
@@ -129,15 +142,24 @@ fn validity(fields: &mut Reader<'_>) -> Option<(Date, Date)> {
     Some((Date::read(&mut dates)?, Date::read(&mut dates)?))
 }
 
+/// A key that cannot be read verifies nothing, so its certificate can stay in a file with other CAs.
+fn public_key(der: &[u8], flaws: &mut Vec<Error>) -> PublicKey {
+    PublicKey::from_der(der).unwrap_or_else(|error| {
+        let key = PublicKey(Public::Unsupported(format!("({error})")));
+        flaws.push(error);
+        key
+    })
+}
+
 /// Reads the fields after the public key. Go ignores those that the version does not have.
-fn extensions(mut fields: Reader<'_>, version: i64) -> Result<Extensions, Error> {
+fn extensions(mut fields: Reader<'_>, version: i64, flaws: &mut Vec<Error>) -> Result<Extensions, Error> {
     if version >= 2 {
         for tag in [primitive(1), primitive(2)] {
             part("unique identifier", fields.optional(tag, Reader::take))?;
         }
     }
     match version == 3 && fields.is_at(constructed(3)) {
-        true => Extensions::parse(part("extensions", fields.enter(constructed(3)))?),
+        true => Extensions::parse(part("extensions", fields.enter(constructed(3)))?, flaws),
         false => Ok(Extensions::default()),
     }
 }

@@ -65,6 +65,38 @@ impl TrustedRoots {
         purpose: Purpose,
         now: Date,
     ) -> Result<(), VerifyError> {
+        self.search(leaf, intermediates, purpose, now, false).map(drop)
+    }
+
+    /// Like [`TrustedRoots::verify`], but also accepts a chain that only Go's stricter rules reject. Returns Go's reason for
+    /// such a chain.
+    ///
+    /// A CA needs no `keyCertSign`. A self-signed trusted CA is not limited by its own path length, purposes or unknown
+    /// extensions, as in RFC 5280. It needs no basic constraints unless it has the names or purposes of a leaf.
+    pub fn verify_tolerantly(
+        &self,
+        leaf: &Certificate,
+        intermediates: &[Certificate],
+        purpose: Purpose,
+        now: Date,
+    ) -> Result<Option<String>, VerifyError> {
+        let search = |is_tolerant| self.search(leaf, intermediates, purpose, now, is_tolerant);
+        match search(false) {
+            // Tolerance concerns only CAs whose signature is valid.
+            Err(VerifyError::Other(reason)) => search(true).map(|_| Some(reason)),
+            result => result,
+        }
+    }
+
+    /// Returns the first flaw in the certificates of a valid chain.
+    fn search(
+        &self,
+        leaf: &Certificate,
+        intermediates: &[Certificate],
+        purpose: Purpose,
+        now: Date,
+        is_tolerant: bool,
+    ) -> Result<Option<String>, VerifyError> {
         if now < leaf.not_before() {
             return Err(VerifyError::NotYetValid(leaf.not_before()));
         }
@@ -76,19 +108,20 @@ impl TrustedRoots {
             return Err(VerifyError::IncompatibleUsage);
         }
         if self.0.contains(leaf) {
-            return Ok(());
+            return Ok(flaw(leaf));
         }
         let mut search = Search {
             roots: &self.0,
             intermediates,
             purpose,
             now,
+            is_tolerant,
             chain: vec![leaf],
             tried: 0,
             failure: VerifyError::UnknownAuthority,
         };
         match search.extend(leaf) {
-            true => Ok(()),
+            true => Ok(search.chain.into_iter().find_map(flaw)),
             false => Err(search.failure),
         }
     }
@@ -100,6 +133,7 @@ struct Search<'a> {
     intermediates: &'a [Certificate],
     purpose: Purpose,
     now: Date,
+    is_tolerant: bool,
     /// From the leaf upwards.
     chain: Vec<&'a Certificate>,
     tried: usize,
@@ -159,7 +193,9 @@ impl<'a> Search<'a> {
                 .map_err(VerifyError::Other),
             false => Ok(self.extend(issuer)),
         };
-        self.chain.pop();
+        if result != Ok(true) {
+            self.chain.pop();
+        }
         result
     }
 
@@ -177,11 +213,18 @@ impl<'a> Search<'a> {
                 "certificate is not authorized to sign other certificates: {reason}"
             ))
         };
+        let is_exempt = self.is_tolerant && is_root && issuer.issuer == issuer.subject;
+        // The key of a leaf in the CA file must not be able to make other users.
+        let is_leaf = extensions.names != Default::default() || !extensions.purposes.is_empty();
         // Older versions cannot have extensions, so such a certificate is a CA only if it is trusted.
-        if !extensions.is_ca.unwrap_or(is_root && !issuer.is_version_3) {
+        let is_implied_ca = (is_root && !issuer.is_version_3) || (is_exempt && !is_leaf);
+        if !extensions.is_ca.unwrap_or(is_implied_ca) {
             return unauthorized("it lacks the basic constraint CA:TRUE");
         }
-        if extensions.forbids_signing_certificates {
+        if is_exempt {
+            return Ok(());
+        }
+        if extensions.forbids_signing_certificates && !self.is_tolerant {
             return unauthorized("its key usage lacks keyCertSign");
         }
         let intermediates = self.chain.len() as u64 - 1;
@@ -193,6 +236,11 @@ impl<'a> Search<'a> {
         }
         check_critical_extensions(issuer)
     }
+}
+
+fn flaw(certificate: &Certificate) -> Option<String> {
+    let flaw = certificate.flaw.as_ref()?;
+    Some(format!("{flaw} (certificate {:?})", certificate.subject()))
 }
 
 /// Returns the certificates with the name of a certificate's issuer, the likeliest first. Key identifiers are only hints.

@@ -21,6 +21,17 @@ const EXTENDED_KEY_USAGE: &[u8] = b"\x55\x1d\x25";
 const INHIBIT_ANY_POLICY: &[u8] = b"\x55\x1d\x36";
 const AUTHORITY_INFO_ACCESS: &[u8] = b"\x2b\x06\x01\x05\x05\x07\x01\x01";
 
+/// Extensions that limit what a certificate is trusted for. A flaw in one of them is an error.
+const RESTRICTIONS: [&[u8]; 7] = [
+    ALTERNATIVE_NAMES,
+    BASIC_CONSTRAINTS,
+    NAME_CONSTRAINTS,
+    POLICY_MAPPINGS,
+    POLICY_CONSTRAINTS,
+    EXTENDED_KEY_USAGE,
+    INHIBIT_ANY_POLICY,
+];
+
 /// The extensions that verification depends on.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Extensions {
@@ -42,8 +53,8 @@ pub(crate) struct Extensions {
 }
 
 impl Extensions {
-    /// Parses the content of the field `extensions`.
-    pub fn parse(mut field: Reader<'_>) -> Result<Extensions, Error> {
+    /// Parses the content of the field `extensions`. Adds to `flaws` what only Go rejects.
+    pub fn parse(mut field: Reader<'_>, flaws: &mut Vec<Error>) -> Result<Extensions, Error> {
         let list = field.enter(SEQUENCE).and_then(|list| {
             list.all(|list| {
                 let mut fields = list.enter(SEQUENCE)?;
@@ -53,18 +64,30 @@ impl Extensions {
         let mut extensions = Extensions::default();
         let mut seen = BTreeSet::new();
         for (oid, is_critical, value) in list.ok_or_else(|| Error::malformed("extensions"))? {
-            let fault = |text: &str| Error(format!("extension {} {text}", der::dotted(oid)));
+            let mut fault = |text: &str| {
+                let error = Error(format!("extension {} {text}", der::dotted(oid)));
+                flaws.push(error.clone());
+                if RESTRICTIONS.contains(&oid) {
+                    Err(error)
+                } else {
+                    Ok(false)
+                }
+            };
             if !seen.insert(oid) {
-                return Err(fault("occurs twice"));
+                fault("occurs twice")?;
             }
             if is_critical && [SUBJECT_KEY_ID, AUTHORITY_KEY_ID, AUTHORITY_INFO_ACCESS].contains(&oid) {
-                return Err(fault("is incorrectly marked critical"));
+                fault("is incorrectly marked critical")?;
             }
-            let is_handled = extensions.read(oid, value).ok_or_else(|| fault("is malformed"))?;
+            let is_handled = match extensions.read(oid, value) {
+                Some(is_handled) => is_handled,
+                None => fault("is malformed")? || oid == KEY_USAGE,
+            };
             if is_critical && !is_handled {
                 extensions.unhandled = Some(der::dotted(oid));
             }
         }
+        flaws.extend(extensions.names.flaw());
         Ok(extensions)
     }
 

@@ -4,6 +4,9 @@
 //! webpki, the verifier of rustls, follows the rules of browsers instead. For example, it rejects certificates of
 //! version 1 and leaves with `CA:TRUE`, and it ignores the validity period of a CA. It has no options for this.
 //!
+//! Release 5c7bd85 used webpki, and its users keep their certificates too. So the functions that end in `_tolerantly` also
+//! accept what it accepted, unless that admits a client that the operator has not chosen to trust.
+//!
 //! This crate decides what is checked. The cryptography is that of ring, or of RustCrypto where ring lacks an algorithm
 //! or a key size. It reads neither files nor the clock. `crates/testing/start-diff` compares it with etcd.
 

@@ -1,5 +1,6 @@
 //! Distinguished names: the subject and the issuer of a certificate.
 
+use crate::Error;
 use crate::der::{self, Reader, SEQUENCE, SET};
 use std::fmt;
 
@@ -32,17 +33,24 @@ pub(crate) struct Name {
 }
 
 impl Name {
-    pub fn read(reader: &mut Reader<'_>) -> Option<Name> {
+    /// Reads a name. A value that Go cannot decode adds to `flaws`.
+    pub fn read(reader: &mut Reader<'_>, flaws: &mut Vec<Error>) -> Option<Name> {
         let der = reader.whole(SEQUENCE)?;
-        let attribute = |set: &mut Reader<'_>| {
+        let mut attribute = |set: &mut Reader<'_>| {
             let mut fields = set.enter(SEQUENCE)?;
             let oid = fields.oid()?;
             let (tag, value) = fields.any()?;
-            Some((oid.to_vec(), text(tag, value)?))
+            let text = text(tag, value).unwrap_or_else(|| {
+                flaws.push(Error::malformed("attribute of a name"));
+                // CAs write `_` and `@` in these types. Other values must not become the name of a user.
+                let is_text = matches!(tag, NUMERIC_STRING | PRINTABLE_STRING | IA5_STRING);
+                text(UTF8_STRING, value).filter(|_| is_text).unwrap_or_default()
+            });
+            Some((oid.to_vec(), text))
         };
         let sets = Reader(der)
             .enter(SEQUENCE)?
-            .all(|sets| sets.enter(SET)?.all(attribute))?;
+            .all(|sets| sets.enter(SET)?.all(&mut attribute))?;
         Some(Name {
             der: der.to_vec(),
             attributes: sets.concat(),

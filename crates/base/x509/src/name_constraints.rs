@@ -7,6 +7,9 @@ use crate::der::{Reader, SEQUENCE, constructed};
 use crate::syntax::{self, is_domain};
 use std::net::IpAddr;
 
+/// Prefix of an IPv4-mapped IPv6 address.
+const MAPPED: [u8; 12] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
+
 /// The constraints of one CA.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct NameConstraints {
@@ -54,9 +57,15 @@ impl NameConstraints {
     /// Checks the names of a certificate below the CA.
     pub fn check(&self, names: &AlternativeNames) -> Result<(), String> {
         let unparsable = |name| format!("{name:?} cannot be matched against constraints");
+        if let Some(flaw) = names.flaw() {
+            return Err(flaw.to_string());
+        }
         for address in &names.ips {
             let shown = format!("IP address \"{address}\"");
-            self.check_name(IP, &shown, |base, _| base.contains_address(*address))?;
+            // A certificate for `::ffff:10.0.0.1` is valid for `10.0.0.1`, so only networks of IPv4 can permit it.
+            self.check_name(IP, &shown, |base, partly| {
+                base.contains_address(address.to_canonical()) || (partly && base.contains_address(*address))
+            })?;
         }
         for name in &names.dns {
             let domain = Some(name)
@@ -80,7 +89,7 @@ impl NameConstraints {
         Ok(())
     }
 
-    /// Checks one name. The second argument of `contains` is whether a part of a wildcard's names is sufficient.
+    /// Checks one name. The second argument of `contains` is whether one of the name's meanings is sufficient.
     fn check_name(&self, tag: u8, shown: &str, contains: impl Fn(&Base, bool) -> bool) -> Result<(), String> {
         let has_type = |subtree: &&Subtree| subtree.tag == tag;
         let mut permitted = self.permitted.iter().filter(has_type).peekable();
@@ -106,7 +115,9 @@ impl Subtree {
             IP => {
                 let (address, mask) = content.split_at(content.len() / 2);
                 let is_valid = matches!(content.len(), 8 | 32) && is_prefix_mask(mask);
-                is_valid.then(|| Base::Network(address.to_vec(), mask.to_vec()))?
+                let is_mapped = address.starts_with(&MAPPED) && mask.starts_with(&[0xff; MAPPED.len()]);
+                let start = if is_mapped { MAPPED.len() } else { 0 };
+                is_valid.then(|| Base::Network(address[start..].to_vec(), mask[start..].to_vec()))?
             }
             EMAIL if content.contains(&b'@') => {
                 let text = ascii(content)?;
@@ -187,6 +198,48 @@ mod tests {
         ] {
             let found = [false, true].map(|partly| Base::Domain(domain.into()).contains_domain(name, partly));
             assert_eq!(found, [wholly, partly], "{domain} {name}");
+        }
+    }
+
+    /// Fault: a CA escapes its constraints by writing an IPv4 address as one of IPv6.
+    #[test]
+    fn both_forms_of_an_ipv4_address_have_the_same_constraints() {
+        let subtrees = |networks: &[&str]| -> Vec<Subtree> {
+            let subtree = |network: &&str| {
+                let octets = |text: &str| match text.parse().unwrap() {
+                    IpAddr::V4(address) => address.octets().to_vec(),
+                    IpAddr::V6(address) => address.octets().to_vec(),
+                };
+                let content: Vec<u8> = network.split('/').flat_map(octets).collect();
+                let length = content.len() as u8;
+                Subtree::read(&mut Reader(
+                    &[&[SEQUENCE, length + 2, IP, length], &content[..]].concat(),
+                ))
+                .unwrap()
+            };
+            networks.iter().map(subtree).collect()
+        };
+        let mapped = "::ffff:10.0.0.0/ffff:ffff:ffff:ffff:ffff:ffff:ff00:0";
+        for (permitted, excluded, expected) in [
+            (&["11.0.0.0/255.0.0.0", "::/::"][..], &[][..], [false, false]),
+            (&["10.0.0.0/255.0.0.0"], &[], [true, true]),
+            (&[mapped], &[], [true, true]),
+            (&[], &["10.0.0.0/255.0.0.0"], [false, false]),
+            (&[], &[mapped], [false, false]),
+            (&[], &["::/::"], [true, false]),
+        ] {
+            let constraints = NameConstraints {
+                permitted: subtrees(permitted),
+                excluded: subtrees(excluded),
+            };
+            let found = ["10.0.0.1", "::ffff:10.0.0.1"].map(|address| {
+                let names = AlternativeNames {
+                    ips: vec![address.parse().unwrap()],
+                    ..AlternativeNames::default()
+                };
+                constraints.check(&names).is_ok()
+            });
+            assert_eq!(found, expected, "{permitted:?} without {excluded:?}");
         }
     }
 }

@@ -3,12 +3,22 @@
 use crate::der::{self, INTEGER, Reader, SEQUENCE};
 use crate::{Date, Error};
 
-/// Returns the serial numbers in a list, like [`crate::Certificate::serial`]. Does not check signature, issuer or dates.
+/// Returns the serial numbers in one or more joined lists, like [`crate::Certificate::serial`]. Does not check signature,
+/// issuer or dates.
 pub fn revoked_serials(der: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
-    read(Reader(der)).ok_or_else(|| Error::malformed("revocation list"))
+    let (mut input, mut serials) = (Reader(der), Vec::new());
+    loop {
+        serials.extend(read(&mut input).ok_or_else(|| Error::malformed("revocation list"))?);
+        // Tools append line breaks or padding. Anything else may be the rest of a damaged list.
+        let is_padding = |byte: &&u8| byte.is_ascii_whitespace() || **byte == 0;
+        input.0 = &input.0[input.0.iter().take_while(is_padding).count()..];
+        if input.is_empty() {
+            return Ok(serials);
+        }
+    }
 }
 
-fn read(mut input: Reader<'_>) -> Option<Vec<Vec<u8>>> {
+fn read(input: &mut Reader<'_>) -> Option<Vec<Vec<u8>>> {
     let mut outer = input.enter(SEQUENCE)?;
     let mut fields = outer.enter(SEQUENCE)?;
     outer.algorithm()?;

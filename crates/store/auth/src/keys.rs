@@ -24,7 +24,7 @@ pub(crate) fn public(file: &[u8]) -> Result<PublicKey, String> {
     let unusable = |error| format!("the public key cannot be used: {error}");
     for pem::Block { label, der, .. } in pem::parse(file).blocks {
         let bare = PublicKey::from_der(&der).or_else(|error| PublicKey::from_pkcs1(&der).or(Err(error)));
-        let key = match (bare, Certificate::from_der(&der)) {
+        let key = match (bare, Certificate::from_der_tolerantly(&der)) {
             (Ok(key), _) => key,
             (_, Ok(certificate)) => certificate.public_key().clone(),
             (Err(error), _) if label.ends_with("PUBLIC KEY") => return Err(unusable(error)),

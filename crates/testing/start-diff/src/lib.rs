@@ -30,6 +30,8 @@ pub struct Case {
     pub identity: Option<Identity>,
     /// The reason why Quorate is meant to get further than etcd.
     pub allowed_difference: Option<&'static str>,
+    /// The case without the flaws that only Quorate accepts, if it has any. etcd gets this one.
+    pub corrected: Option<Box<Case>>,
 }
 
 /// The steps that succeeded, such as `start` and `client`.

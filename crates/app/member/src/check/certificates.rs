@@ -35,7 +35,7 @@ pub fn check(config: &Config, report: &mut Report) {
         if let Err(error) = tls::Client::new(ca).and_then(|ca| ca.check_trusted_ca()) {
             report.warn(format!("{name} TLS rejects all certificates: {error}"));
         }
-        if let Some(Err(error)) = options.crl.as_ref().map(std::fs::File::open) {
+        if let Some(Err(error)) = options.crl.as_deref().map(tls::check_crl) {
             report.warn(format!(
                 "{name} TLS rejects all certificates, because its CRL cannot be read: {error}"
             ));

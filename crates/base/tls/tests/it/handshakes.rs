@@ -53,7 +53,10 @@ struct TestSetup {
 }
 
 fn setup() -> TestSetup {
-    let authority = TestCa::new();
+    setup_with(TestCa::new())
+}
+
+fn setup_with(authority: TestCa) -> TestSetup {
     let server = Options {
         certificate: Some(authority.issue(&Leaf::new("server"))),
         trusted_ca: Some(authority.file()),
@@ -206,6 +209,81 @@ fn an_expired_revocation_list_still_applies() {
             "remote error: tls: revoked certificate"
         )
     );
+}
+
+/// Fault: only the first list of a file counts, or a damaged one is skipped.
+#[test]
+fn every_list_of_a_file_counts_and_a_damaged_one_rejects_all() {
+    let mut setup = setup();
+    let [first, second] = [3, 9].map(|serial| setup.authority.revocation_list(&[serial]));
+    let (pem, der) = (second.pem().unwrap(), second.der().to_vec());
+    let (first_pem, first_der) = (first.pem().unwrap().into_bytes(), first.der().to_vec());
+    let ca = std::fs::read(setup.authority.file()).unwrap();
+    let path = setup.authority.dir.path().join("both.crl");
+    setup.server.crl = Some(path.clone());
+    let admitted = |parts: &[&[u8]]| {
+        std::fs::write(&path, parts.concat()).unwrap();
+        let leaf = |serial| Leaf {
+            serial,
+            ..Leaf::new("ada")
+        };
+        [3, 8, 9].map(|serial| setup.connect_with(&leaf(serial)) == Outcome::default())
+    };
+    let relabeled = pem.replace("X509 CRL", "CRL");
+    let intact: [&[&[u8]]; 3] = [
+        &[&first_pem, pem.as_bytes()],
+        &[b"Issuer: a\n", &first_pem, &ca, relabeled.as_bytes()],
+        &[&first_der, b"\n", &der, b"\n"],
+    ];
+    for parts in intact {
+        assert_eq!(admitted(parts), [false, true, false]);
+    }
+    let lines: Vec<&str> = pem.split_inclusive('\n').collect();
+    let without = |line: usize| {
+        [&lines[..line], &lines[line + 1..]]
+            .concat()
+            .concat()
+            .into_bytes()
+    };
+    for damaged in [without(0), without(2), without(lines.len() - 1), der.clone()] {
+        assert_eq!(admitted(&[&first_pem, &damaged]), [false; 3]);
+    }
+    assert_eq!(admitted(&[&first_der, &der[..der.len() - 1]]), [false; 3]);
+    assert_eq!(admitted(&[&first_der, b"\n", pem.as_bytes()]), [false; 3]);
+    assert_eq!(admitted(&[&ca]), [false; 3]);
+}
+
+/// Fault: an upgrade rejects a CA that release 5c7bd85 accepted, or the key of a trusted leaf can make other users.
+#[test]
+fn a_trusted_certificate_is_a_ca_unless_it_is_marked_as_a_leaf() {
+    use rcgen::{ExtendedKeyUsagePurpose::ServerAuth, IsCa, KeyUsagePurpose::DigitalSignature};
+    type Change = fn(&mut rcgen::CertificateParams);
+    let changes: [(Change, bool); 7] = [
+        (|ca| ca.key_usages = vec![DigitalSignature], true),
+        (|ca| ca.extended_key_usages = vec![ServerAuth], true),
+        (|ca| ca.is_ca = IsCa::NoCa, true),
+        (|ca| ca.is_ca = IsCa::ExplicitNoCa, false),
+        (|ca| ca.not_after = ca.not_before, false),
+        (
+            |ca| (ca.is_ca, ca.extended_key_usages) = (IsCa::NoCa, vec![ServerAuth]),
+            false,
+        ),
+        (
+            |ca| {
+                (ca.is_ca, ca.subject_alt_names) =
+                    (IsCa::NoCa, vec![rcgen::SanType::IpAddress([10, 0, 0, 1].into())])
+            },
+            false,
+        ),
+    ];
+    for (number, (change, is_accepted)) in changes.into_iter().enumerate() {
+        let outcome = setup_with(TestCa::with(change)).connect_with(&Leaf::new("ada"));
+        assert_eq!(
+            outcome == Outcome::default(),
+            is_accepted,
+            "{number}: {outcome:?}"
+        );
+    }
 }
 
 #[test]

@@ -95,14 +95,20 @@ fn day(days: i64) -> OffsetDateTime {
 
 impl TestCa {
     pub fn new() -> TestCa {
+        TestCa::with(|_| {})
+    }
+
+    /// Returns a CA whose own certificate is changed.
+    pub fn with(change: fn(&mut CertificateParams)) -> TestCa {
         let dir = TempDir::new().unwrap();
         let leaf = Leaf {
             authority: true,
             hosts: Vec::new(),
             ..Leaf::new("authority")
         };
-        let key = KeyPair::generate().unwrap();
-        let certificate = leaf.params().self_signed(&key).unwrap();
+        let (key, mut params) = (KeyPair::generate().unwrap(), leaf.params());
+        change(&mut params);
+        let certificate = params.self_signed(&key).unwrap();
         std::fs::write(dir.path().join("ca.pem"), certificate.pem()).unwrap();
         let issuer = Issuer::new(leaf.params(), key);
         TestCa { dir, issuer }
@@ -125,6 +131,12 @@ impl TestCa {
 
     /// Writes a revocation list with these serial numbers. Its validity period is long over.
     pub fn revoke(&self, serials: &[u64]) -> PathBuf {
+        let path = self.dir.path().join("revoked.crl");
+        std::fs::write(&path, self.revocation_list(serials).der()).unwrap();
+        path
+    }
+
+    pub fn revocation_list(&self, serials: &[u64]) -> rcgen::CertificateRevocationList {
         let revoked = |serial: &u64| RevokedCertParams {
             serial_number: SerialNumber::from(*serial),
             revocation_time: day(-9),
@@ -139,9 +151,7 @@ impl TestCa {
             revoked_certs: serials.iter().map(revoked).collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        let path = self.dir.path().join("revoked.crl");
-        std::fs::write(&path, list.signed_by(&self.issuer).unwrap().der()).unwrap();
-        path
+        list.signed_by(&self.issuer).unwrap()
     }
 }
 

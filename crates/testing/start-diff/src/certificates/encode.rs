@@ -32,7 +32,7 @@ pub fn pem(label: &str, der: &[u8]) -> String {
 }
 
 /// A key pair.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub enum Key {
     /// On P-256, with a secret that repeats this byte.
     P256(u8),
@@ -99,7 +99,7 @@ fn p256_key(byte: u8) -> p256::ecdsa::SigningKey {
 }
 
 /// The content of a certificate.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub struct Template {
     /// The common name, with its string type.
     pub name: Vec<u8>,

@@ -1,6 +1,7 @@
 //! Generator of certificate chains, keys, PEM files and TLS flags.
 
 mod encode;
+mod tolerated;
 mod variations;
 
 use crate::{Case, Identity};
@@ -69,6 +70,15 @@ fn build(variations: &[(usize, usize)], file_variation: Option<usize>) -> Case {
         change(&mut chain[position]);
         names.push(format!("{}: {name}", POSITIONS[position]));
     }
+    let corrected = tolerated::correct(chain.clone());
+    let corrected = (corrected != chain).then(|| assemble(&corrected, names.clone(), file_variation).into());
+    Case {
+        corrected,
+        ..assemble(&chain, names, file_variation)
+    }
+}
+
+fn assemble(chain: &[Template; 3], mut names: Vec<String>, file_variation: Option<usize>) -> Case {
     let [leaf, intermediate, root] =
         [(0, 1), (1, 2), (2, 2)].map(|(own, issuer)| chain[own].signed_by(&chain[issuer]));
     let key = chain[0].key.private();
@@ -100,5 +110,6 @@ fn build(variations: &[(usize, usize)], file_variation: Option<usize>) -> Case {
         tool_flags: words("--cert=own.pem --key=own.key --cacert=ca.pem"),
         identity: Some(Identity::new(vec![leaf, intermediate], &key)),
         allowed_difference: files.allowed_difference,
+        corrected: None,
     }
 }

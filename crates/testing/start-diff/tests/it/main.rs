@@ -10,7 +10,7 @@ use std::process::Command;
 use std::sync::Mutex;
 
 /// Variations whose result depends on the version of Go and on its compatibility settings before 1.25.
-const NEEDS_CURRENT_GO: &[&str] = &["negative serial", "explicit policy", "critical key identifier"];
+const NEEDS_CURRENT_GO: &[&str] = &["explicit policy", "critical key identifier"];
 
 fn variable(name: &str) -> Option<PathBuf> {
     std::env::var_os(name).map(PathBuf::from)
@@ -82,7 +82,8 @@ fn certificates_have_the_same_effect_as_in_etcd() {
     let next = || queue.lock().unwrap().next();
     let work = || {
         while let Some(case) = next() {
-            let (theirs, ours) = (observe(&etcd, case), observe(&quorate, case));
+            let theirs = observe(&etcd, case.corrected.as_deref().unwrap_or(case));
+            let ours = observe(&quorate, case);
             let is_right = match case.allowed_difference {
                 Some(_) => ours == everything && theirs != everything,
                 None => ours == theirs,
