@@ -51,7 +51,7 @@ fn run_command() -> ExitCode {
         eprintln!("{error}");
         return ExitCode::FAILURE;
     }
-    for warning in &config.warnings {
+    for warning in config.warnings.iter().chain(&config.notices) {
         warn!("{warning}");
     }
     // The allocator requests huge pages. With many small objects of different lifetimes, they cost some 40 MB without a

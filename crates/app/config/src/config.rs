@@ -165,6 +165,8 @@ pub struct Config {
     pub strict: bool,
     /// Warnings to log once logging is configured.
     pub warnings: Vec<String>,
+    /// Warnings about settings that a release has accepted silently. They do not stop a strict member.
+    pub notices: Vec<String>,
 }
 
 /// The storage engine and its memory.
@@ -354,6 +356,7 @@ impl Config {
             log: derived::log(&values)?,
             strict: values.strict_config,
             warnings,
+            notices: settings.notices.clone(),
             name: values.name.clone(),
         };
         checks::run(&config, settings)?;

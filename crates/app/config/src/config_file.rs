@@ -10,7 +10,7 @@ mod yaml;
 
 use crate::flag::{self, FLAGS, Flag, Kind, obsolete};
 use crate::settings::{Settings, SettingsError};
-use crate::value;
+use crate::{readings, value};
 use serde::de::DeserializeOwned;
 use serde_yaml::Value;
 use yaml::{Entry, Node};
@@ -42,9 +42,6 @@ const ALIASES: &[(&str, &str)] = &[
     ),
     ("peertlsinfo.crlfile", "peer-crl-file"),
 ];
-
-/// Flags for which the empty text does not mean the default in etcd.
-const MAY_BE_EMPTY: &[&str] = &["auth-token", "initial-cluster-token"];
 
 /// Reads a file's text.
 pub fn parse(text: &str) -> Result<Settings, SettingsError> {
@@ -159,10 +156,20 @@ impl<'a> Reader<'a> {
             _ => {}
         }
         let text = text_of(flag, node)?;
-        if text.is_empty() && !MAY_BE_EMPTY.contains(&flag.name) {
+        let notice = notice(flag, node, &text);
+        self.settings
+            .notices
+            .extend(notice.map(|notice| format!("{}: {notice}", flag.key)));
+        // The IDs of a new cluster depend on its token, and must be those that etcd derives.
+        if text.is_empty() && flag.name != "initial-cluster-token" {
             return Ok(());
         }
         let result = self.settings.set(flag, &text);
+        if let Node::Scalar { is_quoted: false, .. } = node
+            && let Some(earlier) = readings::earlier_text(flag, &text)
+        {
+            self.settings.readings.earlier.insert(flag.name, earlier);
+        }
         result.map_err(|reason| format!("invalid value {text:?}: {reason}"))
     }
 
@@ -178,6 +185,24 @@ impl<'a> Reader<'a> {
             StructuredKey::Addresses => clients.addresses = read(node)?,
         }
         Ok(())
+    }
+}
+
+/// Explains a value that etcd or release 5c7bd85 reads differently.
+fn notice(flag: &Flag, node: &Node, text: &str) -> Option<&'static str> {
+    match (flag.name, node) {
+        ("auth-token", _) if text.is_empty() => {
+            Some("the value is empty; using simple, although etcd would issue no tokens")
+        }
+        ("initial-cluster-token", _) if text.is_empty() => {
+            Some("the value is empty; as in etcd, a new cluster gets other IDs than with the default")
+        }
+        ("client-cert-allowed-cn" | "peer-cert-allowed-cn", Node::List(items))
+            if text.matches(',').count() >= items.len().max(1) =>
+        {
+            Some("an item has a comma; as in etcd, it is one name")
+        }
+        _ => None,
     }
 }
 

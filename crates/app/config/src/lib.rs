@@ -20,6 +20,7 @@ mod help;
 mod limit_settings;
 mod manual;
 mod quotas;
+mod readings;
 #[cfg(test)]
 mod reference;
 mod replacement;

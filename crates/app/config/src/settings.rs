@@ -5,6 +5,7 @@ use crate::audit_settings::RuleSettings;
 use crate::config_file;
 use crate::flag::{self, Flag, Kind, Values, obsolete};
 use crate::limit_settings::ListedClients;
+use crate::readings::{self, Readings};
 use crate::value;
 use std::collections::BTreeMap;
 use thiserror::Error;
@@ -20,6 +21,12 @@ pub struct Settings {
     arguments: Vec<String>,
     /// Findings that do not prevent the start.
     pub(crate) warnings: Vec<String>,
+    /// The same, but without an effect on `--strict-config`.
+    pub(crate) notices: Vec<String>,
+    /// Other ways to read the values.
+    pub(crate) readings: Readings,
+    /// A file has left out `advertise-client-urls`.
+    pub(crate) lacks_advertised_url: bool,
     /// Variables with the prefix `ETCD_` that belong to no flag.
     pub unknown_environment: Vec<String>,
     /// Obsolete flags and keys that are set, as a message names them.
@@ -97,12 +104,25 @@ impl Settings {
     ) -> Result<(), SettingsError> {
         let mut variables: Vec<_> = variables.into_iter().collect();
         // The first value counts, and a current name overrides an old one.
-        variables.sort_by_key(|(variable, _)| variable.starts_with("ETCD_EXPERIMENTAL_"));
+        variables.sort_by_key(|(variable, _)| {
+            (
+                flag_name(variable).is_none(),
+                variable.starts_with("ETCD_EXPERIMENTAL_"),
+            )
+        });
         for (variable, value) in variables {
             if !variable.starts_with("ETCD_") || value.is_empty() || variable == "ETCD_UNSUPPORTED_ARCH" {
                 continue;
             }
             let name = flag_name(&variable).unwrap_or_default();
+            if name.is_empty()
+                && let Some(flag) = readings::respelled_flag(&variable, &value)
+                && !self.is_set(flag.name)
+                && self.set(flag, &value).is_ok()
+            {
+                self.readings.respelled.insert(flag.name, variable);
+                continue;
+            }
             let Some(flag) = flag::find(&name).filter(|flag| flag.name != "version") else {
                 match obsolete::find(&name) {
                     Some(_) => self.ignored.push(format!("environment variable {variable}")),
@@ -151,7 +171,10 @@ impl Settings {
         let name = flag.name;
         let mut value = value::normalize(flag, given)?;
         let is_number = matches!(flag.kind, Kind::Unsigned | Kind::Signed);
-        if is_number && value::integer(given, false).is_some_and(|decimal| decimal.to_string() != value) {
+        let decimal = value::integer(given, false).map(|decimal| decimal.to_string());
+        self.readings.earlier.remove(name);
+        if let Some(decimal) = decimal.filter(|decimal| is_number && *decimal != value) {
+            self.readings.earlier.insert(name, decimal);
             self.warnings.push(format!(
                 "{name}: as in etcd, the leading zero makes {given} an octal number, which is {value}"
             ));
@@ -167,6 +190,9 @@ impl Settings {
         }
         // etcd adds the gates to those of an earlier flag.
         if let Some(earlier) = self.values.get(name).filter(|_| name == "feature-gates") {
+            let notice = "--feature-gates is repeated; as in etcd, the gates of all its values count";
+            self.notices.push(notice.to_owned());
+            self.readings.earlier.insert(name, value.clone());
             value = format!("{earlier},{value}");
         }
         self.insert(flag, value);
@@ -182,12 +208,18 @@ impl Settings {
                 "{advertise} is missing although listen-client-urls is set; using its default"
             ));
             self.values.insert(advertise, default);
+            self.lacks_advertised_url = true;
         }
     }
 
     /// Sets a value that has been checked.
     pub(crate) fn insert(&mut self, flag: &'static Flag, value: String) {
         self.values.insert(flag.name, value);
+    }
+
+    /// Restores the default of a flag.
+    pub(crate) fn remove(&mut self, name: &str) {
+        self.values.remove(name);
     }
 
     /// Returns the values of all flags, with their types.
@@ -245,7 +277,7 @@ impl Settings {
     }
 }
 
-/// Returns the name of the flag that a variable stands for. As in etcd, the variable must be in capitals.
+/// Returns the name of the flag that a variable stands for. `None` unless it is in capitals, as etcd demands.
 pub(crate) fn flag_name(variable: &str) -> Option<String> {
     let name = variable.strip_prefix("ETCD_")?;
     let is_exact = !name.contains(|letter: char| letter.is_lowercase() || letter == '-');
@@ -318,12 +350,12 @@ mod tests {
         let variables = [
             ("ETCD_ENABLE_V2", "true"),
             ("ETCD_MAX_LEARNERS", "4"),
-            ("ETCD_name", "x"),
+            ("ETCD_NMAE", "x"),
         ];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
         settings.add_environment(variables).unwrap();
         assert_eq!((stray.len(), settings.ignored.len()), (0, 5));
-        assert_eq!(settings.unknown_environment, ["ETCD_name"]);
+        assert_eq!(settings.unknown_environment, ["ETCD_NMAE"]);
         assert!(settings.warnings[0].contains("ETCD_MAX_LEARNERS is ignored"));
         let values = settings.values();
         assert_eq!((values.max_learners, &*values.name), (3, "default"));

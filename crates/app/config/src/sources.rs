@@ -4,8 +4,8 @@ use crate::address::Address;
 use crate::config::Config;
 use crate::default_host;
 use crate::discover::DEFAULT_INITIAL_CLUSTER;
-use crate::flag;
 use crate::settings::{Settings, SettingsError, flag_name};
+use crate::{flag, readings};
 use std::net::{IpAddr, SocketAddr};
 
 /// Returns the configuration of a member with these flags and variables. Reads the file that they name.
@@ -21,12 +21,14 @@ pub fn load(
             .map_or(file, |(_, value)| value.clone()),
         file => file,
     };
-    let mut settings = match &*file {
+    let settings = match &*file {
         "" => flags.add_environment(variables).map(|()| flags)?,
         file => from_file(file, flags, variables)?,
     };
-    advertise_default_host(&mut settings, default_host::find);
-    Config::from_settings(&settings)
+    readings::choose(settings, |mut settings| {
+        advertise_default_host(&mut settings, default_host::find);
+        Config::from_settings(&settings)
+    })
 }
 
 /// Reads a file. It replaces all flags and variables, except the request for the strict mode.
@@ -68,7 +70,7 @@ fn from_file(
 }
 
 /// Replaces `localhost` in the default of an advertised URL by the machine's address, if the member listens on `0.0.0.0`
-/// (etcd server/embed/config.go).
+/// (etcd server/embed/config.go). A client URL that is written out stays beside it, because clients may use it.
 fn advertise_default_host(settings: &mut Settings, find_host: impl Fn() -> Option<IpAddr>) {
     let values = settings.values();
     let has_listed_peers = !["", DEFAULT_INITIAL_CLUSTER].contains(&&*values.initial_cluster);
@@ -91,7 +93,15 @@ fn advertise_default_host(settings: &mut Settings, find_host: impl Fn() -> Optio
             && !must_stay
             && let Some(host) = find_host()
         {
-            settings.insert(flag, format!("http://{}", SocketAddr::new(host, first.port)));
+            let mut urls = format!("http://{}", SocketAddr::new(host, first.port));
+            if name == "advertise-client-urls" && !settings.lacks_advertised_url {
+                urls = format!("{urls},{}", flag.default);
+            }
+            settings.notices.push(format!(
+                "{name}: advertising {urls}, because the member listens on 0.0.0.0 and has the default URL; set another \
+                 URL to choose"
+            ));
+            settings.insert(flag, urls);
         }
     }
 }
@@ -163,7 +173,11 @@ mod tests {
         let line = "--listen-peer-urls http://0.0.0.0:1 --listen-client-urls http://0.0.0.0:2";
         assert_eq!(
             advertised(&format!("{line} --advertise-client-urls http://localhost:2379")),
-            ["http://192.0.2.7:1", "http://192.0.2.7:2"]
+            [
+                "http://192.0.2.7:1",
+                "http://192.0.2.7:2",
+                "http://localhost:2379"
+            ]
         );
         assert_eq!(
             advertised(&format!(

@@ -9,6 +9,8 @@ const NEWEST: Expect = WorksIn(&[7]);
 
 // The allowed differences. docs/compatibility.md lists the refusals.
 const CLEAR: Expect = Lenient("the spelling has one clear meaning");
+/// Release 5c7bd85 read the setting differently, and that keeps working.
+const RELEASED: Expect = WorksIn(&[]);
 const NO_EFFECT: Expect = Lenient("the wrong value has no effect");
 const SECURITY: Expect = Refused(ALL, "etcd would run without this security setting");
 const OWN: Expect = Refused(ALL, "a setting of Quorate, which etcd ignores, has a wrong value");
@@ -83,6 +85,7 @@ pub const VALUES: Table = &[
     ("peer-cert-allowed-cn=a|peer-cert-allowed-hostname=b", Works),
     ("tls-min-version=TLS1.1", Invalid),
     ("election-timeout=20", Invalid),
+    ("election-timeout=050", RELEASED),
     (
         "enable-v2=true|proxy=off|proxy-read-timeout=0|discovery-fallback=proxy",
         WorksIn(&[5]),
@@ -112,7 +115,7 @@ pub const URLS: Table = &[
     ),
     (
         "listen-client-urls=http://0.0.0.0:{client}|advertise-client-urls=http://localhost:2379",
-        Works,
+        RELEASED,
     ),
     (
         "listen-peer-urls=http://0.0.0.0:{peer}|initial-advertise-peer-urls=-",
@@ -204,6 +207,7 @@ pub const VARIABLES: Table = &[
         Works,
     ),
     ("ETCD_ENABLE_V2=true|ETCD_PROXY=off|ETCD_DEBUG=false", Works),
+    ("ETCD_wal_dir=log|ETCD_Quota-Backend-Bytes=8000000000", RELEASED),
     ("ETCD_NAME=m", Invalid),
     ("ETCD_NAME=", NO_EFFECT),
     ("ETCD_BACKUP_INTERVAL=daily", OWN),
@@ -247,6 +251,8 @@ pub const YAML: Table = &[
     ),
     ("name: >-\n  a\n  b\ninitial-cluster-token: |\n  c", Works),
     ("name: 7", CLEAR),
+    ("data-dir: 1.10", CLEAR),
+    ("auto-compaction-retention: 1.0", RELEASED),
     ("? max-txn-ops\n: 7\n\"log\\x2dlevel\": error", Works),
     ("initial-cluster-token: ''", Works),
     (
