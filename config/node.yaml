@@ -148,7 +148,7 @@ quota-alarm-clear-delay: 1m
 # Log a warning when the data reaches this percentage of the quota, with the prefixes that are written most. 0: never.
 quota-warning-percent: 80
 # Quotas for the keys under a prefix, and for all keys that a user can write: [/apps/=2GiB, /apps/=1000keys], [alice=2GiB].
-# History does not count. Set the same quotas on all members, because each checks the writes that it receives.
+# History has its own limit. Set the same quotas on all members, because each checks the writes that it receives.
 quota-prefixes: []
 quota-users: []
 # Bytes of the largest write request.

@@ -30,8 +30,8 @@ impl StoreSpace {
 impl Quota {
     /// Returns the maximum size of the history of this quota, which is one of `all`.
     ///
-    /// The quotas share half of the space that their live keys cannot fill, in proportion to their sizes. A fixed multiple
-    /// of the quota would reject writes in an almost empty store.
+    /// The limit only keeps one tenant from filling the store, so it rejects nothing while half of the store is free. In a
+    /// nearly full store, the quotas share half of the space that their live keys cannot fill, in proportion to their sizes.
     pub(crate) fn history_max(&self, all: &[Quota], store: StoreSpace) -> Option<u64> {
         let (own, quota) = (self.bytes_max?, store.quota?);
         let sum: u128 = all
@@ -43,7 +43,11 @@ impl Quota {
         let share = ((shared * u128::from(own) / sum.max(1)) as u64).max(own / 4);
         // Keys without a quota may need the space.
         let is_nearly_full = store.in_use >= quota - quota / 5;
-        Some(if is_nearly_full { share.min(own) } else { share })
+        Some(if is_nearly_full {
+            share.min(own)
+        } else {
+            share.max(quota / 2)
+        })
     }
 
     /// Rejects a write that adds `growth` to the live keys, if they would exceed a limit.
@@ -134,12 +138,14 @@ mod tests {
     }
 
     #[test]
-    fn quotas_share_half_of_the_remaining_space_for_history() {
+    fn history_is_limited_to_a_share_only_in_a_nearly_full_store() {
         let all = [quota(100), quota(300)];
         let max = |of: usize, quota, in_use| all[of].history_max(&all, StoreSpace { quota, in_use });
-        assert_eq!([0, 1].map(|of| max(of, Some(2000), 0)), [Some(200), Some(600)]);
-        assert_eq!(max(0, Some(2000), 1600), Some(100), "the store is nearly full");
-        assert_eq!(max(0, Some(300), 0), Some(25), "the quotas exceed the store");
+        assert_eq!([0, 1].map(|of| max(of, Some(2000), 1599)), [Some(1000); 2]);
+        assert_eq!([0, 1].map(|of| max(of, Some(2000), 1600)), [Some(100), Some(300)]);
+        assert_eq!([0, 1].map(|of| max(of, Some(800), 700)), [Some(50), Some(150)]);
+        assert_eq!(max(0, Some(300), 0), Some(150), "the quotas exceed the store");
+        assert_eq!(max(0, Some(300), 240), Some(25), "and the store is nearly full");
         assert_eq!(max(0, None, 0), None);
     }
 

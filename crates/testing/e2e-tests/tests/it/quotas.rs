@@ -135,7 +135,7 @@ async fn the_history_of_a_prefix_is_limited() {
         }
     };
     assert!(
-        is_exhausted(&rejection, "of 948800 bytes of history"),
+        is_exhausted(&rejection, "of 2000000 bytes of history"),
         "{rejection:?}"
     );
     let revision = client
