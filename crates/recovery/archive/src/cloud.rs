@@ -14,12 +14,16 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use url::Url;
 
 /// Requests are repeated for this time. The caller then reports the error, or tries again by itself.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 const PART_ATTEMPTS_MAX: usize = 8;
+
+/// Set when S3 has rejected the header with the checksum. A process has one endpoint, which its variables name.
+static REJECTS_CHECKSUMS: AtomicBool = AtomicBool::new(false);
 
 /// Variables with a URL.
 const URLS: &[&str] = &[
@@ -217,11 +221,32 @@ impl RetryPolicy for RepeatParts {
     }
 }
 
+/// Leaves checksums out when the storage is next opened, if an error shows that it does not know them.
+pub(crate) fn adapt_to(error: &Error) {
+    if rejects_checksums(&error.to_string()) && !REJECTS_CHECKSUMS.swap(true, Relaxed) {
+        tracing::warn!("the backup destination rejects the checksums of uploads; continuing without them");
+    }
+}
+
+/// The library has no public type for an HTTP status.
+fn rejects_checksums(error: &str) -> bool {
+    let error = error.to_lowercase();
+    let has = |words: &[&str]| words.iter().any(|word| error.contains(word));
+    let names_header =
+        has(&["x-amz-checksum", "x-amz-sdk-checksum"]) && !has(&["baddigest", "required", "missing"]);
+    let is_upload = has(&["performing put", "performing post"]);
+    has(&["s3 error"])
+        && is_upload
+        && (has(&["501 not implemented"]) || (has(&["400 bad request"]) && names_header))
+}
+
 fn s3(variables: &Variables) -> AmazonS3Builder {
     let mut builder = AmazonS3Builder::new();
     // Buckets with Object Lock reject uploads without a checksum. AWS's tools have the same default and variable.
     let checksums = variables.get("AWS_REQUEST_CHECKSUM_CALCULATION");
-    if !checksums.is_some_and(|when| when.eq_ignore_ascii_case("when_required")) {
+    if !checksums.is_some_and(|when| when.eq_ignore_ascii_case("when_required"))
+        && !REJECTS_CHECKSUMS.load(Relaxed)
+    {
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     for (key, value) in variables.settings() {
@@ -295,5 +320,35 @@ mod tests {
         assert_eq!(read("").get(name), None);
         assert_eq!(read("http://[::1]:9000/\n").get(name), Some("http://[::1]:9000/"));
         assert!(variables("gs://b", name, "of another provider").is_ok());
+    }
+
+    /// Fault: one damaged upload turns the checksums off, or storage without them never gets a backup.
+    #[test]
+    fn only_a_rejection_of_the_header_turns_checksums_off() {
+        for (method, response, expected) in [
+            (
+                "PUT",
+                "400 Bad Request: Unsupported header 'x-amz-checksum-sha256'",
+                true,
+            ),
+            ("POST", "501 Not Implemented: <Code>NotImplemented</Code>", true),
+            (
+                "PUT",
+                "400 Bad Request: <Code>BadDigest</Code> x-amz-checksum-sha256",
+                false,
+            ),
+            (
+                "PUT",
+                "400 Bad Request: x-amz-checksum- HTTP header is required",
+                false,
+            ),
+            ("GET", "501 Not Implemented", false),
+            ("PUT", "503 Service Unavailable", false),
+        ] {
+            let error = format!(
+                "Generic S3 error: Error performing {method} http://127.0.0.1/b/a in 1ms - {response}"
+            );
+            assert_eq!(rejects_checksums(&error), expected, "{error}");
+        }
     }
 }

@@ -36,6 +36,7 @@ pub(crate) struct Executor {
     snapshot: Mutex<Option<Snapshot>>,
     progress: [Progress; Lane::ALL.len()],
     lacks_conditional_writes: AtomicBool,
+    is_write_only: AtomicBool,
 }
 
 /// Signs of life of a long operation.
@@ -88,6 +89,7 @@ impl Executor {
             snapshot: Mutex::default(),
             progress: Default::default(),
             lacks_conditional_writes: AtomicBool::new(false),
+            is_write_only: AtomicBool::new(false),
         }
     }
 
@@ -109,11 +111,33 @@ impl Executor {
     }
 
     pub async fn run(self: Arc<Self>, lane: Lane, operation: Operation) -> Result<Outcome> {
-        let result = self.execute(operation, &self.progress[lane as usize]).await;
-        if result.is_err() {
-            self.cancel(lane, true);
+        // Credentials that may not read must not make the destination grow for ever. The listing is then the only evidence.
+        let unread = match (&operation, lane) {
+            (Operation::Verify(_), Lane::Expire | Lane::Tidy) => Some(Outcome::Verified(Verdict::Intact)),
+            (Operation::CheckKeys(_), _) => Some(Outcome::Unreadable(Vec::new())),
+            _ => None,
+        };
+        match (
+            self.execute(operation, &self.progress[lane as usize]).await,
+            unread,
+        ) {
+            (Err(Error::Request(error @ object_store::Error::PermissionDenied { .. })), Some(unread)) => {
+                if !self.is_write_only.swap(true, Relaxed) {
+                    tracing::warn!(
+                        %error,
+                        "no permission to read the continuous backup; old objects expire without a check of the newer ones"
+                    );
+                }
+                Ok(unread)
+            }
+            (Err(error), _) => {
+                #[cfg(feature = "cloud")]
+                crate::cloud::adapt_to(&error);
+                self.cancel(lane, true);
+                Err(error)
+            }
+            (done, _) => done,
         }
-        result
     }
 
     async fn execute(&self, operation: Operation, progress: &Progress) -> Result<Outcome> {

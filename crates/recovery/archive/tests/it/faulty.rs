@@ -19,6 +19,8 @@ pub enum Fault {
     None,
     /// Every request is denied.
     Denied,
+    /// Objects can be written, listed and deleted, but not read.
+    WriteOnly,
     /// Objects cannot be written.
     Full,
     /// Objects are written, but the response is lost.
@@ -81,14 +83,18 @@ impl FaultyStore {
     async fn check(&self, is_write: bool) -> Result<()> {
         let fault = *self.fault.lock();
         match fault {
-            Fault::Denied => Err(Error::PermissionDenied {
-                path: "bucket".into(),
-                source: "access denied".into(),
-            }),
+            Fault::Denied => Err(denied()),
             Fault::Full if is_write => Err(failed("no space left")),
             Fault::Silent => std::future::pending().await,
             _ => Ok(()),
         }
+    }
+}
+
+fn denied() -> Error {
+    Error::PermissionDenied {
+        path: "bucket".into(),
+        source: "access denied".into(),
     }
 }
 
@@ -137,6 +143,9 @@ impl ObjectStore for FaultyStore {
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
         self.check(false).await?;
+        if *self.fault.lock() == Fault::WriteOnly {
+            return Err(denied());
+        }
         self.inner.get_opts(path, options).await
     }
 

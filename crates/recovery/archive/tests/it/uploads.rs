@@ -385,6 +385,25 @@ async fn storage_without_conditional_writes_works() {
     }
 }
 
+/// Fault: with credentials that release 5c7bd85 accepted, nothing expires and the destination grows for ever.
+#[tokio::test(start_paused = true)]
+async fn old_objects_expire_without_permission_to_read() {
+    let store = FaultyStore::new(Fault::WriteOnly);
+    let mut setup = Setup::start(&store, None, 100);
+    for last in 1..=31 {
+        setup.apply(last);
+        tokio::time::sleep(Duration::from_secs(600)).await;
+    }
+    setup.stop().await;
+    let found = objects(&store).await;
+    let snapshots = found
+        .iter()
+        .filter(|object| matches!(object, Object::Snapshot(..)));
+    assert!((2..=4).contains(&snapshots.count()), "{found:?}");
+    store.set(Fault::None);
+    assert_eq!(setup.restore().unwrap().1, 31);
+}
+
 /// Fault: a member that takes over gives the entries of an unfinished upload its own times.
 #[tokio::test(start_paused = true)]
 async fn a_claimed_segment_is_completed_with_its_times() {
