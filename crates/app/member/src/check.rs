@@ -123,6 +123,10 @@ fn load(args: &[String], report: &mut Report) -> anyhow::Result<(Config, bool, b
 fn check(config: &Config, shares_network: bool, report: &mut Report) {
     report.ok(format!("settings of member {:?}", config.name));
     config.warnings.iter().for_each(|warning| report.warn(warning));
+    config
+        .notices
+        .iter()
+        .for_each(|notice| report.line("note", notice));
     report.require(store::opener(config.storage, 1));
     if report.require(listeners::check(config, shares_network)).is_some() {
         report.ok(match shares_network {
@@ -146,6 +150,7 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
             ));
         }
     }
+    report.line("note", crate::run::NO_BACKUP);
     certificates::check(config, report);
     let tokens = auth::Tokens::open(&config.auth_token, config.auth_token_ttl);
     if report.require(tokens.context("--auth-token")).is_some() && config.auth_token.starts_with("jwt") {

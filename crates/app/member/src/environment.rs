@@ -194,6 +194,16 @@ impl Environment for Process<'_> {
             needs_new_entry: request.needs_new_entry,
         };
         match peer::fetch_store(&*self.connector, url, (cluster, stage), needed, &request.dir).await {
+            // The earlier version must still be able to open the repaired store.
+            Ok(bytes) if self.config.keep_cluster_version => {
+                let (open_store, dir) = (self.open_store.clone(), request.dir.clone());
+                let convert = move || node::downgrade_store(&*open_store(&dir)?);
+                match tokio::task::spawn_blocking(convert).await {
+                    Ok(Ok(())) => Fetched::Bytes(bytes),
+                    Ok(Err(error)) => Fetched::Failed(format!("cannot convert the store: {error}")),
+                    Err(error) => Fetched::Failed(error.to_string()),
+                }
+            }
             Ok(bytes) => Fetched::Bytes(bytes),
             Err(FetchError::Removed) => Fetched::Removed,
             Err(error) => Fetched::Failed(error.to_string()),

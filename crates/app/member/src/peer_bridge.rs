@@ -268,7 +268,8 @@ impl peer::Requests for PeerRequestHandler {
     }
 
     fn store_format(&self) -> u8 {
-        node::STORE_FORMAT
+        self.get()
+            .map_or(node::STORE_FORMAT, |node| node.accepted_store_format())
     }
 
     fn members(&self) -> Vec<pb::Member> {

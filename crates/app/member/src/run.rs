@@ -128,6 +128,9 @@ async fn start(
     }
 }
 
+/// Several guides to etcd back it up with `cp`, which succeeds with the placeholder too.
+pub(crate) const NO_BACKUP: &str = "member/snap/db is a placeholder in Quorate, and a copy of it has no data; back up with `quoratectl snapshot save`";
+
 fn log_start(config: &Config) {
     info!(
         "etcd-version" = ETCD_VERSION,
@@ -147,4 +150,7 @@ fn log_start(config: &Config) {
         "initial-cluster-state" = if config.join { "existing" } else { "new" },
         "starting an etcd server"
     );
+    if config.storage.engine != config::Engine::Memory {
+        tracing::warn!("{NO_BACKUP}");
+    }
 }

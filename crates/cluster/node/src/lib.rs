@@ -139,4 +139,4 @@ pub use space::SpaceOptions;
 
 /// Result of a request to a [`Handle`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
-pub use mvcc::FORMAT as STORE_FORMAT;
+pub use mvcc::{FORMAT as STORE_FORMAT, downgrade as downgrade_store};

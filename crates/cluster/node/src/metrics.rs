@@ -186,7 +186,7 @@ impl Metrics {
             )?,
             backend_snapshot: registrar.histogram(
                 "etcd_disk_backend_snapshot_duration_seconds",
-                "Time to copy the store for another member.",
+                "Time to copy the store for a client or another member.",
                 exponential(0.01, 2.0, 17),
             )?,
             hash: registrar.histogram(

@@ -8,6 +8,9 @@ use raft_engine::{HandoverReason, LeaderChange, LogWrite, Observer, Role, Unknow
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+/// Duration of an fdatasync above which etcd warns.
+const SLOW_SYNC: Duration = Duration::from_secs(1);
+
 /// Observer of the engine. Weak, because the transport in the node's options holds a handle of the engine.
 pub(crate) struct RaftObserver {
     node: Weak<Shared>,
@@ -83,6 +86,9 @@ impl Observer for RaftObserver {
             node.metrics.wal_write.observe(written.write.as_secs_f64());
             if let Some(sync) = written.sync {
                 node.metrics.wal_fsync.observe(sync.as_secs_f64());
+                if sync > SLOW_SYNC {
+                    tracing::warn!(took = ?sync, "expected-duration" = ?SLOW_SYNC, "slow fdatasync");
+                }
             }
             if let Some(traces) = &self.traces
                 && let Some(entries) = &written.entries
@@ -121,8 +127,17 @@ impl Observer for RaftObserver {
         });
     }
 
-    fn heartbeat_late(&self, _by: Duration) {
-        self.with(|node| node.metrics.heartbeats_failed.inc());
+    fn heartbeat_late(&self, by: Duration) {
+        self.with(|node| {
+            node.metrics.heartbeats_failed.inc();
+            if node.leadership.leading_term().is_some() && node.state.cluster().members().len() > 1 {
+                // etcd's words, which diagnosis scripts search for.
+                tracing::warn!(
+                    "exceeded-duration" = ?by,
+                    "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk"
+                );
+            }
+        });
     }
 
     fn installing_snapshot(&self, now: bool) {

@@ -342,8 +342,9 @@ async fn probe(peer: &PeerConnection, shared: &Shared, channel: Channel) -> Infa
         let mut request = Request::new(ProbeRequest {});
         shared.add_sender_headers(request.metadata_mut(), peer.id);
         let sent = Instant::now();
-        if let Ok(Ok(_)) = tokio::time::timeout(ROUND_TRIP_INTERVAL, client.probe(request)).await {
+        if let Ok(Ok(response)) = tokio::time::timeout(ROUND_TRIP_INTERVAL, client.probe(request)).await {
             peer.metrics.round_trip.observe(sent.elapsed().as_secs_f64());
+            crate::clock_drift::check(peer.id, response.metadata(), sent.elapsed());
         }
     }
 }

@@ -9,6 +9,7 @@
 mod peers;
 
 mod checksum;
+mod clock_drift;
 mod connection;
 mod direct;
 mod lease_handover;

@@ -137,7 +137,9 @@ impl Peer for Service {
 
     async fn probe(&self, request: Request<ProbeRequest>) -> Result<Response<ProbeResponse>, Status> {
         self.authenticate(&request)?;
-        Ok(Response::new(ProbeResponse {}))
+        let mut response = Response::new(ProbeResponse {});
+        crate::clock_drift::stamp(response.metadata_mut());
+        Ok(response)
     }
 
     async fn lease_keep_alives(

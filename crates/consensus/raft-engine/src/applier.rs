@@ -326,6 +326,8 @@ impl Applier {
         {
             self.reported_bytes = durable_bytes;
             self.reported_durable = durable;
+            // etcd's words. Here, the flushed store is the snapshot.
+            tracing::info!("snapshot-index" = durable, "saved snapshot");
             self.shared.events.durable(durable);
             self.shared.run_if_idle();
         }

@@ -169,6 +169,20 @@ impl Handle {
         self.snapshot_unchecked()
     }
 
+    /// Returns the newest format in which this member takes a snapshot. With `keep_cluster_version`, that is the format of its
+    /// store, so that the earlier version can still open it.
+    pub fn accepted_store_format(&self) -> u8 {
+        match self.node.options.keep_cluster_version {
+            true => self.node.state.store.format(),
+            false => mvcc::FORMAT,
+        }
+    }
+
+    /// Starts to time a snapshot for a client. The time is recorded when the result is dropped.
+    pub fn time_snapshot(&self) -> prometheus::HistogramTimer {
+        self.node.metrics.backend_snapshot.start_timer()
+    }
+
     /// Returns a snapshot for continuous backup, which needs no credentials. It includes everything that was committed
     /// before the call.
     pub async fn snapshot_for_archive(&self) -> Result<SnapshotSource> {

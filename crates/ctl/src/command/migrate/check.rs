@@ -33,6 +33,10 @@ pub fn report(cluster: &ClusterState) -> Result {
         "{:<8} on each member's machine, check its flags, files and certificates: quorate check --pid \"$(pidof etcd)\"",
         "next"
     ))?;
+    print_line(format!(
+        "{:<8} change backup jobs that copy member/snap/db to `snapshot save`: in Quorate, that file has no data",
+        "next"
+    ))?;
     match findings.iter().any(|(outcome, _)| *outcome == Outcome::Blocked) {
         true => Err(Failure::error("the cluster is not ready for a migration")),
         false => print_line("The cluster is ready for a migration."),

@@ -43,7 +43,7 @@ pub(super) async fn blobs(
             "too many concurrent snapshots (maximum {SNAPSHOTS_MAX}); retry when one has finished"
         )));
     };
-    let version = source.version.clone();
+    let (version, timer) = (source.version.clone(), shared.node.time_snapshot());
     let prepare = move || {
         let compacted_bytes = source.view.compacted_bytes().map_err(io::Error::other)?;
         writer(source).map(|backup| (backup, compacted_bytes))
@@ -62,6 +62,7 @@ pub(super) async fn blobs(
         let mut out = Spill::new(&shared, compacted_bytes, blobs);
         // Drops the view when it returns.
         let written = (backup.write)(&mut out);
+        timer.observe_duration();
         if let Err(error) = written.and_then(|()| out.end()) {
             // Fails only if the client has disconnected.
             let _ = sender.blocking_send(Err(Status::unknown(error.to_string())));
