@@ -49,6 +49,8 @@ jobs:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
           persist-credentials: false
+          # scripts/semver needs the previous release.
+          fetch-depth: 0
       - run: rustup update --no-self-update stable
       - run: scripts/release ${{ matrix.arch }}
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0

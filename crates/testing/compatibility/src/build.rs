@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 pub struct Build {
     /// The server.
     pub server: PathBuf,
-    ctl: PathBuf,
+    pub(crate) ctl: PathBuf,
     utl: PathBuf,
 }
 

@@ -2,6 +2,7 @@
 //!
 //! - [`surface`]: flags, YAML keys, commands, routes, metrics and the items of `proto/`.
 //! - [`data`]: data directories, snapshots and backups.
+//! - [`meaning`]: the effect of the same settings, certificates and requests.
 //! - [`rolling`]: clusters whose members run two versions.
 //!
 //! `releases/` has a directory for each release, with its surface and its data. All checks use only the programs of a
@@ -9,6 +10,7 @@
 
 mod build;
 pub mod data;
+pub mod meaning;
 pub mod rolling;
 pub mod surface;
 

@@ -1,13 +1,14 @@
-//! Records a release, or runs a rolling upgrade between two builds.
+//! Records a release, or compares two builds.
 
 use anyhow::{Context, Result, ensure};
-use compatibility::{Build, data, releases_dir, rolling, surface};
+use compatibility::{Build, data, meaning, releases_dir, rolling, surface};
 use std::path::Path;
 use std::process::ExitCode;
 
 const USAGE: &str = "\
 Usage:
   quorate-compatibility rolling-upgrade OLD_DIR NEW_DIR
+  quorate-compatibility compare OLD_DIR NEW_DIR [SEEDS]
   quorate-compatibility record NAME BUILD_DIR [SOURCE_DIR]
 
 Each *_DIR of a build has quorate, quoratectl and quorateutl. `record` writes releases/NAME. Without the
@@ -18,6 +19,8 @@ async fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let result = match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["rolling-upgrade", old, new] => rolling_upgrade(old.as_ref(), new.as_ref()).await,
+        ["compare", old, new] => compare(old.as_ref(), new.as_ref(), "20").await,
+        ["compare", old, new, seeds] => compare(old.as_ref(), new.as_ref(), seeds).await,
         ["record", name, build] => record(name, build.as_ref(), None).await,
         ["record", name, build, source] => record(name, build.as_ref(), Some(source.as_ref())).await,
         _ => {
@@ -36,6 +39,11 @@ async fn main() -> ExitCode {
 
 async fn rolling_upgrade(old: &Path, new: &Path) -> Result<()> {
     rolling::upgrade_and_roll_back(&Build::in_dir(old)?, &Build::in_dir(new)?).await
+}
+
+async fn compare(old: &Path, new: &Path, seeds: &str) -> Result<()> {
+    let seeds = seeds.parse().context("SEEDS must be a number")?;
+    meaning::compare(&Build::in_dir(old)?, &Build::in_dir(new)?, seeds).await
 }
 
 async fn record(name: &str, build: &Path, source: Option<&Path>) -> Result<()> {

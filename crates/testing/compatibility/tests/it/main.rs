@@ -19,3 +19,12 @@ async fn rolling_upgrade_to_the_same_build() {
         .await
         .unwrap();
 }
+
+/// `scripts/compare-release` runs the same uses with a release as the first build.
+#[tokio::test(flavor = "multi_thread")]
+async fn applications_work_after_a_restart_with_the_same_build() {
+    let build = Build::current();
+    compatibility::meaning::upgrade_applications(&build, &build)
+        .await
+        .unwrap();
+}

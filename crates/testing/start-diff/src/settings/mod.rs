@@ -9,7 +9,7 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use variations::{ARGUMENTS, FILE_FORMS, URLS, VALUES, VARIABLES, YAML};
 
-pub use run::compare;
+pub use run::{compare, observe_upgrade};
 
 /// The settings of every input. `{client}`, `{peer}` and `{other}` stand for free ports.
 const COMMON: &str = "name=m|data-dir=data|unsafe-no-fsync=true|heartbeat-interval=10|election-timeout=100|\

@@ -49,6 +49,18 @@ pub fn compare(input: &Input, (etcd, etcd_minor): (&Path, u32), quorate: &Path) 
     }
 }
 
+/// Starts `old`, and then `new` in the same directory. Returns what each shows, or the log of a failed start.
+pub fn observe_upgrade(input: &Input, old: &Path, new: &Path) -> [Result<Vec<String>, String>; 2] {
+    let reserved = [reserve(), reserve(), reserve()];
+    let [client, peer, other] = [0, 1, 2].map(|index| reserved[index].1);
+    let ports = Ports { client, peer, other };
+    let start = Start::new(input, ports);
+    [old, new].map(|program| {
+        let (view, log) = start.observe(program, ports, |_| ());
+        view.ok_or(log)
+    })
+}
+
 /// Binds a port on all addresses without listening. A server can still bind it, but no other test gets it.
 fn reserve() -> (Socket, u16) {
     let bind = |address: SocketAddr| {

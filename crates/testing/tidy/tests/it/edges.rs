@@ -350,8 +350,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("linearizability", &[]),
     ("trace-collector", &["otlp"]),
     ("e2e-tests", &["linearizability", "support", "trace-collector"]),
-    ("compatibility", &["e2e-tests"]),
     ("chaos", &["e2e-tests", "linearizability", "support"]),
+    ("compatibility", &["differential", "e2e-tests", "start-diff"]),
     // Uses only the binaries of the servers.
     ("differential", &["api", "model"]),
     // x509: signs the generated certificates.
