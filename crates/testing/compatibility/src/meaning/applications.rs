@@ -87,12 +87,23 @@ async fn kept_format(old: &Build, new: &Build) -> Result<()> {
     let client = cluster.client().await;
     eventually(TIMEOUT, async || {
         client.clone().put("key", "value", None).await?;
-        // The log is released after such a line.
-        let releases = cluster.members[0].log().matches("saved snapshot").count();
         let (_, metrics) = e2e_tests::get(cluster.members[0].client_port, "/metrics").await?;
         ensure!(
-            releases > 1 && metrics.contains("\nquorate_store_format 3\n"),
-            "too early"
+            metrics.contains("\nquorate_store_format 3\n"),
+            "the format is old"
+        );
+        Ok(())
+    })
+    .await;
+    // A defragmentation flushes the store, and the log is released with later entries.
+    eventually(TIMEOUT, async || {
+        for _ in 0..10 {
+            client.clone().put("key", "value", None).await?;
+        }
+        client.clone().defragment().await?;
+        ensure!(
+            cluster.members[0].log().contains("saved snapshot"),
+            "the log is not released"
         );
         Ok(())
     })

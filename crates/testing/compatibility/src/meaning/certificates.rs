@@ -17,7 +17,7 @@ pub(super) fn compare(case: &Case, old: &Build, new: &Build) -> Finding {
         observe(&Product { server, tool }, case)
     };
     let before = with(old);
-    if before.is_empty() {
+    if !before.contains(&"start") {
         return Finding::Invalid;
     }
     let after = with(new);

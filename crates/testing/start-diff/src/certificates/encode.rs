@@ -41,9 +41,27 @@ pub enum Key {
 }
 
 impl Key {
+    /// Returns the PEM label of the private key.
+    pub fn label(self) -> String {
+        match self {
+            Key::P256(_) => "EC PRIVATE KEY".to_owned(),
+            Key::File(text) => x509::pem::parse(text.as_bytes()).blocks.remove(0).label,
+        }
+    }
+
     pub fn private(self) -> Vec<u8> {
         match self {
-            Key::P256(byte) => sequence(&[b"\x02\x01\x01", &value(4, &[&[byte; 32]]), &value(0xa0, &[P256])]),
+            Key::P256(byte) => {
+                // Release 5c7bd85 needs the public key here.
+                let point = p256_key(byte).verifying_key().to_encoded_point(false);
+                let public = value(0xa1, &[&value(3, &[&[0], point.as_bytes()])]);
+                sequence(&[
+                    b"\x02\x01\x01",
+                    &value(4, &[&[byte; 32]]),
+                    &value(0xa0, &[P256]),
+                    &public,
+                ])
+            }
             Key::File(text) => x509::pem::parse(text.as_bytes()).blocks.remove(0).der,
         }
     }

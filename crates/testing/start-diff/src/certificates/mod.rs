@@ -84,7 +84,7 @@ fn assemble(chain: &[Template; 3], mut names: Vec<String>, file_variation: Optio
     let key = chain[0].key.private();
     let mut files = Files {
         certificate: pem("CERTIFICATE", &leaf) + &pem("CERTIFICATE", &intermediate),
-        key: pem("PRIVATE KEY", &key),
+        key: pem(&chain[0].key.label(), &key),
         ca: pem("CERTIFICATE", &root),
         flag: "",
         allowed_difference: None,

@@ -129,7 +129,7 @@ pub(super) const FILES: &[Variation<Files>] = &[
         it.certificate = it.key.clone();
     }),
     ("wrong label of the key", |it| {
-        it.key = it.key.replace("PRIVATE", "RSA PRIVATE")
+        it.key = it.key.replace("EC PRIVATE", "RSA PRIVATE")
     }),
     ("old label of the CA", |it| {
         it.ca = it.ca.replace("CERT", "X509 CERT")
