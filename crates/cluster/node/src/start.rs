@@ -322,7 +322,7 @@ fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Option
         let node = Arc::downgrade(node);
         move |fault: raft_engine::Fault| {
             if let Some(node) = node.upgrade() {
-                node.fail(fault.to_string());
+                node.fail(with_deeper_causes(&fault));
             }
         }
     };
@@ -353,6 +353,15 @@ fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Option
         on_fault: Arc::new(on_fault),
         ..raft_engine::Options::new(node.member.0, seed, data_dir.snapshots())
     }
+}
+
+/// Returns the text of a fault, which names only its direct cause, with the causes of that.
+fn with_deeper_causes(fault: &raft_engine::Fault) -> String {
+    use std::error::Error as _;
+    let causes = std::iter::successors(fault.source(), |cause| cause.source());
+    causes
+        .skip(1)
+        .fold(fault.to_string(), |text, cause| format!("{text}: {cause}"))
 }
 
 /// Prefixes an error with the part that failed.

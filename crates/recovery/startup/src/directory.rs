@@ -3,7 +3,7 @@
 use crate::data_dir::open::State;
 use crate::data_dir::{DataDir, Identity, Options, Staging, StoreOpener, placeholder};
 use crate::files::disk::open_existing;
-use crate::files::error::{At, fail};
+use crate::files::error::{At, fail, unreadable_log};
 use crate::files::{Disk, Error, Layout, Result};
 use crate::founding::{self, FoundingId, Record, Stage, Start};
 use crate::history::{History, Origin, Profile, Superseded, load_hints, overlap, unnamed};
@@ -29,7 +29,7 @@ pub(crate) struct Logged {
 pub(crate) fn read_log(dir: &Path) -> Result<Option<Logged>> {
     let failed = |error: wal::Error| match error {
         wal::Error::Locked { path } => Error::InUse(path.into()),
-        error => Error::Failed(format!("cannot open the raft log in {}: {error}", dir.display())),
+        error => unreadable_log(dir, &error),
     };
     let log = match Wal::exists(dir).map_err(failed)? {
         true => Wal::read(dir).map_err(failed)?,

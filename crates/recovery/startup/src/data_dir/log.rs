@@ -1,7 +1,7 @@
 //! The Raft log of a stopped member.
 
 use crate::data_dir::{Error, Identity, Result};
-use crate::files::error::{At, fail};
+use crate::files::error::{At, fail, unreadable_log};
 use membership::{Change, ChangeKind};
 use model::{ClusterId, MemberId};
 use raft_engine::ConfChange;
@@ -25,9 +25,7 @@ impl Log {
             Err(wal::Error::Locked { .. }) => return Err(Error::InUse(dir.to_owned())),
             opened => opened.at(dir)?,
         };
-        let inspection = Wal::inspect(&lock).map_err(|error| {
-            Error::Failed(format!("cannot open the raft log in {}: {error}", dir.display()))
-        })?;
+        let inspection = Wal::inspect(&lock).map_err(|error| unreadable_log(dir, &error))?;
         let Some(inspection) = inspection else {
             return Ok(None);
         };

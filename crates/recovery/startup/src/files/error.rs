@@ -31,6 +31,15 @@ macro_rules! fail {
 }
 pub(crate) use fail;
 
+/// Describes a log that cannot be read, with the error of the operating system.
+pub(crate) fn unreadable_log(dir: &Path, error: &wal::Error) -> Error {
+    let cause = std::error::Error::source(error).map_or(String::new(), |cause| format!(": {cause}"));
+    Error::Failed(format!(
+        "cannot open the raft log in {}: {error}{cause}",
+        dir.display()
+    ))
+}
+
 /// Adds the file concerned to an error.
 pub(crate) trait At<T> {
     fn at(self, path: &Path) -> Result<T>;

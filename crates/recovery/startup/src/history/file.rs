@@ -88,9 +88,12 @@ fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<Option<T>>> {
         let is_intact = u32::from_str_radix(sum, 16).ok()? == crc32c::crc32c(json.as_bytes());
         serde_json::from_str(json).ok().filter(|_| is_intact)
     };
-    let found = read_existing(path)?.map(|bytes| decode(&bytes));
+    let found = match read_existing(path) {
+        Err(_) if std::fs::read(path).is_err_and(|error| support::fs::reports_damage(&error)) => Some(None),
+        read => read?.map(|bytes| decode(&bytes)),
+    };
     if matches!(found, Some(None)) {
-        tracing::warn!(path = %path.display(), "file fails its checksum; check the disk");
+        tracing::warn!(path = %path.display(), "file is unreadable or fails its checksum; check the disk");
     }
     Ok(found)
 }
