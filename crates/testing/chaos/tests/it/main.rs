@@ -5,10 +5,6 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-/// Faults and checks that the server does not pass yet.
-const KNOWN_FAILURES: &str = "--without=flip-bit,zero-block,cut-file,read-error,paused-reader,slow-writes \
-                              --ignore=read-delay,membership,panics";
-
 fn start(server: &Path, directory: &Path, arguments: &str) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-chaos"));
     command.env("QUORATE_BIN", server).env("TMPDIR", directory);
@@ -38,11 +34,11 @@ fn random_faults_cause_no_violation() {
         format!("--seeds=4 {in_turn} --steps=5 --faults=cut-leader-link,cut-follower-link,ring,cut-clients,reset"),
         format!("--seeds=4 {in_turn} --steps=4 --faults=isolate-all,lose-large-packets,refuse-connections,low-bandwidth"),
         format!("--seeds=9 {in_turn} --steps=4 --faults=kill,kill-all,stop,pause"),
-        "--seeds=6 --at-once=3 --heal-seconds=60 --steps=11 --faults=kill,isolate,one-way,slow-log,slow-store,full-disk,\
+        "--seeds=6 --at-once=3 --heal-seconds=60 --steps=17 --faults=kill,isolate,one-way,slow-log,slow-store,full-disk,\
          clock-jump,move-leader,replace,compact,large-writes,paused-reader,slow-writes,flip-bit,zero-block,cut-file,read-error".to_owned(),
     ];
     let (server, directory) = (e2e_tests::server_binary(), std::env::temp_dir());
-    let runs = runs.map(|run| start(&server, &directory, &format!("{run} {KNOWN_FAILURES}")));
+    let runs = runs.map(|run| start(&server, &directory, &run));
     for (has_passed, report) in runs.map(finish) {
         assert!(
             has_passed && report.contains("operations are linearizable"),
