@@ -82,7 +82,7 @@ impl TrustedRoots {
     ) -> Result<Option<String>, VerifyError> {
         let search = |is_tolerant| self.search(leaf, intermediates, purpose, now, is_tolerant);
         match search(false) {
-            // Tolerance concerns only CAs whose signature is valid.
+            // Tolerance concerns no signatures, times or names.
             Err(VerifyError::Other(reason)) => search(true).map(|_| Some(reason)),
             result => result,
         }
@@ -103,7 +103,10 @@ impl TrustedRoots {
         if now > leaf.not_after() {
             return Err(VerifyError::Expired(leaf.not_after()));
         }
-        check_critical_extensions(leaf).map_err(VerifyError::Other)?;
+        // Name constraints restrict the certificates below, and a leaf has none.
+        if !(is_tolerant && leaf.extensions.unhandled.as_deref() == Some("2.5.29.30")) {
+            check_critical_extensions(leaf).map_err(VerifyError::Other)?;
+        }
         if !allows(leaf, purpose) {
             return Err(VerifyError::IncompatibleUsage);
         }

@@ -48,7 +48,7 @@ pub(crate) struct Extensions {
     pub policies: Policies,
     pub subject_key_id: Vec<u8>,
     pub authority_key_id: Vec<u8>,
-    /// The identifier of a critical extension whose meaning is not applied.
+    /// The identifier of a critical extension whose meaning is not applied. That of name constraints only if there is no other.
     pub unhandled: Option<String>,
 }
 
@@ -83,7 +83,7 @@ impl Extensions {
                 Some(is_handled) => is_handled,
                 None => fault("is malformed")? || oid == KEY_USAGE,
             };
-            if is_critical && !is_handled {
+            if is_critical && !is_handled && (oid != NAME_CONSTRAINTS || extensions.unhandled.is_none()) {
                 extensions.unhandled = Some(der::dotted(oid));
             }
         }

@@ -14,7 +14,9 @@ pub(super) fn correct(mut chain: [Template; 3]) -> [Template; 3] {
         // A repeated unknown extension.
         it.remove(98);
     }
-    let [_, intermediate, root] = &mut chain;
+    let is_directory = |content: &[u8]| content.ends_with(b"\xa4\x02\x30\0");
+    let [leaf, intermediate, root] = &mut chain;
+    leaf.extensions.retain(|(_, _, content)| !is_directory(content));
     // The key usage.
     let lacks_signing = |it: &Template| it.extensions.contains(&(15, true, value(3, &[b"\x07\x80"])));
     for ca in [intermediate, &mut *root]
@@ -38,7 +40,6 @@ pub(super) fn correct(mut chain: [Template; 3]) -> [Template; 3] {
     }
     if is_ca {
         // Purposes, a critical key identifier, an unknown extension, and constraints on directory names.
-        let is_directory = |content: &[u8]| content.ends_with(b"\xa4\x02\x30\0");
         (root.extensions).retain(|(id, _, content)| ![37, 14, 99].contains(id) && !is_directory(content));
     }
     chain
