@@ -241,8 +241,8 @@ impl Site {
         };
         let writes = self.hosts[host].volume.writes.clone();
         let mut reason = String::new();
-        // A member learns of another timeline, or of a choice, with its next listing.
-        for _ in 0..5 {
+        // A member learns of another timeline, or of a choice, with its next listing. The last round checks the last choice.
+        for _ in 0..6 {
             let is_reported = self
                 .await_backup(host, REPORT_TIME)?
                 .ok_or("the backup neither advances nor reports a problem")?;

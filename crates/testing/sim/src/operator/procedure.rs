@@ -253,12 +253,19 @@ impl Site {
                     "h{voter} lacks writes of the data that the operator has kept"
                 ));
             }
-            self.expect("the end of reported problems", 30 * SECOND, |site| {
-                let status = site.hosts[voter]
-                    .node()
-                    .and_then(|node| node.status(&node.root()).ok());
-                status.is_some_and(|status| status.errors.is_empty())
-            })?;
+            let problems = |site: &Site| {
+                let process = site.hosts[voter].process()?;
+                // Outside its runtime, the backup would read the real clock.
+                Some(
+                    process
+                        .within(|| process.node.status(&process.node.root()))
+                        .ok()?
+                        .errors,
+                )
+            };
+            if !self.run_until(30 * SECOND, |site| problems(site).is_some_and(|it| it.is_empty()))? {
+                return Err(format!("h{voter} keeps reporting {:?}", problems(self)));
+            }
         }
         let since = self.now;
         self.expect("a write after the recovery", 15 * SECOND, |site| {
