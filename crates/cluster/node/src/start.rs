@@ -358,7 +358,7 @@ fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Option
 /// Returns the text of a fault, which names only its direct cause, with the causes of that.
 fn with_deeper_causes(fault: &raft_engine::Fault) -> String {
     use std::error::Error as _;
-    let causes = std::iter::successors(fault.source(), |cause| cause.source());
+    let causes = std::iter::successors(fault.source(), |&cause| cause.source());
     causes
         .skip(1)
         .fold(fault.to_string(), |text, cause| format!("{text}: {cause}"))

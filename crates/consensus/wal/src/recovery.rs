@@ -8,6 +8,7 @@
 //! group. The loss of the last groups looks like a torn write here; `persist_record` detects it.
 
 use crate::dir::{Dir, File};
+use crate::error::read_with_retry;
 use crate::frame::{ALIGN, ChecksumSeed, Frame, FrameError, RecordType};
 use crate::replay::ReplayState;
 use crate::segment::{self, Index, SEGMENT_BYTES_MAX, Segment};
@@ -72,7 +73,7 @@ pub(crate) fn replay(dir: &dyn Dir) -> Result<Option<Replay>> {
         torn: None,
     };
     for (position, (sequence, name)) in names.iter().enumerate() {
-        let file = dir.open(name).map_err(|source| Error::io("open", name, source))?;
+        let file = read_with_retry(name, 0, || dir.open(name))?;
         let bytes = read(&*file, name)?;
         let scan = Scan {
             name,
@@ -160,7 +161,6 @@ fn list_segments(dir: &dyn Dir) -> Result<(NumberedNames, Vec<String>)> {
 }
 
 fn read(file: &dyn File, name: &str) -> Result<Vec<u8>> {
-    use crate::error::read_with_retry;
     let bytes = read_with_retry(name, 0, || file.size())?;
     if bytes > SEGMENT_BYTES_MAX {
         return Err(Error::corrupt(
