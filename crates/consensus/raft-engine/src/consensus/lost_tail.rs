@@ -1,6 +1,6 @@
 //! A member whose disk has lost synced entries at the end of its log.
 //!
-//! A leader may have counted those entries for a commit. So the member votes as if it still had them, and is no candidate,
+//! A leader may have counted those entries for a commit. So the member votes as if it still had them, and does not campaign,
 //! until its log is as up to date again. It gets the entries from the leader like any follower that is behind.
 
 use raft::INVALID_ID;
