@@ -192,7 +192,9 @@ impl Wal {
             offset: replay.end,
             last: last.unwrap_or((recovered.marker.term, recovered.marker.index)),
         };
-        let (persist_record, lost_tail) = match options.fsync {
+        // The record would make up for these bugs, so that no simulation could show that it finds them.
+        let hides_bug = SeededBug::SyncErrorIgnored.is_on() || SeededBug::CorruptionTruncated.is_on();
+        let (persist_record, lost_tail) = match options.fsync && !hides_bug {
             true => PersistRecord::open(&*dir, end, replay.running_crc, &recovered.hard_state)?,
             false => (None, None),
         };
