@@ -76,7 +76,7 @@ impl KeepAlive {
         self.last.map(|(sent, ttl)| sent + ttl)
     }
 
-    /// Tries until a renewal is answered. An attempt that takes longer than `patience` goes on, because the cluster may
+    /// Tries until a renewal is answered. An attempt that takes longer than `patience` continues, because the cluster may
     /// only be slow. Another one joins it on a new connection, because pings notice a dead one later than most TTLs.
     async fn renew(&self, patience: Duration) -> (Instant, LeaseKeepAliveResponse) {
         let failover = self.client.failover();

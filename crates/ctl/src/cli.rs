@@ -306,7 +306,7 @@ fn environment(matches: &ArgMatches) -> Result<Vec<OsString>> {
         }
         let mut flag = OsString::from(format!("--{long}="));
         flag.push(value);
-        // etcdctl goes on after an invalid value, and takes a boolean for false.
+        // etcdctl continues after an invalid value, and takes a boolean for false.
         let alone = grammar::adapt(Global::augment_args(
             clap::Command::new("flag").no_binary_name(true),
         ));
