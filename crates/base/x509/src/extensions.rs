@@ -48,7 +48,7 @@ pub(crate) struct Extensions {
     pub policies: Policies,
     pub subject_key_id: Vec<u8>,
     pub authority_key_id: Vec<u8>,
-    /// The identifier of a critical extension whose meaning is not applied. That of name constraints only if there is no other.
+    /// The identifier of a critical extension whose meaning is not applied. Any other one takes precedence over name constraints.
     pub unhandled: Option<String>,
 }
 
