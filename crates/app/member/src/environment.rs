@@ -234,7 +234,8 @@ async fn check_version(url: &str, connector: &dyn Connector) -> anyhow::Result<(
     let Ok(cluster) = versions.cluster.parse::<Version>() else {
         return Ok(());
     };
-    if !membership::may_join(ours, cluster, membership::Downgrade::Off) {
+    let counted = membership::version_in_cluster(ours, Some(cluster));
+    if !membership::may_join(counted, cluster, membership::Downgrade::Off) {
         bail!("incompatible with current running cluster: cluster version {cluster}, server version {ours}");
     }
     Ok(())

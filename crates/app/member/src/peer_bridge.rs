@@ -259,8 +259,13 @@ impl peer::Requests for PeerRequestHandler {
         let version = |of: fn(&Handle) -> Option<String>, without: &str| {
             node.as_ref().and_then(of).unwrap_or_else(|| without.to_owned())
         };
+        let cluster = node.as_ref().and_then(|node| node.cluster().version());
+        let server = match ETCD_VERSION.parse() {
+            Ok(ours) => membership::version_in_cluster(ours, cluster).to_string(),
+            Err(_) => ETCD_VERSION.to_owned(),
+        };
         Versions {
-            server: ETCD_VERSION.to_owned(),
+            server,
             cluster: version(Handle::cluster_version, "not_decided"),
             storage: version(Handle::storage_version, "unknown"),
             quorate: VERSION.to_owned(),

@@ -28,7 +28,7 @@ mod field {
     pub const CLUSTER_VERSION: u32 = 1300;
     pub const MEMBER_ATTRIBUTES: u32 = 1301;
     pub const DOWNGRADE: u32 = 1302;
-    /// Requests that etcd 3.7 can apply, as ranges.
+    /// Requests that etcd 3.7 and 3.8 can apply, as ranges.
     pub const REQUESTS: &[std::ops::RangeInclusive<u32>] = &[
         3..=11,
         1000..=1000,

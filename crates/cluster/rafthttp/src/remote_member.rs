@@ -23,11 +23,11 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 /// The versions for which [`is_supported`] is true, for messages.
-pub const SUPPORTED_ETCD: &str = "3.5 to 3.7";
+pub const SUPPORTED_ETCD: &str = "3.5 to 3.8";
 
 /// Returns whether the log entries and messages of this etcd were tested in a mixed cluster.
 pub fn is_supported(etcd: Version) -> bool {
-    (Version::new(3, 5)..Version::new(3, 8)).contains(&etcd)
+    (Version::new(3, 5)..=Version::NEWEST).contains(&etcd.cluster())
 }
 
 /// Bounds of the exponential backoff between connection attempts. etcd makes ten a second.

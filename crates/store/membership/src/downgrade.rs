@@ -51,6 +51,15 @@ pub fn is_downgraded(downgrade: Downgrade, members: &[Option<Version>]) -> bool 
     }
 }
 
+/// Returns the version that a server counts as for the other members. That is the version of a newer cluster which it
+/// understands, because no member may be below the cluster version, and a downgrade only starts without such a member.
+///
+/// It follows the cluster version and never precedes it, so that it raises none and closes no way back.
+pub fn version_in_cluster(server: Version, cluster: Option<Version>) -> Version {
+    let understood = cluster.filter(|cluster| *cluster <= Version::NEWEST);
+    understood.map_or(server, |cluster| server.max(cluster))
+}
+
 /// Returns whether a server may run in a cluster: its version must not be lower than the cluster version.
 pub fn may_serve(server: Version, cluster: Option<Version>) -> bool {
     cluster.is_none_or(|cluster| server.cluster() >= cluster)
@@ -121,6 +130,23 @@ mod tests {
             Downgrade::To(V36),
             &[Some(V36), Some(Version { patch: 4, ..V36 })]
         ));
+    }
+
+    #[test]
+    fn a_server_follows_a_cluster_of_3_8_and_its_downgrade() {
+        let (v38, v39) = (Version::new(3, 8), Version::new(3, 9));
+        let counted = |cluster| version_in_cluster(V371, Some(cluster));
+        assert!(may_join(counted(v38), v38, Downgrade::Off));
+        assert!(!may_join(counted(v39), v39, Downgrade::Off));
+        assert_eq!(version_in_cluster(V371, None), V371);
+
+        let decide = |current, downgrade| {
+            decide_cluster_version(Some(current), downgrade, &[Some(counted(current)), Some(v38)])
+        };
+        assert_eq!(decide(v38, Downgrade::Off), Ok(None));
+        assert_eq!(decide(v38, Downgrade::To(V37)), Ok(Some(V37)));
+        assert!(is_downgraded(Downgrade::To(V37), &[Some(counted(V37))]));
+        assert_eq!(decide(V37, Downgrade::Off), Ok(None), "3.7 is not raised");
     }
 
     #[test]

@@ -26,6 +26,7 @@ pub use change::{Change, ChangeKind};
 pub use cluster::Cluster;
 pub use downgrade::{
     Downgrade, decide_cluster_version, is_downgraded, may_join, may_serve, validate_downgrade,
+    version_in_cluster,
 };
 pub use error::Error;
 pub use id::{cluster_id, member_id};

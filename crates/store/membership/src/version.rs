@@ -17,6 +17,10 @@ impl Version {
     /// Lowest cluster version, assumed until every member has responded.
     pub const LOWEST: Version = Version::new(3, 0);
 
+    /// Newest cluster version whose data and messages are understood. etcd 3.8 has those of 3.7, except that its
+    /// snapshots have neither a `.snap` file nor a v2 store.
+    pub const NEWEST: Version = Version::new(3, 8);
+
     /// Returns `major.minor.0`.
     pub const fn new(major: u32, minor: u32) -> Version {
         Version {

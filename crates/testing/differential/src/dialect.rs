@@ -39,9 +39,9 @@ impl ApiVersion {
     /// Returns the API version of a release such as `3.5.16`.
     fn of_release(version: &str) -> anyhow::Result<ApiVersion> {
         match version.split('.').collect::<Vec<_>>()[..] {
-            ["3", "7", ..] => Ok(ApiVersion::V37),
+            ["3", "7" | "8", ..] => Ok(ApiVersion::V37),
             ["3", "4" | "5" | "6", ..] => Ok(ApiVersion::V34),
-            _ => bail!("etcd {version} is not supported; use 3.4 to 3.7"),
+            _ => bail!("etcd {version} is not supported; use 3.4 to 3.8"),
         }
     }
 

@@ -5,12 +5,15 @@ use crate::cli;
 use crate::directory::{Directory, open_database, replace_database};
 use crate::{Result, log};
 use ctl::Failure;
+use membership::Version;
 use std::path::Path;
 use std::time::Duration;
 
 /// The oldest and the newest supported target version.
 const OLDEST: (u64, u64) = (3, 5);
 const NEWEST: (u64, u64) = (3, 7);
+/// The newest version that can be lowered. As with etcdutl 3.7, raising to it needs `--force`: etcd does that at its start.
+const NEWEST_KNOWN: (u64, u64) = (Version::NEWEST.major as u64, Version::NEWEST.minor as u64);
 /// The first version of etcd that stores its version in the database.
 const WRITTEN_SINCE: (u64, u64) = (3, 6);
 
@@ -116,7 +119,7 @@ fn plan(current: (u64, u64), target: (u64, u64)) -> Result<Vec<(u64, u64)>, Stri
     while at != target {
         let up = at.1 < target.1;
         let changed = if up { (at.0, at.1 + 1) } else { at };
-        if changed > NEWEST {
+        if changed > if up { NEWEST } else { NEWEST_KNOWN } {
             return Err(format!(
                 "version \"{}.{}.0\" is not supported",
                 changed.0, changed.1
@@ -173,9 +176,10 @@ mod tests {
             plan((3, 7), (3, 8)).unwrap_err(),
             "version \"3.8.0\" is not supported"
         );
+        assert_eq!(plan((3, 8), (3, 6)), Ok(vec![(3, 7), (3, 6)]));
         assert_eq!(
-            plan((3, 8), (3, 7)).unwrap_err(),
-            "version \"3.8.0\" is not supported"
+            plan((3, 9), (3, 7)).unwrap_err(),
+            "version \"3.9.0\" is not supported"
         );
     }
 

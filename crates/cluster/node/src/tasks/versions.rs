@@ -2,7 +2,7 @@
 //! upgraded, and lowered during a downgrade.
 
 use crate::inner::NodeInner;
-use membership::{Downgrade, Version, decide_cluster_version};
+use membership::{Downgrade, Version, decide_cluster_version, version_in_cluster};
 use model::Request;
 use model::pb::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) {
     let own: Option<Version> = node.options.version.parse().ok();
     for member in cluster.members() {
         if member.id == node.member {
-            versions.push(own);
+            versions.push(own.map(|own| version_in_cluster(own, cluster.version())));
             continue;
         }
         let request = node.options.peers.version(member.id);

@@ -78,3 +78,15 @@ fn requests_of_other_clusters_and_versions_are_rejected() {
     changed.insert("X-PeerURLs", "http://a:1,nonsense".parse().unwrap());
     assert_eq!(check(&changed, &receiver).unwrap().peer_urls, ["http://a:1"]);
 }
+
+#[test]
+fn supported_versions_are_those_that_messages_name() {
+    let is_supported = |version: &str| rafthttp::is_supported(version.parse().unwrap());
+    assert!(
+        ["3.5.0", "3.7.1", "3.8.0-alpha.0", "3.8.12"]
+            .into_iter()
+            .all(is_supported)
+    );
+    assert!(!["3.4.37", "3.9.0-alpha.0", "4.0.0"].into_iter().any(is_supported));
+    assert_eq!(rafthttp::SUPPORTED_ETCD, "3.5 to 3.8");
+}

@@ -7,7 +7,9 @@ use client::pb::etcdserverpb::HashKvResponse;
 use std::ops::RangeInclusive;
 
 /// Versions whose members can be in one cluster with ours.
-const SUPPORTED: RangeInclusive<(u32, u32)> = (3, 5)..=(3, 7);
+const SUPPORTED: RangeInclusive<(u32, u32)> = (3, 5)..=(3, 8);
+/// The version whose behaviour our members have. They raise a lower cluster version to it, and keep a higher one.
+const OURS: (u32, u32) = (3, 7);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
@@ -75,7 +77,7 @@ fn check(cluster: &ClusterState) -> Vec<(Outcome, String)> {
             Ok(status) if !is_supported(&status.version) => add(
                 Blocked,
                 format!(
-                    "member {} has etcd {}; a migration needs version 3.5 to 3.7",
+                    "member {} has etcd {}; a migration needs version 3.5 to 3.8",
                     super::name(member),
                     status.version
                 ),
@@ -94,7 +96,7 @@ fn check(cluster: &ClusterState) -> Vec<(Outcome, String)> {
         }
     }
     let mut versions = cluster.status.iter().flatten().map(|status| &status.version);
-    if versions.any(|version| is_supported(version) && !version.starts_with("3.7.")) {
+    if versions.any(|version| is_supported(version) && major_minor(version) < Some(OURS)) {
         let text = "the cluster version becomes 3.7 after the last member; to keep the way back open, start quorate with \
                     --keep-cluster-version";
         add(Risky, text.to_owned());
@@ -142,11 +144,12 @@ pub fn compare(hashes: &[HashKvResponse]) -> (Outcome, String) {
 }
 
 fn is_supported(version: &str) -> bool {
-    let mut numbers = version.split('.').map(str::parse::<u32>);
-    match (numbers.next(), numbers.next()) {
-        (Some(Ok(major)), Some(Ok(minor))) => SUPPORTED.contains(&(major, minor)),
-        _ => false,
-    }
+    major_minor(version).is_some_and(|version| SUPPORTED.contains(&version))
+}
+
+fn major_minor(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.split('.').map(|number| number.parse().ok());
+    Some((numbers.next()??, numbers.next()??))
 }
 
 #[cfg(test)]
@@ -185,7 +188,14 @@ mod tests {
         let healthy = cluster(&["3.7.1", "3.7.0", "3.7.1"]);
         assert_eq!(worst(&healthy), "ready");
         assert_eq!(worst(&cluster(&["3.7.1"])), "risky");
-        for (version, expected) in [("3.4.23", "blocked"), ("3.5.33", "risky"), ("3.8.0", "blocked")] {
+        assert_eq!(worst(&cluster(&["3.8.1", "3.7.1", "3.8.1"])), "ready");
+        for (version, expected) in [
+            ("3.4.23", "blocked"),
+            ("3.5.33", "risky"),
+            ("3.6.14", "risky"),
+            ("3.8.0-alpha.0", "ready"),
+            ("3.9.0", "blocked"),
+        ] {
             assert_eq!(worst(&cluster(&[version; 3])), expected, "{version}");
         }
         type Change = fn(&mut ClusterState);

@@ -4,7 +4,7 @@
 //!
 //! | etcd | voters and learners | names and URLs |
 //! | --- | --- | --- |
-//! | 3.7 | the database | the database |
+//! | 3.7 and 3.8 | the database | the database |
 //! | 3.6 | the last snapshot, then the log | the database |
 //! | 3.5 | the last snapshot, then the log | the v2 store in the last snapshot, then the log |
 //!

@@ -21,9 +21,6 @@ use storage::{Backend, Batch, ColumnFamily, Op};
 use tracing::{info, warn};
 use wal::Recovered;
 
-/// Newest version of etcd whose data is understood.
-const NEWEST_ETCD: Version = Version::new(3, 7);
-
 /// A database of etcd.
 pub(crate) struct Database {
     pub path: PathBuf,
@@ -130,20 +127,11 @@ impl Import {
         let cluster = database.cluster()?;
         let storage = database.reader.storage_version().at(&database.path)?;
         let storage = storage.and_then(|version| version.parse::<Version>().ok());
-        if let Some(version) = cluster
-            .version()
-            .max(storage)
-            .filter(|v| v.cluster() > NEWEST_ETCD)
-        {
-            fail!(
-                "it was written by etcd {}; downgrade the cluster to {} first",
-                version.major_minor(),
-                NEWEST_ETCD.major_minor()
-            );
-        }
+        check_version(cluster.version().max(storage))?;
         let term = check_log(contents, &database)?;
 
         let marker = &contents.marker;
+        // etcd 3.8 writes no such file, and only the members of versions before 3.7 depend on it.
         let file = fs::read(layout.snap().join(snap_file_name(marker.index, marker.term)));
         let snapshot = file
             .ok()
@@ -197,6 +185,18 @@ pub(crate) fn explain(layout: &Layout, error: Error) -> Error {
          a snapshot there, and restore it with quorateutl snapshot restore",
         layout.database().display()
     ))
+}
+
+/// Checks that the newest version that a database names is understood.
+fn check_version(version: Option<Version>) -> Result<()> {
+    match version {
+        Some(version) if version.cluster() > Version::NEWEST => fail!(
+            "it was written by etcd {}; downgrade the cluster to {} first",
+            version.major_minor(),
+            Version::NEWEST.major_minor()
+        ),
+        _ => Ok(()),
+    }
 }
 
 /// Checks that the log continues where the database ends. Returns the term there.
@@ -284,4 +284,19 @@ fn number(database: &BboltReader, name: &str) -> backup::Result<u64> {
     };
     let invalid = |row: Vec<u8>| backup::Error::Database(format!("{name} has {} bytes", row.len()));
     row.try_into().map(u64::from_be_bytes).map_err(invalid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_is_accepted_up_to_etcd_3_8() {
+        let check = |version: &str| check_version(version.parse().ok()).map_err(|error| error.to_string());
+        for version in ["", "3.5.0", "3.8.0", "3.8.2"] {
+            assert_eq!(check(version), Ok(()), "{version}");
+        }
+        let refusal = "it was written by etcd 3.9; downgrade the cluster to 3.8 first";
+        assert_eq!(check("3.9.0"), Err(refusal.to_owned()));
+    }
 }

@@ -13,11 +13,11 @@ use crate::files::layout::{Layout, SCRATCH};
 use apply::ConsistentIndex;
 use backup::{BboltReader, Steps};
 use membership::{Member, Version};
-use model::Revision;
+use model::{LogIndex, Request, Revision};
 use raft_engine::consensus::HardState;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use wal::{Recovered, SnapshotMarker};
+use wal::{Entry, Recovered, SnapshotMarker};
 
 /// Advice for a member that was killed while it joined or installed a snapshot.
 const INCOMPLETE: &str = "the store does not match the raft log: check --wal-dir; if it is right, start quorate, wait \
@@ -87,8 +87,22 @@ impl DataDir {
         disk.rename(&database, &layout.database())?;
         drop(store);
         remove_leftovers(disk, layout)?;
-        Ok(Some(version))
+        Ok(Some(version_needed(version, &remaining.entries)))
     }
+}
+
+/// Returns the oldest etcd that can open a database of the version `stored`, and apply the entries after it. The store of
+/// a killed member can lack the entry that raises the cluster version, on which an older etcd panics.
+fn version_needed(stored: Version, entries: &[Entry]) -> Version {
+    let requests = entries.iter().filter(|entry| entry.kind == 0);
+    let set = requests.filter_map(|entry| {
+        let command = apply::decode_entry(LogIndex(entry.index), entry.data.clone()).ok()??;
+        match command.request {
+            Request::ClusterVersionSet(request) => request.ver.parse().ok(),
+            _ => None,
+        }
+    });
+    set.fold(stored, Version::max)
 }
 
 /// Returns the part of the log that the store lacks, with term and vote. `None` if the log does not continue the store.
@@ -200,4 +214,28 @@ fn remove_leftovers(disk: &Disk, layout: &Layout) -> Result<()> {
     }
     disk.remove_file(&layout.member.join("store.link"))?;
     disk.remove_file(&layout.imported_database())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::Command;
+    use model::pb::membershippb::ClusterVersionSetRequest;
+
+    #[test]
+    fn the_named_etcd_knows_the_versions_of_both_store_and_log() {
+        let needed = |stored, logged: &str| {
+            let request = Request::ClusterVersionSet(ClusterVersionSetRequest { ver: logged.into() });
+            let entries = [Default::default(), Command::new(1, request).encode()].map(|data| Entry {
+                kind: 0,
+                index: 1,
+                term: 1,
+                data,
+            });
+            version_needed(Version::new(3, stored), &entries).major_minor()
+        };
+        assert_eq!(needed(7, "3.8.0"), "3.8");
+        assert_eq!(needed(8, "3.7.0"), "3.8", "the database is not downgraded yet");
+        assert_eq!(needed(6, "3.6.0"), "3.6");
+    }
 }

@@ -20,7 +20,7 @@ async fn step(
     random: &mut SplitMix64,
     root: &mut Client,
     users: &mut [Client],
-    is_3_7: bool,
+    is_since_3_7: bool,
 ) -> Result<(), Error> {
     let (key, end) = (random.pick(KEYS), random.pick(KEYS));
     if random.one_in(4) {
@@ -48,7 +48,7 @@ async fn step(
     let client = &mut users[user];
     let written = random.pick(KEYS);
     // etcd 3.7 has changed its interval tree, and judges inverted ranges differently than older versions.
-    let (key, end) = match is_3_7 {
+    let (key, end) = match is_since_3_7 {
         true => (key, end),
         false if key == end => (key, ""),
         false => (key.min(end), key.max(end)),
@@ -59,7 +59,7 @@ async fn step(
             let options = DeleteOptions::new().with_range(end);
             client.delete(key, Some(options)).await.map(drop)
         }
-        _ if !is_3_7 => {
+        _ if !is_since_3_7 => {
             let compare = Compare::version(key, CompareOp::Greater, -1).with_range(end);
             let txn = Txn::new()
                 .when([compare])
@@ -99,7 +99,8 @@ async fn members_of_both_kinds_judge_users_alike() {
     }
 
     // Before 3.7, only the member that was asked checks the ranges of a transaction, so etcd's own members diverge.
-    let is_3_7 = cluster.status(1).await.unwrap().version().starts_with("3.7.");
+    let version = cluster.status(1).await.unwrap().version().to_owned();
+    let is_since_3_7 = !version.starts_with("3.5.") && !version.starts_with("3.6.");
     let mut random = SplitMix64(7);
     for leader in [0, 1] {
         move_leader(&mut cluster, leader).await;
@@ -125,7 +126,7 @@ async fn members_of_both_kinds_judge_users_alike() {
         }
         let (mut accepted, mut denied) = (0, 0);
         for number in 0..1500 {
-            match step(&mut random, &mut root, &mut users, is_3_7).await {
+            match step(&mut random, &mut root, &mut users, is_since_3_7).await {
                 Ok(()) => accepted += 1,
                 Err(Error::GRpcStatus(status)) => {
                     let message = status.message();

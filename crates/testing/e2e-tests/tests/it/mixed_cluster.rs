@@ -1,4 +1,4 @@
-//! Clusters of etcd and Quorate. They need an etcd 3.5 to 3.7, whose path is in the variable `ETCD_BIN`.
+//! Clusters of etcd and Quorate. They need an etcd 3.5 to 3.8, whose path is in the variable `ETCD_BIN`.
 
 use e2e_tests::{
     Authority, Cluster, RegisterWorkload, ResumingWatch, Setup, SteadyClient, Writer, binary, connect,

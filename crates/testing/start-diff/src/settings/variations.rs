@@ -2,10 +2,10 @@
 
 use super::Expect::{self, Invalid, Lenient, Refused, Works, WorksIn};
 
-const ALL: &[u32] = &[5, 6, 7];
+const ALL: &[u32] = &[5, 6, 7, 8];
 const OLD: Expect = WorksIn(&[5, 6]);
-const NEW: Expect = WorksIn(&[6, 7]);
-const NEWEST: Expect = WorksIn(&[7]);
+const NEW: Expect = WorksIn(&[6, 7, 8]);
+const NEWEST: Expect = WorksIn(&[7, 8]);
 
 // The allowed differences. docs/compatibility.md lists the refusals.
 const CLEAR: Expect = Lenient("the spelling has one clear meaning");
@@ -101,7 +101,7 @@ pub const VALUES: Table = &[
         "feature-gates=InitialCorruptCheck = true,,AllBeta=true|max-learners=0",
         NEW,
     ),
-    ("v2-deprecation=write-only,write-only", NEW),
+    ("v2-deprecation=write-only,write-only", WorksIn(&[6, 7])),
 ];
 
 /// URLs, in every medium.
