@@ -11,7 +11,8 @@
 //!
 //! Requests that already wait for a leader fail in the same way, unless they are in the log or on their way to a leader.
 //!
-//! A member that [lags](node::Handle::lag_watch) does the same, without a further delay.
+//! A member that [lags](node::Handle::lag_watch) does the same, without a further delay. It still renews leases, because that
+//! needs neither its log nor its store, and the lease of a client without another member would end.
 //!
 //! Only connections that send such requests are affected. Status, health, and serializable reads work as before.
 //!
@@ -42,6 +43,8 @@ pub(crate) struct QuorumLoss {
     /// The same as the last value of `changes`. Read by every request.
     is_lost: AtomicBool,
     changes: watch::Sender<bool>,
+    /// Whether the cause is the lack of a leader.
+    is_cut_off: watch::Sender<bool>,
 }
 
 impl QuorumLoss {
@@ -49,6 +52,7 @@ impl QuorumLoss {
         QuorumLoss {
             is_lost: AtomicBool::new(false),
             changes: watch::Sender::new(false),
+            is_cut_off: watch::Sender::new(false),
         }
     }
 
@@ -65,12 +69,26 @@ impl QuorumLoss {
         }
     }
 
-    /// Subscribes to changes of [`is_lost`](Self::is_lost).
-    pub fn subscribe(&self) -> watch::Receiver<bool> {
-        self.changes.subscribe()
+    /// Returns whether all requests of a method are refused.
+    pub fn refuses(&self, method: Method) -> bool {
+        self.is_lost()
+            && needs_quorum(method)
+            && (!is_served_while_lagging(method) || *self.is_cut_off.borrow())
     }
 
-    fn set(&self, is_lost: bool) -> bool {
+    /// Subscribes to changes of [`refuses`](Self::refuses), for a method that needs a quorum.
+    pub fn subscribe(&self, method: Method) -> watch::Receiver<bool> {
+        match is_served_while_lagging(method) {
+            true => self.is_cut_off.subscribe(),
+            false => self.changes.subscribe(),
+        }
+    }
+
+    /// Returns whether [`is_lost`](Self::is_lost) has changed.
+    fn set(&self, is_cut_off: bool, is_lagging: bool) -> bool {
+        let is_lost = is_cut_off || is_lagging;
+        self.is_cut_off
+            .send_if_modified(|known| std::mem::replace(known, is_cut_off) != is_cut_off);
         self.is_lost.store(is_lost, Ordering::Relaxed);
         self.changes
             .send_if_modified(|known| std::mem::replace(known, is_lost) != is_lost)
@@ -90,6 +108,11 @@ pub(crate) fn needs_quorum(method: Method) -> bool {
         Service::Watch | Service::Auth | Service::Lock | Service::Election => true,
         Service::Console | Service::Health | Service::Reflection | Service::ReflectionAlpha => false,
     }
+}
+
+/// Returns whether a member that lags serves a method although it needs a quorum.
+pub(crate) fn is_served_while_lagging(method: Method) -> bool {
+    method == Method::LeaseKeepAlive
 }
 
 /// Returns the status of a failed request that makes at most one proposal. The node fails it with `no leader` only if that
@@ -116,13 +139,10 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
     loop {
         let has_leader = leader.borrow_and_update().is_some();
         let is_lagging = *lag.borrow_and_update();
-        let decision = match detector.update(has_leader, started.elapsed()) {
-            _ if is_lagging => Decision::Refuse,
-            decision => decision,
-        };
-        if shared.quorum_loss.set(decision == Decision::Refuse) {
+        let decision = detector.update(has_leader, started.elapsed());
+        if shared.quorum_loss.set(decision == Decision::Refuse, is_lagging) {
             match decision {
-                Decision::Refuse if is_lagging => {
+                _ if is_lagging => {
                     tracing::warn!(
                         "member lags; refusing requests that need a quorum, so that clients use other members"
                     );
@@ -135,9 +155,9 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
             }
         }
         let wake_at = match decision {
-            Decision::Serve => None,
-            Decision::ServeUntil(deadline) => Some(started + deadline),
-            Decision::Refuse => {
+            Decision::Serve if !is_lagging => None,
+            Decision::ServeUntil(deadline) if !is_lagging => Some(started + deadline),
+            _ => {
                 // Again and again, because requests that were admitted earlier can still be on their way.
                 shared.node.withdraw_waiting();
                 Some(Instant::now() + WITHDRAWAL_INTERVAL)
@@ -231,6 +251,24 @@ mod tests {
     }
 
     /// Catches: operators cannot examine a member that is cut off.
+    /// Catches: the slow writes of one client end the lease of another one at the same member.
+    #[test]
+    fn only_a_member_without_a_leader_refuses_renewals() {
+        let loss = QuorumLoss::new();
+        for (is_cut_off, is_lagging) in [(false, true), (true, true), (true, false), (false, false)] {
+            loss.set(is_cut_off, is_lagging);
+            for (method, expected) in [
+                (Method::LeaseKeepAlive, is_cut_off),
+                (Method::Watch, is_cut_off || is_lagging),
+            ] {
+                assert_eq!(
+                    (loss.refuses(method), *loss.subscribe(method).borrow()),
+                    (expected, expected)
+                );
+            }
+        }
+    }
+
     #[test]
     fn diagnosis_needs_no_quorum() {
         let served: Vec<&str> = Method::ALL

@@ -2,7 +2,6 @@
 
 use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
-use crate::quorum_loss;
 use crate::status::rejected;
 use crate::transport::refusal::refusal;
 use admission::memory::CallCharge;
@@ -58,7 +57,7 @@ pub(super) fn admit(
         return Err(rejected(Rejection::NotSupportedForLearner));
     }
     connection.version.count(rpc_thread, method, headers.version)?;
-    if rpc_thread.shared.quorum_loss.is_lost() && quorum_loss::needs_quorum(method) {
+    if rpc_thread.shared.quorum_loss.refuses(method) {
         return Err(refusal());
     }
     if headers.needs_leader && node.leader().is_none() {

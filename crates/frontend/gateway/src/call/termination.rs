@@ -26,11 +26,12 @@ pub(crate) fn stream_termination(
     let mut phase = shared.phase.clone();
     let mut leaderless = shared.leaderless.clone();
     let is_moved = method.kind().is_long_lived() && quorum_loss::needs_quorum(method);
-    let losses = (is_moved && shared.options.leader_loss_timeout.is_some()).then(|| match needs_leader {
+    let losses = match needs_leader {
+        _ if !is_moved || shared.options.leader_loss_timeout.is_none() => None,
         // Without a leader, these streams end with etcd's error.
-        true => shared.node.lag_watch(),
-        false => shared.quorum_loss.subscribe(),
-    });
+        true => (!quorum_loss::is_served_while_lagging(method)).then(|| shared.node.lag_watch()),
+        false => Some(shared.quorum_loss.subscribe(method)),
+    };
     Box::pin(async move {
         let last_phase = if method.kind().is_long_lived() {
             Phase::Draining
