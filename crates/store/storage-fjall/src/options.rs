@@ -39,6 +39,8 @@ impl Options {
             .cache_size(self.memory_bytes() / 2)
             .worker_threads(usize::from(self.worker_threads.max(1)))
             .max_cached_files(Some(usize::from(self.open_files_max.max(64))))
+            // The least that fjall accepts. Its default keeps 512 MiB of journals, whatever the size of the data.
+            .max_journaling_size(64 << 20)
             // `flush` makes the journal durable. Before that it need not even reach the kernel.
             .manual_journal_persist(true)
     }

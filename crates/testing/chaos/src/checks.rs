@@ -14,6 +14,8 @@ use std::time::Duration;
 const MEMORY_LIMIT: u64 = STORAGE_MEMORY_BYTES + CLIENT_MEMORY_BYTES + (32 << 20) + (96 << 20);
 /// Size of the files of a store once it has freed its compacted history. The data is far below the quota.
 const STORE_LIMIT: u64 = 2 * QUOTA_BYTES;
+/// Size of the journals of fjall, which do not depend on the data (docs/sizing.md).
+const JOURNALS_LIMIT: u64 = 200 << 20;
 /// A read is late if writes that began after it have been succeeding for this long.
 const READ_DELAY: Duration = Duration::from_millis(250);
 
@@ -47,7 +49,18 @@ fn anonymous_memory(pid: u32) -> Option<u64> {
 /// Checks that the stores have freed the space of compacted history.
 pub fn disk(testbed: &Testbed) -> anyhow::Result<()> {
     for (member, host) in testbed.hosts.iter().enumerate() {
-        let bytes = size(&host.data.join("member/store"));
+        let entries = std::fs::read_dir(host.data.join("member/store"))
+            .into_iter()
+            .flatten();
+        let (journals, others): (Vec<_>, Vec<_>) = entries
+            .filter_map(|entry| Some(entry.ok()?.path()))
+            .partition(|path| path.extension().is_some_and(|it| it == "jnl"));
+        let [journals, bytes] = [journals, others].map(|paths| paths.iter().map(|it| size(it)).sum::<u64>());
+        ensure!(
+            journals <= JOURNALS_LIMIT,
+            "the journals of m{member} take {} MiB",
+            journals >> 20
+        );
         ensure!(
             bytes <= STORE_LIMIT,
             "the store of m{member} takes {} MiB, with a quota of {} MiB",
