@@ -7,7 +7,7 @@ use crate::fd_budget::FdBudget;
 use crate::host::Host;
 use crate::notify::{PeriodicNotification, ServiceManager};
 use crate::occupancy::Occupancy;
-use crate::options::{gateway_options, node_options, read_descriptors, start_settings};
+use crate::options::{gateway_options, node_options, read_descriptors};
 use crate::peer_bridge::{PeerRequestHandler, StatusBridge};
 use crate::repairs::{self, Corrupt};
 use crate::replacement::JoinHandler;
@@ -318,7 +318,6 @@ impl Running {
 
 /// Completes when the node has stopped, or must stop.
 async fn ended(config: &Config, node: &Handle, peers: &Peers, supervisor: &Supervisor) -> Ended {
-    let may_repair = start_settings(config).may_repair();
     tokio::select! {
         biased;
         stopped = node.stopped() => match stopped {
@@ -331,7 +330,7 @@ async fn ended(config: &Config, node: &Handle, peers: &Peers, supervisor: &Super
             }
         },
         error = supervisor.failed() => from_start_error(error),
-        damage = node.needs_repair(), if may_repair => Err(Corrupt(damage).into()),
+        damage = node.needs_repair(), if config.auto_repair => Err(Corrupt(damage).into()),
         () = peers.removed() => from_start_error(startup::Error::Removed),
     }
 }

@@ -34,10 +34,11 @@ pub use persist_record::LostTail;
 pub use reader::Reader;
 pub use record::{Entry, Metadata, Record, SnapshotMarker};
 pub use recovery::{Recovered, TornTail};
+pub use segment::is_segment_name;
 pub use wal::Wal;
 
 seeded_bugs::declare! {
-    /// Bugs in reading what etcd wrote. The model of the crate `data-dir` must find them.
+    /// Bugs in reading what etcd wrote. The simulator must find them.
     pub enum WalBug {
         /// Records that etcd appended to a segment of ours count as a torn write.
         EtcdFramesTruncated,

@@ -38,6 +38,11 @@ pub(crate) fn name(sequence: u64, index: u64) -> String {
     format!("{sequence:016x}-{index:016x}.wal")
 }
 
+/// Returns whether a file is a segment. Other files in the directory of a log may be the operator's.
+pub fn is_segment_name(name: &str) -> bool {
+    parse_name(name).is_some()
+}
+
 /// Returns the segment number in a file name, or `None` if it is not a segment.
 pub(crate) fn parse_name(name: &str) -> Option<u64> {
     let (sequence, index) = name.strip_suffix(".wal")?.split_once('-')?;

@@ -2,12 +2,13 @@
 
 use crate::data_dir::{Disk, KnownMembers, NewMember, Staging, StoreOpener};
 use crate::founding::Stage;
-use crate::repair::Request;
+use crate::repair::{Request, Site};
 use crate::{Caller, Initial, Lobby, Profile};
 use async_trait::async_trait;
 use lineage::Lineage;
 use membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
+use std::path::Path;
 use std::sync::Arc;
 
 /// The state of the process at a peer URL.
@@ -80,6 +81,11 @@ pub trait Environment {
     /// Returns the file system.
     fn disk(&self) -> Disk {
         Disk::default()
+    }
+
+    /// Returns the files that a repair changes.
+    fn repair_site(&self, data_dir: &Path, log: wal::Disk) -> Site {
+        Site::new(data_dir, Arc::new(log), self.open_store())
     }
 
     /// Returns a number that no other process gets.

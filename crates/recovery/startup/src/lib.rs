@@ -66,6 +66,8 @@ seeded_bugs::declare! {
         UsurperContinues,
         /// Two members that were both forced to a new cluster continue.
         SiblingsContinue,
+        /// A member that still has `--force-new-cluster` is never repaired.
+        OldForceFlagPreventsRepair,
     }
 }
 

@@ -2,8 +2,11 @@
 
 use crate::data_dir::{Identity, StoreOpener};
 use crate::founding::{self, Record};
+use crate::history::History;
 use crate::repair::{self, Damage, Repair, Site};
-use crate::{Activity, Answer, Environment, Error, Fetched, Network, Settings, blocking, directory};
+use crate::{
+    Activity, Answer, Environment, Error, Fetched, Network, Settings, StartBug, blocking, directory,
+};
 use futures::future::join_all;
 use model::{ClusterId, MemberId};
 use std::collections::BTreeSet;
@@ -26,7 +29,7 @@ pub fn begin_repair(
     (known, failure): (Option<Damage>, &str),
     now: u64,
 ) -> Result<bool, Error> {
-    if !settings.may_repair() || (known.is_none() && !suggests_damage(failure)) || !is_quorates(settings) {
+    if !may_repair(settings) || (known.is_none() && !suggests_damage(failure)) || !is_quorates(settings) {
         return Ok(false);
     }
     let layout = settings.layout();
@@ -47,7 +50,11 @@ pub fn begin_repair(
     let Some(identity) = identity.filter(|_| !known_sources(settings, founding.as_ref()).is_empty()) else {
         return Ok(false);
     };
-    let site = site(settings, open_store.clone())?;
+    let site = Site::new(
+        &settings.data_dir,
+        Arc::new(lock_log(settings)?),
+        open_store.clone(),
+    );
     let damage = match known {
         Some(damage) => damage,
         None => {
@@ -66,6 +73,18 @@ pub fn begin_repair(
     Ok(true)
 }
 
+/// `--force-new-cluster` asks for this member's own data, unless the flag was only left behind and the cluster has grown.
+fn may_repair(settings: &Settings) -> bool {
+    let has_grown = || {
+        let history = History::load(&settings.layout()).ok()??;
+        let record = founding::file::load(&settings.data_dir).ok()??;
+        Some(history.has_old_force_flag(settings) && record.voters.len() > 1)
+    };
+    let is_forced = settings.force_new_cluster
+        && (has_grown() != Some(true) || StartBug::OldForceFlagPreventsRepair.is_on());
+    settings.auto_repair && !is_forced
+}
+
 /// Returns whether an error justifies reading all files. The layers in between keep only the texts of errors.
 fn suggests_damage(failure: &str) -> bool {
     // fjall reports only the last word after a failed compaction.
@@ -81,13 +100,12 @@ fn is_quorates(settings: &Settings) -> bool {
     }
 }
 
-fn site(settings: &Settings, open_store: StoreOpener) -> Result<Site, Error> {
-    let log = wal::Disk::open(&settings.layout().wal).map_err(|error| {
+fn lock_log(settings: &Settings) -> Result<wal::Disk, Error> {
+    wal::Disk::open(&settings.layout().wal).map_err(|error| {
         Error::Failed(format!(
             "cannot open the raft log; check --wal-dir and its mount: {error}"
         ))
-    })?;
-    Ok(Site::new(&settings.data_dir, Arc::new(log), open_store))
+    })
 }
 
 /// Returns the peer URLs of the other members, as far as they are known without the store.
@@ -125,12 +143,12 @@ async fn try_complete(
     network: &dyn Network,
     delay: Duration,
 ) -> Result<(), Error> {
-    let mut site = site(settings, environment.open_store())?;
+    let mut site = environment.repair_site(&settings.data_dir, lock_log(settings)?);
     site.disk = environment.disk();
     let Some(mut repair) = Repair::resume(site)? else {
         return Ok(());
     };
-    if !(settings.may_repair() && is_quorates(settings)) && repair.cancel()? {
+    if !(may_repair(settings) && is_quorates(settings)) && repair.cancel()? {
         warn!(
             "cancelled the repair: --auto-repair=false or --force-new-cluster is set, or etcd has run here since"
         );

@@ -38,11 +38,6 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Returns whether the settings allow a repair. With `--force-new-cluster`, the operator has chosen this member's data.
-    pub fn may_repair(&self) -> bool {
-        self.auto_repair && !self.force_new_cluster
-    }
-
     pub(crate) fn layout(&self) -> Layout {
         Layout::new(&self.data_dir, self.wal_dir.as_deref())
     }

@@ -46,7 +46,7 @@ pub use take_over::Owned;
 pub use voters::KnownMembers;
 
 seeded_bugs::declare! {
-    /// Bugs that the model of this crate must find.
+    /// Bugs that the simulator must find when it runs with an operator.
     pub enum DataDirBug {
         /// The import takes the members from the database, where etcd 3.5 leaves outdated ones.
         MembersFromDatabase,

@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 use wal::Wal;
 
 seeded_bugs::declare! {
-    /// Bugs that the model of a restore on start must find.
+    /// Bugs in a restore on start, which the simulator must find.
     pub enum StagingBug {
         /// The digest is written before the log is durable.
         LogNotDurable,

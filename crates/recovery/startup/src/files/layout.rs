@@ -8,6 +8,9 @@ use std::{fs, io};
 /// Directories below `member` for snapshots in transit. A member empties them when it starts.
 pub(crate) const SCRATCH: [&str; 3] = ["snapshots", "received", "received-etcd"];
 
+/// Directory below `member` of the store that a repair fetches and installs.
+pub(crate) const FETCHED: &str = "store.fetched";
+
 /// Paths of a data directory.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {

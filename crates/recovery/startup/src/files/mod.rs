@@ -2,6 +2,7 @@
 
 pub(crate) mod disk;
 pub(crate) mod error;
+pub(crate) mod json;
 pub(crate) mod layout;
 
 pub(crate) use disk::Disk;

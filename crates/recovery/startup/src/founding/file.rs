@@ -1,14 +1,11 @@
-//! The file `member/founding` of a data directory: a [`Record`] as JSON. Its last field is a CRC-32C, which
-//! earlier versions ignore and do not write.
+//! The file `member/founding` of a data directory: a [`Record`] as JSON with a checksum.
 
 use crate::files::error::At;
-use crate::files::{self, Disk, Layout};
+use crate::files::{self, Disk, Layout, json};
 use crate::founding::Record;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-
-const CHECKSUM_FIELD: &str = r#","crc32c":"#;
 
 /// Returns the path of the file.
 pub fn path(data_dir: &Path) -> PathBuf {
@@ -18,12 +15,7 @@ pub fn path(data_dir: &Path) -> PathBuf {
 /// Reads the record. Returns `None` if there is no file, and [`ErrorKind::InvalidData`] if it is corrupt.
 pub fn load(data_dir: &Path) -> io::Result<Option<Record>> {
     match fs::read(path(data_dir)) {
-        Ok(json) if fails_checksum(&json) => {
-            Err(io::Error::new(ErrorKind::InvalidData, "it fails its checksum"))
-        }
-        Ok(json) => serde_json::from_slice(&json)
-            .map(Some)
-            .map_err(|error| io::Error::new(ErrorKind::InvalidData, error)),
+        Ok(bytes) => json::decode(&bytes).map(Some),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
@@ -39,18 +31,7 @@ pub(crate) fn store(disk: &Disk, layout: &Layout, record: &Record) -> files::Res
         disk.create_dir(&layout.member)?;
     }
     let path = layout.founding();
-    let json = serde_json::to_string(record).at(&path)?;
-    disk.replace_file(&path, with_checksum(&json[..json.len() - 1]).as_bytes())
-}
-
-fn with_checksum(fields: &str) -> String {
-    format!("{fields}{CHECKSUM_FIELD}{}}}", crc32c::crc32c(fields.as_bytes()))
-}
-
-fn fails_checksum(json: &[u8]) -> bool {
-    let json = String::from_utf8_lossy(json);
-    let parts = json.rsplit_once(CHECKSUM_FIELD);
-    parts.is_some_and(|(fields, _)| with_checksum(fields) != json.trim_end())
+    disk.replace_file(&path, json::encode(record).at(&path)?.as_bytes())
 }
 
 #[cfg(test)]

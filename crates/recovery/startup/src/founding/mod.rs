@@ -45,7 +45,7 @@ pub use seeds::{Candidate, SeedBug, Seeds};
 pub use status::{Relation, Status, is_outvoted};
 
 seeded_bugs::declare! {
-    /// Bugs that the model of this crate must find.
+    /// Bugs that the simulator must find when it runs with an operator.
     pub enum FoundingBug {
         /// Calls from another founding are accepted.
         IdNotCompared,

@@ -1,6 +1,7 @@
 //! The files `member/history`, `member/superseded` and `member/peers`. Earlier versions ignore them.
 
 use super::profile::Origin;
+use crate::Settings;
 use crate::files::disk::read_existing;
 use crate::files::error::At;
 use crate::files::{Disk, Layout, Result};
@@ -41,6 +42,13 @@ impl History {
 
     pub fn store(&self, disk: &Disk, layout: &Layout) -> Result<()> {
         store(disk, &layout.history(), self)
+    }
+
+    /// Returns whether `--force-new-cluster` was never removed after it had done its work here. It is then not a decision of
+    /// an operator, and must not prevail over other histories.
+    pub fn has_old_force_flag(&self, settings: &Settings) -> bool {
+        (settings.force_new_cluster && self.had_force_flag && self.origin == Origin::Forced)
+            && self.forced_at == settings.peer_urls
     }
 }
 

@@ -1,7 +1,7 @@
 //! The start of a member that has a log.
 
 use super::{Entry, Facts, Step, Stored};
-use crate::history::{Origin, Profile, judge, overlap, refuses_force};
+use crate::history::{Profile, judge, overlap, refuses_force};
 use crate::{Answer, Settings};
 use membership::Cluster;
 use model::MemberId;
@@ -32,7 +32,7 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
         Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
     });
     let responses: Vec<(&String, &Profile)> = responses.collect();
-    let is_flag_old = stored.has_old_force_flag(settings);
+    let is_flag_old = stored.history.has_old_force_flag(settings);
     if settings.force_new_cluster && !is_flag_old {
         return force(settings, own, &responses);
     }
@@ -48,14 +48,7 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
 }
 
 impl Stored {
-    /// Returns whether `--force-new-cluster` was never removed after it had done its work here. It is then not a decision of
-    /// an operator, and must not prevail over other histories.
-    pub fn has_old_force_flag(&self, settings: &Settings) -> bool {
-        (settings.force_new_cluster && self.history.had_force_flag && self.history.origin == Origin::Forced)
-            && self.history.forced_at == settings.peer_urls
-    }
-
-    /// Returns whether such a member has its own founding, and no other member.
+    /// Returns whether a member with an old `--force-new-cluster` has its own founding, and no other member.
     pub fn is_forced_alone(&self, settings: &Settings) -> bool {
         let founding = self.profile.record().stage.id().map(|id| id.0);
         let has_founding = self
@@ -64,7 +57,7 @@ impl Stored {
             .ancestors
             .iter()
             .all(|it| it.founding != founding);
-        self.has_old_force_flag(settings) && has_founding && self.profile.members.len() == 1
+        self.history.has_old_force_flag(settings) && has_founding && self.profile.members.len() == 1
     }
 }
 

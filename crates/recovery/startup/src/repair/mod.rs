@@ -36,7 +36,7 @@ pub use record::Record;
 pub use site::{Change, Site, StoreOpener};
 
 seeded_bugs::declare! {
-    /// Bugs that the model of this crate must find.
+    /// Bugs that the simulator must find when it runs with an operator.
     pub enum RepairBug {
         /// A fetched store is installed without a verification.
         SourceNotVerified,

@@ -1,6 +1,6 @@
 //! Carries out the phases of a repair.
 
-use crate::files::layout::store_number;
+use crate::files::layout::{FETCHED, store_number};
 use crate::history::History;
 use crate::repair::decide::{Alignment, align, state_after_loss};
 use crate::repair::diagnose::{read_log, read_store};
@@ -11,9 +11,6 @@ use apply::ConsistentIndex;
 use raft_engine::consensus::HardState;
 use std::path::PathBuf;
 use wal::{Metadata, Recovered, SnapshotMarker, Wal};
-
-/// Directory in `member` of the store that is being fetched or installed.
-const FETCHED: &str = "store.fetched";
 
 /// The store that a repair needs from another member.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -257,7 +254,7 @@ impl Repair {
         }
         let log = &*self.site.log;
         let mut segments = log.list().at(log.path())?;
-        segments.retain(|name| name.ends_with(".wal"));
+        segments.retain(|name| wal::is_segment_name(name));
         segments.sort();
         for name in segments {
             log.rename(&name, &format!("{prefix}{name}.broken"))

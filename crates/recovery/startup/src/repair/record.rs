@@ -1,11 +1,12 @@
-//! The file `member/repair`: the state of the last repair, as JSON.
+//! The file `member/repair`: the state of the last repair, as JSON with a checksum.
 
-use crate::files::layout::{Layout, store_number};
+use crate::files::json;
+use crate::files::layout::{FETCHED, Layout, store_number};
 use crate::repair::error::At;
 use crate::repair::{Damage, Error, Phase, Result};
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// State of the last repair of a member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -30,22 +31,31 @@ pub struct Record {
 }
 
 impl Record {
-    /// Reads the record of a data directory. Returns `None` if there never was a repair.
+    /// Reads the record of a data directory. Returns `None` if there never was a repair, or if the record is damaged and
+    /// the files show that no repair is under way.
     pub fn load(data_dir: &Path) -> Result<Option<Record>> {
-        let path = Record::path(data_dir);
-        let json = match std::fs::read(&path) {
+        let layout = Layout::new(data_dir, None);
+        let path = layout.repair();
+        let error = match std::fs::read(&path).and_then(|bytes| json::decode(&bytes)) {
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
                 return Ok(None);
             }
-            read => read.at(&path)?,
+            Err(error) if error.kind() == ErrorKind::InvalidData || support::fs::reports_damage(&error) => {
+                error
+            }
+            read => return read.map(Some).at(&path),
         };
-        serde_json::from_slice(&json).map(Some).map_err(|error| {
-            Error::Local(format!(
-                "{} is unreadable ({error}); if the last repair was completed, remove this file, and otherwise remove \
-                 this member from the cluster and add it again with an empty data directory",
-                path.display()
-            ))
-        })
+        // From its first change until the new store is in place, a repair has a fetched store, or no current one.
+        let has_store = layout.current_store()?.is_some_and(|store| store.is_dir());
+        if has_store && !layout.member.join(FETCHED).exists() {
+            tracing::warn!(%error, path = %path.display(), "ignoring a damaged file; check the disk");
+            return Ok(None);
+        }
+        Err(Error::Local(format!(
+            "{} is unreadable ({error}), and a repair was interrupted; remove this member from the cluster and add it \
+             again with an empty data directory",
+            path.display()
+        )))
     }
 
     /// Returns whether the repair must be completed before the member runs.
@@ -57,10 +67,6 @@ impl Record {
     pub fn prefix(&self) -> String {
         format!("{DAMAGED}{}.", self.number)
     }
-
-    pub(crate) fn path(data_dir: &Path) -> PathBuf {
-        Layout::new(data_dir, None).repair()
-    }
 }
 
 const DAMAGED: &str = "damaged.";
@@ -68,6 +74,41 @@ const DAMAGED: &str = "damaged.";
 /// Returns the number of the repair that has set a file of this name aside.
 pub(crate) fn repair_of(name: &str) -> Option<u64> {
     let (number, rest) = name.strip_prefix(DAMAGED)?.split_once('.')?;
-    let is_ours = rest == "store" || store_number(rest).is_some() || rest.ends_with(".wal.broken");
+    let is_segment = rest.strip_suffix(".broken").is_some_and(wal::is_segment_name);
+    let is_ours = rest == "store" || store_number(rest).is_some() || is_segment;
     number.parse().ok().filter(|_| is_ours)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    /// As released versions write it, without a checksum.
+    const STORED: &str = r#"{"member":7,"cluster":9,"damage":{"part":"log","reason":"r"},"began":1,"phase":"idle","number":2,"store":3,"completed":2}"#;
+
+    #[test]
+    fn damage_is_noticed_and_stops_only_an_interrupted_repair() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(dir.path(), None);
+        fs::create_dir_all(layout.store()).unwrap();
+        fs::write(layout.repair(), STORED).unwrap();
+        let record = Record::load(dir.path()).unwrap().unwrap();
+        let intact = json::encode(&record).unwrap().into_bytes();
+        assert_eq!(serde_json::from_slice::<Record>(&intact).unwrap(), record);
+        for at in 0..intact.len() {
+            let mut damaged = intact.clone();
+            damaged[at] ^= 1;
+            fs::write(layout.repair(), damaged).unwrap();
+            let found = Record::load(dir.path()).unwrap();
+            assert!(found.is_none_or(|found| found == record), "byte {at}");
+        }
+        fs::write(layout.repair(), "").unwrap();
+        fs::create_dir(layout.member.join(FETCHED)).unwrap();
+        assert!(Record::load(dir.path()).is_err());
+        fs::rename(layout.member.join(FETCHED), layout.member.join("store.3")).unwrap();
+        fs::remove_dir(layout.store()).unwrap();
+        std::os::unix::fs::symlink("store.2", layout.store()).unwrap();
+        assert!(Record::load(dir.path()).is_err());
+    }
 }

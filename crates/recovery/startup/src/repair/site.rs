@@ -1,7 +1,7 @@
 //! The files of a stopped member, and all changes of them.
 
 use crate::files::disk::Step;
-use crate::files::{Disk, Layout};
+use crate::files::{Disk, Layout, json};
 use crate::repair::error::At;
 use crate::repair::{Record, RepairBug, Result};
 use std::fs;
@@ -104,6 +104,6 @@ impl Site {
         let path = self.layout.repair();
         Ok(self
             .disk
-            .replace_file(&path, &serde_json::to_vec(record).at(&path)?)?)
+            .replace_file(&path, json::encode(record).at(&path)?.as_bytes())?)
     }
 }
