@@ -21,6 +21,17 @@ pub const fn is_active(_path: &'static str) -> bool {
     false
 }
 
+/// Returns `task` for another thread, where it runs with the bug that is active in this one.
+pub fn inherit<T>(task: impl FnOnce() -> T + Send) -> impl FnOnce() -> T + Send {
+    #[cfg(feature = "on")]
+    let active = ACTIVE.get();
+    move || {
+        #[cfg(feature = "on")]
+        ACTIVE.set(active);
+        task()
+    }
+}
+
 /// Runs `detects` once with each bug active, and returns the bugs for which it returned false.
 #[cfg(feature = "on")]
 #[doc(hidden)]

@@ -34,7 +34,7 @@ mod transport;
 
 pub use config::{FaultKinds, SimConfig};
 pub use crashes::{CrashReport, crash_points};
-pub use operator::{OperatorReport, run_with_action, run_with_operator};
+pub use operator::{Crash, Focus, Loss, OperatorReport, run_with_operator};
 pub use oracle::Violation;
 pub use parallel::{run_seeds, threads};
 pub use run::{Failure, Report, run_seed};

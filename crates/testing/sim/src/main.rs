@@ -2,7 +2,10 @@
 
 use clap::Parser;
 use seeded_bugs::SeededBug;
-use sim::{OperatorReport, SECOND, Totals, run_seed, run_seeds, run_with_operator, threads};
+use sim::{
+    Crash, Focus, Loss, OperatorReport, SECOND, Totals, run_seed, run_seeds, run_with_operator, threads,
+};
+use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -38,6 +41,15 @@ struct Arguments {
     /// Starts the members as the program does, and adds the actions and mistakes of an operator
     #[arg(long)]
     operator: bool,
+    /// Lets the operator take only the action with this name
+    #[arg(long, requires = "operator")]
+    action: Option<String>,
+    /// Crashes only after this number of disk operations of the action
+    #[arg(long, requires = "action")]
+    crash_after: Option<NonZeroU64>,
+    /// The changes that this crash loses, among those that are not durable
+    #[arg(long, value_enum, default_value_t = Loss::All)]
+    loss: Loss,
     /// Continues after a violation
     #[arg(long)]
     keep_going: bool,
@@ -108,7 +120,14 @@ fn main() -> ExitCode {
 
 fn run_operator(seeds: std::ops::Range<u64>, threads: usize, arguments: &Arguments) -> ExitCode {
     let (started, mut totals, mut failures) = (now(), OperatorReport::default(), 0);
-    let run = |seed| run_with_operator(seed, arguments.trace);
+    let focus = Focus {
+        action: arguments.action.as_deref(),
+        crash: arguments.crash_after.map(|after| Crash {
+            after: after.get(),
+            loss: arguments.loss,
+        }),
+    };
+    let run = |seed| run_with_operator(seed, focus, arguments.trace);
     run_seeds(seeds, threads, run, |_, outcome| {
         match outcome {
             Ok(report) => totals.add(&report),

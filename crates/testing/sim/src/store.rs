@@ -21,7 +21,7 @@ const CRASH_POINTS: usize = 64;
 const BATCHES_PER_AUTOMATIC_FLUSH: u64 = 150;
 
 /// File in a store's directory with the ID of its simulated store.
-const NAME: &str = "sim-id";
+pub const NAME: &str = "sim-id";
 /// File in a checkpoint with its digest.
 const DIGEST: &str = "sim-digest";
 

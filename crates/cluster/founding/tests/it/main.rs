@@ -1,5 +1,4 @@
-//! Tests of the crate `founding`.
+//! Tests of the crate `founding`. The simulator covers the agreement on an ID.
 
-mod life_cycle;
+mod earlier_versions;
 mod seeds;
-mod world;

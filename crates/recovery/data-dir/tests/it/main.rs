@@ -1,9 +1,6 @@
-//! A model of a data directory on which etcd and Quorate take turns, with a crash after each disk operation.
+//! Directories that neither a start nor the way back to etcd may change. The simulator covers the conversions.
 
-mod crash;
-mod etcd;
-mod histories;
+mod machine;
 mod quorate;
 mod refusals;
 mod staging;
-mod world;

@@ -1,6 +1,6 @@
 //! Quorate's use of a data directory: the real conversions, log and state machine, without Raft and threads.
 
-use crate::world::{ConfChange, IDENTITY, Payload, World, state_machine};
+use crate::machine::{ConfChange, IDENTITY, Machine, Payload, state_machine};
 use apply::{Client, StateMachine};
 use bytes::Bytes;
 use data_dir::{DataDir, Disk, Options, Owned};
@@ -14,23 +14,34 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::memory::MemoryBackend;
 use storage::{Backend, Batch, ColumnFamily, Sizes, Snapshot};
-use wal::{Entry, Record, SnapshotMarker, Wal};
+use wal::{Entry, Record, Wal};
 
-pub fn open(world: &World, disk: Disk) -> data_dir::Result<DataDir> {
+pub fn open(host: &Machine) -> data_dir::Result<DataDir> {
     DataDir::open(Options {
-        data_dir: &world.data_dir(),
-        wal_dir: Some(&world.wal_dir()),
+        data_dir: &host.data_dir(),
+        wal_dir: Some(&host.wal_dir()),
         open_store: Arc::new(open_store),
-        disk,
+        disk: Disk::default(),
     })
 }
 
-pub fn take_over(world: &World, disk: Disk) -> data_dir::Result<Owned> {
-    open(world, disk)?.take_over(IDENTITY, false)
+pub fn take_over(host: &Machine) -> data_dir::Result<Owned> {
+    open(host)?.take_over(IDENTITY, false)
 }
 
-pub fn revert(world: &World, disk: Disk) -> data_dir::Result<Option<Version>> {
-    open(world, disk)?.revert()
+pub fn revert(host: &Machine) -> data_dir::Result<Option<Version>> {
+    open(host)?.revert()
+}
+
+/// Returns a directory of etcd whose database has some writes.
+pub fn etcd_directory(writes: usize) -> Machine {
+    let mut host = Machine::new();
+    let mut quorate = Quorate::start(&mut host);
+    quorate.append((0..writes).map(|_| host.put()).collect());
+    quorate.flush();
+    drop(quorate);
+    revert(&host).unwrap();
+    host
 }
 
 /// A running member. Dropping it is a kill.
@@ -43,41 +54,41 @@ pub struct Quorate {
 
 impl Quorate {
     /// Starts this version.
-    pub fn start(world: &mut World) -> Quorate {
-        let mut owned = take_over(world, Disk::default()).unwrap();
-        let quorate = Quorate::start_node(world);
+    pub fn start(host: &mut Machine) -> Quorate {
+        let mut owned = take_over(host).unwrap();
+        let quorate = Quorate::start_node(host);
         owned.record_log().unwrap();
         quorate
     }
 
     /// Starts a version without the placeholder. It imports the same data, and leaves `member/snap/db` as it is.
-    pub fn start_without_placeholder(world: &mut World) -> Quorate {
-        let database = world.member("snap/db");
+    pub fn start_without_placeholder(host: &mut Machine) -> Quorate {
+        let database = host.member("snap/db");
         let before = fs::read(&database);
-        drop(take_over(world, Disk::default()).unwrap());
+        drop(take_over(host).unwrap());
         fs::remove_file(&database).unwrap();
         if let Ok(before) = before {
             fs::write(&database, before).unwrap();
         }
-        Quorate::start_node(world)
+        Quorate::start_node(host)
     }
 
     /// Replays the log, and checks that no acknowledged write is missing and that the members are right.
-    fn start_node(world: &mut World) -> Quorate {
-        let backend = open_store(&number_store(world)).unwrap();
+    fn start_node(host: &mut Machine) -> Quorate {
+        let backend = open_store(&number_store(host)).unwrap();
         let options = wal::Options {
             segment_bytes: 4096,
             background: false,
             fsync: false,
         };
-        if !Wal::exists(&world.wal_dir()).unwrap() {
+        if !Wal::exists(&host.wal_dir()).unwrap() {
             let metadata = wal::Metadata {
                 member: IDENTITY.member.0,
                 cluster: IDENTITY.cluster.0,
             };
-            Wal::create(&world.wal_dir(), &metadata.encode(), options.clone()).unwrap();
+            Wal::create(&host.wal_dir(), &metadata.encode(), options.clone()).unwrap();
         }
-        let (wal, log) = Wal::open(&world.wal_dir(), options).unwrap();
+        let (wal, log) = Wal::open(&host.wal_dir(), options).unwrap();
         // A follower that lags gets its entries from the files.
         for entry in &log.entries {
             assert_eq!(
@@ -97,32 +108,14 @@ impl Quorate {
             .iter()
             .filter(|entry| entry.index > applied)
             .for_each(|entry| quorate.apply(entry));
-        if world.facts.counter == 0 {
-            quorate.append(world.found());
+        if host.facts.counter == 0 {
+            quorate.append(host.found());
         }
-        world.assert_complete(&quorate.machine);
-        assert_eq!(quorate.configuration(), world.configuration(), "voters");
-        let (found, expected) = (quorate.machine.cluster(), &world.facts.cluster);
+        host.assert_complete(&quorate.machine);
+        assert_eq!(quorate.configuration(), host.configuration(), "voters");
+        let (found, expected) = (quorate.machine.cluster(), &host.facts.cluster);
         assert!(found.members().eq(expected.members()) && found.removed().eq(expected.removed()));
         quorate
-    }
-
-    /// Serves clients, and ends with or without a flush and a snapshot marker.
-    pub fn run(mut self, world: &mut World) {
-        self.append(world.work());
-        let end = world.pick(4);
-        if end > 0 {
-            self.flush();
-        }
-        if end == 3 {
-            let applied = self.machine.applied();
-            let marker = SnapshotMarker {
-                index: applied.index.0,
-                term: applied.term.0,
-                conf_state: applied.configuration.clone(),
-            };
-            self.wal.save_snapshot_marker(marker).unwrap();
-        }
     }
 
     pub fn flush(&self) {
@@ -188,16 +181,16 @@ impl Quorate {
 }
 
 /// Makes the current store `store.2` behind a link, beside the remains of an older one, as a node can.
-fn number_store(world: &World) -> PathBuf {
-    let (link, numbered) = (world.member("store"), world.member("store.2"));
-    match data_dir::current_store(&world.data_dir()).unwrap() {
+fn number_store(host: &Machine) -> PathBuf {
+    let (link, numbered) = (host.member("store"), host.member("store.2"));
+    match data_dir::current_store(&host.data_dir()).unwrap() {
         Some(current) => fs::rename(current, &numbered).unwrap(),
         None => fs::create_dir(&numbered).unwrap(),
     }
     if !link.is_symlink() {
         std::os::unix::fs::symlink("store.2", link).unwrap();
     }
-    fs::create_dir_all(world.member("store.1")).unwrap();
+    fs::create_dir_all(host.member("store.1")).unwrap();
     numbered
 }
 

@@ -1,61 +1,42 @@
 //! Directories that cannot be continued safely. Each refusal names its cause, and changes nothing.
 
-use crate::crash::read_image;
-use crate::etcd::Etcd;
-use crate::quorate::{Quorate, open, open_store, revert, take_over};
-use crate::world::{IDENTITY, World};
+use crate::machine::{IDENTITY, Machine, copy_files};
+use crate::quorate::{Quorate, etcd_directory, open, open_store, revert, take_over};
 use apply::ConsistentIndex;
-use data_dir::{Disk, Identity};
+use data_dir::Identity;
 use model::MemberId;
 use std::fs;
 use storage::Batch;
 
-/// Seed of a world with etcd 3.7, and the log outside of the data directory.
-const SEED: u64 = 5;
-
 /// Checks that both the start and the way back are refused.
 #[track_caller]
-fn assert_refused(world: &World, cause: &str) {
-    let before = read_image(world.root.path());
-    let errors = [
-        take_over(world, Disk::default()).err(),
-        revert(world, Disk::default()).err(),
-    ];
+fn assert_refused(host: &Machine, cause: &str) {
+    let before = host.files();
+    let errors = [take_over(host).err(), revert(host).err()];
     for error in errors {
         let error = error.expect("a refusal").to_string();
         assert!(error.contains(cause), "{error}");
     }
-    assert!(
-        read_image(world.root.path()) == before,
-        "the directory has changed"
-    );
+    assert!(host.files() == before, "the directory has changed");
 }
 
-fn quorate_world() -> World {
-    let mut world = World::new(SEED);
-    Quorate::start(&mut world).flush();
-    world
+fn quorate_directory() -> Machine {
+    let mut host = Machine::new();
+    Quorate::start(&mut host).flush();
+    host
 }
 
 /// A version without the placeholder has dropped etcd's entries from the log, and has written others in their place.
 #[test]
 fn two_histories_in_one_directory() {
     for own_writes in 0..4 {
-        let mut world = World::new(SEED);
-        drop(Etcd::found(&mut world, false));
-        drop(Quorate::start_without_placeholder(&mut world));
-        let (image, facts) = (read_image(world.root.path()), world.facts.clone());
-        let mut etcd = Etcd::start(&world).unwrap();
-        etcd.append(vec![world.put(), world.put()]);
-        etcd.commit_database(&world);
-
-        let mut forked = World::with(facts, &image, SEED);
-        forked.facts.counter += 100;
+        let (host, mut forked) = (etcd_directory(2), Machine::new());
         let mut quorate = Quorate::start_without_placeholder(&mut forked);
+        forked.facts.counter += 100;
         quorate.append((0..own_writes).map(|_| forked.put()).collect());
         quorate.flush();
         drop(quorate);
-        fs::copy(world.member("snap/db"), forked.member("snap/db")).unwrap();
+        fs::copy(host.member("snap/db"), forked.member("snap/db")).unwrap();
         assert_refused(&forked, "etcd and Quorate have both run");
 
         // The way out that the message names.
@@ -66,113 +47,103 @@ fn two_histories_in_one_directory() {
 
 #[test]
 fn a_store_beside_the_files_of_another_history() {
-    let mut world = World::new(SEED);
-    let mut quorate = Quorate::start(&mut world);
-    quorate.append(vec![world.put()]);
+    let mut host = Machine::new();
+    let mut quorate = Quorate::start(&mut host);
+    quorate.append(vec![host.put()]);
     quorate.flush();
     drop(quorate);
-    fs::remove_dir_all(world.wal_dir()).unwrap();
-    let mut other = World::new(SEED);
-    std::mem::swap(&mut other.root, &mut world.root);
-    drop(Etcd::found(&mut other, false));
-    assert_refused(&other, "etcd and Quorate have both run");
+    fs::remove_dir_all(host.wal_dir()).unwrap();
+    let other = etcd_directory(0);
+    copy_files(&other.wal_dir(), &host.wal_dir());
+    copy_files(&other.member("snap"), &host.member("snap"));
+    assert_refused(&host, "etcd and Quorate have both run");
 }
 
 #[test]
 fn a_missing_log() {
-    let mut world = World::new(SEED);
+    let mut host = Machine::new();
     // Without a flush, the store looks like that of a new member.
-    drop(Quorate::start(&mut world));
-    world.facts.wal_dir = "volume/typo";
-    assert_refused(&world, "there is no raft log");
+    drop(Quorate::start(&mut host));
+    host.facts.wal_dir = "volume/typo";
+    assert_refused(&host, "there is no raft log");
 
-    let mut world = World::new(SEED);
-    Quorate::start_without_placeholder(&mut world).flush();
-    world.facts.wal_dir = "volume/typo";
-    assert_refused(&world, "there is no raft log");
+    let mut host = Machine::new();
+    Quorate::start_without_placeholder(&mut host).flush();
+    host.facts.wal_dir = "volume/typo";
+    assert_refused(&host, "there is no raft log");
 }
 
 #[test]
 fn a_missing_store() {
-    let mut world = World::new(SEED);
-    drop(Etcd::found(&mut world, true));
-    drop(Quorate::start(&mut world));
-    fs::remove_dir_all(world.member("")).unwrap();
-    assert_refused(&world, "neither a store nor a database");
+    let mut host = etcd_directory(1);
+    drop(Quorate::start(&mut host));
+    fs::remove_dir_all(host.member("")).unwrap();
+    assert_refused(&host, "neither a store nor a database");
 }
 
 #[test]
 fn the_log_of_another_member() {
-    let world = quorate_world();
+    let host = quorate_directory();
     let other = Identity {
         member: MemberId(2),
         ..IDENTITY
     };
-    let error = open(&world, Disk::default())
-        .unwrap()
-        .take_over(other, false)
-        .err()
-        .unwrap();
+    let error = open(&host).unwrap().take_over(other, false).err().unwrap();
     assert!(error.to_string().contains("belongs to member 1"), "{error}");
 
-    let text = fs::read_to_string(world.member("snap/db")).unwrap();
-    fs::write(world.member("snap/db"), text.replace("member 1", "member 2")).unwrap();
-    assert_refused(&world, "belongs to member 2");
+    let text = fs::read_to_string(host.member("snap/db")).unwrap();
+    fs::write(host.member("snap/db"), text.replace("member 1", "member 2")).unwrap();
+    assert_refused(&host, "belongs to member 2");
 }
 
 #[test]
 fn a_log_inside_a_directory_that_is_replaced() {
-    let mut world = quorate_world();
+    let mut host = quorate_directory();
     for wal_dir in [
         "volume/data/member/store/wal",
         "volume/data/member/received",
         "volume/data/member/store.7",
     ] {
-        world.facts.wal_dir = wal_dir;
-        assert_refused(&world, "which Quorate replaces");
+        host.facts.wal_dir = wal_dir;
+        assert_refused(&host, "which Quorate replaces");
     }
 }
 
 #[test]
 fn an_interrupted_restore() {
-    let world = World::new(SEED);
-    data_dir::create_for_restore(&world.data_dir()).unwrap();
-    assert_refused(&world, "restore again");
+    let host = Machine::new();
+    data_dir::create_for_restore(&host.data_dir()).unwrap();
+    assert_refused(&host, "restore again");
 }
 
 #[test]
 fn a_directory_in_use() {
-    let world = quorate_world();
-    let _owned = take_over(&world, Disk::default()).unwrap();
-    assert_refused(&world, "in use by another process");
+    let host = quorate_directory();
+    let _owned = take_over(&host).unwrap();
+    assert_refused(&host, "in use by another process");
 }
 
 /// An import by a version without the placeholder has taken the voters from etcd's row `confState`.
 #[test]
 fn wrong_voters_are_corrected_unless_they_allowed_a_second_leader() {
-    let world_with_voters = |voters: &[u64]| {
-        let mut world = World::new(SEED);
-        Quorate::start_without_placeholder(&mut world).flush();
-        let store = open_store(&world.member("store.2")).unwrap();
+    let with_voters = |voters: &[u64]| {
+        let mut host = Machine::new();
+        Quorate::start_without_placeholder(&mut host).flush();
+        let store = open_store(&host.member("store.2")).unwrap();
         let mut applied = ConsistentIndex::load(&*store.snapshot().unwrap()).unwrap();
-        let mut configuration = world.configuration();
+        let mut configuration = host.configuration();
         configuration.voters = voters.to_vec();
         applied.configuration = configuration.encode().into();
         let mut batch = Batch::new();
         applied.store(&mut batch, true);
         store.write(batch).and_then(|()| store.flush()).unwrap();
-        world
+        host
     };
     for voters in [&[7, 8, 9][..], &[1, 8, 9], &[1, 2, 3, 4, 5]] {
-        Quorate::start(&mut world_with_voters(voters));
+        Quorate::start(&mut with_voters(voters));
     }
-    let mut world = world_with_voters(&[1]);
-    assert_refused(&world, "has counted the voters [1]");
-    drop(
-        open(&world, Disk::default())
-            .unwrap()
-            .take_over(IDENTITY, true)
-            .unwrap(),
-    );
-    Quorate::start(&mut world);
+    let mut host = with_voters(&[1]);
+    assert_refused(&host, "has counted the voters [1]");
+    drop(open(&host).unwrap().take_over(IDENTITY, true).unwrap());
+    Quorate::start(&mut host);
 }

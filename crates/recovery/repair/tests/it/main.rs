@@ -1,4 +1,4 @@
-//! Model of a repair, with a crash after each disk operation.
+//! Cases in which a repair must change nothing. The simulator covers the repair itself.
 
-mod crashes;
-mod world;
+mod member;
+mod refusals;

@@ -1,19 +1,19 @@
 //! The operator's actions, right and wrong, and the faults between them.
 
 use super::backups::Backup;
+use super::crashes::Crash;
 use super::host::{Flags, VOTERS, url_of};
+use super::journal::Loss;
 use super::site::{HOSTS, Site, text};
 use super::volume::Volume;
-use crate::bit_rot::{MET, ROTTEN};
 use crate::oracle::Violation;
 use crate::time::{MILLI, SECOND};
 use std::fs;
-use std::sync::atomic::Ordering;
 
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 26] = [
+const ACTIONS: [(&str, Action); 33] = [
     ("restart", Site::restart),
     ("stop", |site, host| {
         site.stop(host);
@@ -43,7 +43,17 @@ const ACTIONS: [(&str, Action); 26] = [
     ("lose a member that only some have met", Site::lose_young_member),
     ("remove a member", Site::remove),
     ("start a member before it is added", Site::start_too_early),
-    ("damage a store", Site::damage),
+    ("damage a store", Site::damage_store),
+    ("damage a forced member", Site::damage_forced_member),
+    ("damage a log", Site::damage_log),
+    ("go back to etcd and forth", Site::go_back_and_forth),
+    (
+        "start etcd after an earlier version",
+        Site::start_etcd_after_earlier_version,
+    ),
+    ("interrupt a founding", Site::interrupt_founding),
+    ("return after a new founding", Site::return_after_new_founding),
+    ("start without the volume", Site::start_without_volume),
     ("lose all disks", Site::lose_all_disks),
     ("change the key", Site::change_key),
     ("change the destination", Site::change_destination),
@@ -64,15 +74,18 @@ impl Site {
     pub(super) fn install(&mut self) -> Result<(), Violation> {
         let (is_grown, replaces) = (self.rng.percent(50), self.rng.percent(40));
         self.record(&format!("grown: {is_grown}, automatic replacement: {replaces}"));
-        let backup = self.rng.percent(50).then(|| Backup::new(self.clock.clone(), 0));
+        // Runs that crash after each step are costly, so they have all parts.
+        let has_all = self.only_crash.is_some();
+        let backup = (self.rng.percent(50) || has_all).then(|| Backup::new(self.clock.clone(), 0));
+        let is_etcds = self.rng.percent(15);
         for (number, host) in self.hosts.iter_mut().enumerate() {
             host.flags = Flags {
                 name: format!("h{number}"),
                 initial_cluster: initial_cluster(0..if is_grown { 1 } else { VOTERS }),
                 token: "first".to_owned(),
                 // A cluster of one cannot be founded with three target voters.
-                replaces: replaces && !is_grown,
-                backup: backup.clone(),
+                replaces: replaces && !is_grown && !is_etcds,
+                backup: backup.clone().filter(|_| !is_etcds),
                 ..Flags::default()
             };
         }
@@ -81,15 +94,22 @@ impl Site {
             self.plan_crash(host);
             self.start(host);
         }
+        if !is_grown && self.rng.percent(50) {
+            self.disturb_first_start()?;
+        }
         self.expect("the first start", 15 * SECOND, |site| {
             (0..founders).all(|it| site.hosts[it].serving().is_some())
         })?;
         for host in founders..VOTERS {
             self.add_member(0, host)?;
         }
-        if replaces && is_grown {
+        if is_etcds {
+            self.come_from_etcd()?;
+        }
+        if (replaces && is_grown) || is_etcds {
             for host in 0..HOSTS {
-                self.hosts[host].flags.replaces = true;
+                let flags = &mut self.hosts[host].flags;
+                (flags.replaces, flags.backup) = (replaces, backup.clone());
                 if host < VOTERS {
                     self.restart(host)?;
                     self.expect("a rolling restart", 15 * SECOND, |site| {
@@ -99,7 +119,7 @@ impl Site {
             }
         }
         // Later than the first start, which would need `backup init`.
-        let restore_on_start = self.rng.percent(60);
+        let restore_on_start = self.rng.percent(60) || has_all;
         for backup in self
             .hosts
             .iter_mut()
@@ -113,6 +133,10 @@ impl Site {
             self.start(3);
         }
         self.run_for(SECOND)?;
+        self.keep_old_store(0)?;
+        for host in self.hosts.iter_mut().filter(|host| host.member.is_some()) {
+            host.volume.add_operators_files().map_err(text)?;
+        }
         self.repeat("the first snapshot", |site| {
             site.save_snapshot(0)?;
             Ok(site.snapshots.first().map(drop))
@@ -134,6 +158,7 @@ impl Site {
         }
         // A repeated action often takes the quorum away, which hides a fork that the first one has caused.
         let steps = match only {
+            Some(_) if self.only_crash.is_some() => 1,
             Some(_) if self.rng.percent(50) => 1,
             _ => self.rng.within(2, 6),
         };
@@ -144,6 +169,9 @@ impl Site {
             self.record(&format!("operator: {name}, h{host}"));
             self.count(name);
             self.plan_crash(host);
+            if let Some(crash) = self.only_crash {
+                self.hosts[host].crashes.plan(Some(crash));
+            }
             action(self, host)?;
             let pause = *self.rng.pick(&[0, 300 * MILLI, SECOND, 2 * SECOND, 3 * SECOND]);
             self.run_for(pause)?;
@@ -151,12 +179,16 @@ impl Site {
         Ok(())
     }
 
-    /// Sometimes kills the process of a host after one of its next disk operations.
-    fn plan_crash(&mut self, host: usize) {
-        if self.rng.percent(30) {
-            self.hosts[host]
-                .crash_in
-                .store(self.rng.within(1, 50) as i64, Ordering::Relaxed);
+    /// Sometimes lets a host crash after one of its next disk operations.
+    pub(super) fn plan_crash(&mut self, host: usize) {
+        if self.rng.percent(30) && self.only_crash.is_none() {
+            let limit = *self.rng.pick(&[25, 50, 120]);
+            self.hosts[host].crashes.plan(Some(Crash {
+                after: self.rng.within(1, limit),
+                loss: *self
+                    .rng
+                    .pick(&[Loss::Nothing, Loss::All, Loss::AllButLast, Loss::Half]),
+            }));
         }
     }
 
@@ -200,6 +232,8 @@ impl Site {
     /// Stops a host, and puts its volume aside for another one.
     pub(super) fn mount(&mut self, host: usize, volume: Volume) {
         self.stop(host);
+        self.hosts[host].crashes.settle();
+        self.note_unrecognizable_loss(host);
         self.checks.volume_changes += 1;
         if volume.is_copy {
             self.checks.rolled_back.insert(volume.founding);
@@ -209,12 +243,12 @@ impl Site {
     }
 
     pub(super) fn wipe(&mut self, host: usize) -> Result<(), Violation> {
-        let empty = Volume::empty(self.new_path()).map_err(text)?;
+        let empty = self.new_volume().map_err(text)?;
         self.mount(host, empty);
         Ok(())
     }
 
-    fn restart(&mut self, host: usize) -> Result<(), Violation> {
+    pub(super) fn restart(&mut self, host: usize) -> Result<(), Violation> {
         self.stop(host);
         self.start(host);
         Ok(())
@@ -247,11 +281,33 @@ impl Site {
         }
     }
 
-    /// The same happens if a machine starts without its volume.
     fn wipe_and_start(&mut self, host: usize) -> Result<(), Violation> {
         self.wipe(host)?;
         self.start(host);
         Ok(())
+    }
+
+    /// After an outage of all machines, one starts first, and before its volume is mounted.
+    fn start_without_volume(&mut self, host: usize) -> Result<(), Violation> {
+        self.stop_others(host)?;
+        self.wipe_and_start(host)?;
+        self.run_for(2 * SECOND)?;
+        self.start_all();
+        self.run_for(2 * SECOND)?;
+        if self.rng.percent(50) {
+            self.stop_others(host)?;
+            self.run_for(2 * SECOND)?;
+            return self.lose_other_disks(host);
+        }
+        self.remount(host)
+    }
+
+    fn lose_other_disks(&mut self, host: usize) -> Result<(), Violation> {
+        (0..HOSTS)
+            .filter(|it| *it != host)
+            .try_for_each(|other| self.wipe(other))?;
+        self.start_all();
+        self.run_for(3 * SECOND)
     }
 
     /// One member misses some writes. Then another one loses its disk while the third, or both, are down.
@@ -269,7 +325,7 @@ impl Site {
         Ok(())
     }
 
-    fn remount(&mut self, host: usize) -> Result<(), Violation> {
+    pub(super) fn remount(&mut self, host: usize) -> Result<(), Violation> {
         if let Some(volume) = self.hosts[host].shelf.pop() {
             self.mount(host, volume);
         }
@@ -460,16 +516,5 @@ impl Site {
     fn remove(&mut self, host: usize) -> Result<(), Violation> {
         let other = self.rng.below(HOSTS as u64) as usize;
         self.remove_at(host, other).map(drop)
-    }
-
-    fn damage(&mut self, host: usize) -> Result<(), Violation> {
-        let store = self.hosts[host].volume.dir.join("member/store");
-        if self.hosts[host].member.is_some() && self.hosts.iter().all(|it| !it.volume.is_damaged()) {
-            [ROTTEN, MET]
-                .iter()
-                .try_for_each(|name| fs::write(store.join(name), "0"))
-                .map_err(text)?;
-        }
-        Ok(())
     }
 }

@@ -12,7 +12,6 @@ use membership::Member;
 use node::{Environment, Handle};
 use startup::Restored;
 use startup::data_dir::{NewMember, Staging, StoreOpener};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,6 +76,7 @@ impl Backup {
             let reader = Reader::new(self.destination.open(), Vec::from_iter(self.key())).map_err(text)?;
             read(&reader).map_err(text)
         };
+        let run = seeded_bugs::local::inherit(run);
         std::thread::scope(|scope| scope.spawn(run).join()).map_err(|_| "a reader has panicked".to_owned())?
     }
 
@@ -96,8 +96,7 @@ impl Backup {
     }
 
     /// Does the work of `quorateutl restore --latest`. Returns the writes of the result.
-    fn restore_latest(&self, dir: PathBuf) -> Result<Writes, String> {
-        let volume = Volume::empty(dir).map_err(text)?;
+    fn restore_latest(&self, volume: &Volume) -> Result<Writes, String> {
         let open_store = volume.opener();
         self.read(|reader| {
             let context = restore::Context {
@@ -177,7 +176,7 @@ impl Site {
             self.expect("the restore on start", 30 * SECOND, |site| {
                 voters.iter().all(|it| site.hosts[*it].serving().is_some())
             })?;
-            if !self.hosts[host]
+            if !self.hosts[voters[0]]
                 .node()
                 .is_some_and(|node| writes.is_subset(&writes_of(&*node.view())))
             {
@@ -218,7 +217,7 @@ impl Site {
         let Some(backup) = self.hosts[host].flags.backup.clone() else {
             return Ok(Err("there is no backup".to_owned()));
         };
-        let restored = backup.restore_latest(self.new_path());
+        let restored = backup.restore_latest(&self.new_volume().map_err(text)?);
         self.count(if restored.is_ok() {
             "restores of the backup"
         } else {

@@ -34,6 +34,8 @@ struct Acknowledged {
 #[derive(Default)]
 pub struct Checks {
     sent: u32,
+    /// Time until which the clients send nothing.
+    pub quiet_until: Nanos,
     arrived: Arc<Mutex<Vec<Acknowledged>>>,
     /// The writes that preceded each acknowledged one.
     histories: BTreeMap<u32, Writes>,
@@ -45,6 +47,8 @@ pub struct Checks {
     founded_at: BTreeMap<u128, Nanos>,
     /// Foundings of which the operator has started an old copy. Its member has forgotten votes and entries.
     pub rolled_back: BTreeSet<Option<u128>>,
+    /// Foundings of which a member has gone back to etcd, which keeps no lineage.
+    pub reverted: BTreeSet<Option<u128>>,
     /// Number of times that the operator has replaced or forced a volume.
     pub volume_changes: u64,
     /// Time since which two hosts with diverged histories have been in conflict.
@@ -92,7 +96,11 @@ impl Site {
     /// Sometimes sends a write to a host that serves.
     pub(super) fn write(&mut self) {
         let host = self.rng.below(2 * HOSTS as u64) as usize;
-        let Some((node, process)) = self.hosts.get(host).and_then(|it| it.serving().zip(it.process())) else {
+        let host_now = self
+            .hosts
+            .get(host)
+            .filter(|_| self.now >= self.checks.quiet_until);
+        let Some((node, process)) = host_now.and_then(|it| it.serving().zip(it.process())) else {
             return;
         };
         self.checks.sent += 1;
@@ -170,7 +178,9 @@ impl Site {
         let (node, volume) = (&process.node, &mut host.volume);
         volume.stores.take_applied_digests();
         // An old copy lets a leader replace entries that were committed, unless this member has recorded their commit.
-        let may_have_lost = !member.was_seen && self.checks.rolled_back.contains(&volume.founding);
+        // Without lineages, it can also replace them with a snapshot.
+        let may_have_lost = self.checks.rolled_back.contains(&volume.founding)
+            && (!member.was_seen || self.checks.reverted.contains(&volume.founding));
         if let Some(founding) = node.founding() {
             self.checks.founded_at.entry(founding).or_insert(self.now);
             if volume.is_copy && volume.founding.is_none() {

@@ -1,6 +1,8 @@
 //! The surroundings of a starting member: its requests go into a queue, which the site answers.
 
+use super::crashes::Crashes;
 use super::host::Flags;
+use super::site::SEGMENT_BYTES;
 use crate::time::SkewedClock;
 use async_trait::async_trait;
 use membership::{Cluster, InitialCluster, Member};
@@ -9,7 +11,8 @@ use node::Environment as _;
 use parking_lot::Mutex;
 use startup::data_dir::{Disk, KnownMembers, NewMember, Staging, StoreOpener};
 use startup::founding::Stage;
-use startup::{Answer, Caller, Environment, Fetched, Initial, Lobby, Network, Profile, Restored};
+use startup::{Answer, Caller, Environment, Fetched, Initial, Lobby, Network, Profile, Restored, repair};
+use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::oneshot::{self, Sender};
 
@@ -20,7 +23,7 @@ pub enum Request {
     Admit(u64, Sender<Option<Result<MemberId, String>>>),
     Fetch(
         (ClusterId, MemberId, Option<Stage>),
-        startup::repair::Request,
+        repair::Request,
         Sender<Fetched>,
     ),
 }
@@ -64,7 +67,7 @@ impl Network for Requests {
 pub struct Surroundings {
     pub flags: Flags,
     pub open_store: StoreOpener,
-    pub disk: Disk,
+    pub crashes: Crashes,
     pub clock: Arc<SkewedClock>,
     pub requests: Requests,
     /// `None` while the ports are closed.
@@ -78,7 +81,12 @@ impl Environment for Surroundings {
     }
 
     fn disk(&self) -> Disk {
-        self.disk.clone()
+        self.crashes.disk()
+    }
+
+    fn repair_site(&self, data_dir: &Path, log: wal::Disk) -> repair::Site {
+        repair::Site::new(data_dir, self.crashes.log(log), self.open_store())
+            .with_segment_bytes(SEGMENT_BYTES)
     }
 
     fn random(&mut self) -> u128 {
@@ -111,7 +119,7 @@ impl Environment for Surroundings {
     }
 
     async fn check_import(&mut self, _: &KnownMembers) -> Result<(), String> {
-        Err("no simulated directory belongs to etcd".to_owned())
+        Ok(())
     }
 
     async fn admit(&mut self, urls: &[String], nonce: u64) -> Result<(MemberId, String), String> {
@@ -140,7 +148,7 @@ impl Environment for Surroundings {
         &mut self,
         url: &str,
         member: (ClusterId, MemberId, Option<Stage>),
-        request: &startup::repair::Request,
+        request: &repair::Request,
     ) -> Fetched {
         let fetched = self
             .requests

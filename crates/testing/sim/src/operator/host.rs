@@ -1,6 +1,7 @@
 //! A machine with an address, flags and a volume. It plays the part of the crate `member` and of a service manager.
 
 use super::backups::Backup;
+use super::crashes::Crashes;
 use super::environment::{Requests, Surroundings};
 use super::volume::Volume;
 use crate::config::SimConfig;
@@ -12,18 +13,15 @@ use archive::Archive;
 use membership::{Cluster, InitialCluster, ReplacementPolicy};
 use node::{Bootstrap, Handle, MemberReplacer};
 use parking_lot::Mutex;
-use startup::data_dir::{Disk, NewMember};
+use startup::data_dir::NewMember;
 use startup::{Error, Lobby, Settings, Started};
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 
-/// Text of the error with which a disk operation stands for a crash.
-pub const CRASH: &str = "the process was killed";
 /// The `--target-voters` of runs with automatic replacement, and the size that the operator maintains.
 pub const VOTERS: usize = 3;
 
@@ -36,6 +34,8 @@ pub struct Flags {
     pub is_existing: bool,
     pub force: bool,
     pub replaces: bool,
+    /// Whether the program is etcd or a version without foundings, which has no supervisor.
+    pub is_earlier: bool,
     pub backup: Option<Backup>,
 }
 
@@ -64,8 +64,7 @@ pub struct Host {
     pub started_at: Nanos,
     /// Whether the volume had no log then.
     pub was_blank: bool,
-    /// Disk operations of the start and the supervisor until the process is killed, if it is positive.
-    pub crash_in: Arc<AtomicI64>,
+    pub crashes: Crashes,
     pub requests: Requests,
     pub outbox: Outbox,
     pub machine: Machine,
@@ -113,7 +112,7 @@ impl Host {
             start_at: None,
             started_at: 0,
             was_blank: false,
-            crash_in: Arc::default(),
+            crashes: Crashes::default(),
             requests: Requests::default(),
             outbox: Outbox::default(),
             machine: Machine {
@@ -136,8 +135,8 @@ impl Host {
     /// Returns the node if it serves clients.
     pub fn serving(&self) -> Option<&Handle> {
         let (node, member) = self.node().zip(self.member.as_ref())?;
-        (ready(member.started.supervisor.cleared()).is_some() && ready(node.ready()).is_some())
-            .then_some(node)
+        let is_cleared = self.flags.is_earlier || ready(member.started.supervisor.cleared()).is_some();
+        (is_cleared && ready(node.ready()).is_some()).then_some(node)
     }
 
     fn settings(&self) -> Settings {
@@ -145,6 +144,7 @@ impl Host {
         settings.name.clone_from(&self.flags.name);
         settings.peer_urls = vec![self.url.clone()];
         settings.data_dir.clone_from(&self.volume.dir);
+        settings.wal_dir = Some(self.volume.wal.clone());
         settings.initial_cluster.clone_from(&self.flags.initial_cluster);
         settings.token.clone_from(&self.flags.token);
         settings.is_existing = self.flags.is_existing;
@@ -157,28 +157,19 @@ impl Host {
 
     /// Starts the process.
     pub fn begin(&mut self, now: Nanos) -> std::io::Result<()> {
-        let crash_in = self.crash_in.clone();
+        self.crashes.follow(&self.volume.root)?;
         let mut surroundings = Surroundings {
             flags: self.flags.clone(),
             open_store: self.volume.opener(),
-            disk: Disk::observed(move |_| match crash_in.load(Ordering::Relaxed) {
-                ..=0 => Ok(()),
-                // All later operations fail too, until the process is gone.
-                1 => Err(std::io::Error::other(CRASH)),
-                left => {
-                    crash_in.store(left - 1, Ordering::Relaxed);
-                    Ok(())
-                }
-            }),
+            crashes: self.crashes.clone(),
             clock: self.machine.clock.clone(),
             requests: self.requests.clone(),
             lobby: Arc::default(),
         };
         let settings = self.settings();
         self.started_at = now;
-        self.was_blank = ["wal", "restoring/decided"]
-            .iter()
-            .all(|name| !self.volume.dir.join("member").join(name).exists());
+        let is_decided = self.volume.dir.join("member/restoring/decided").exists();
+        self.was_blank = !is_decided && !wal::Wal::exists(&self.volume.wal).unwrap_or(true);
         self.starting = Some(Starting {
             lobby: surroundings.lobby.clone(),
             future: Box::pin(
@@ -214,12 +205,13 @@ impl Host {
 
     /// Starts the node, as the crate `member` does.
     pub fn run(&mut self, mut started: Started, now: Nanos, config: &SimConfig) -> Result<(), Error> {
+        self.crashes.settle();
         let machine = &mut self.machine;
         (machine.id, machine.bootstrap) = (started.identity.member.0, Bootstrap::of(&started));
         (machine.dir, machine.stores) = (self.volume.dir.clone(), self.volume.stores.clone());
         let mut archive = None;
         let running = machine.start_with(now, config, &self.outbox, |options| {
-            options.wal_files = None;
+            (options.wal_files, options.wal_dir) = (None, Some(self.volume.wal.clone()));
             options.name.clone_from(&self.flags.name);
             options.client_urls = vec![self.url.replace("2380", "2379")];
             options.force_new_cluster = started.is_forced;
@@ -242,7 +234,9 @@ impl Host {
             learners_max: 2,
         };
         let replacer = process.within(|| {
-            started.supervisor.spawn(Arc::new(process.node.weak()));
+            if !self.flags.is_earlier {
+                started.supervisor.spawn(Arc::new(process.node.weak()));
+            }
             self.flags
                 .replaces
                 .then(|| MemberReplacer::start(&process.node, policy))
@@ -277,7 +271,7 @@ impl Host {
             }
             Some(Err(error)) => Some(Error::Failed(format!("the node stopped: {error}"))),
             None => ready(member.started.supervisor.failed()).or_else(|| {
-                let damage = ready(process.node.needs_repair()).filter(|_| !self.flags.force)?;
+                let damage = ready(process.node.needs_repair())?;
                 Some(Error::Failed(format!("the store is corrupt: {}", damage.reason)))
             }),
         }
@@ -287,6 +281,7 @@ impl Host {
     pub fn fail(&mut self, error: &Error, now: Nanos, kept: usize) -> Result<bool, Error> {
         let damage = self.node().and_then(Handle::damage);
         self.kill(kept);
+        self.crashes.settle();
         self.start_at = (*error != Error::Removed).then_some(now + SECOND);
         startup::begin_repair(
             &self.settings(),
@@ -303,9 +298,6 @@ impl Host {
         self.volume.stores.take_applied_digests();
         self.requests.0.lock().clear();
         self.outbox.take();
-        let _ = self
-            .crash_in
-            .compare_exchange(1, 0, Ordering::Relaxed, Ordering::Relaxed);
     }
 }
 

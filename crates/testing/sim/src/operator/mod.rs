@@ -7,15 +7,23 @@
 mod actions;
 mod backups;
 mod checks;
+mod crashes;
+mod damage;
 mod environment;
+mod etcd;
+mod foundings;
 mod host;
+mod journal;
+mod migration;
 mod network;
 mod procedure;
 mod site;
 mod volume;
 
 use crate::run::{Failure, TRACE_LINES, panic_text};
+pub use crashes::Crash;
 pub(crate) use host::ready;
+pub use journal::Loss;
 use site::Site;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -38,17 +46,17 @@ impl OperatorReport {
     }
 }
 
+/// Limits of a run, which make it aim at one procedure.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Focus<'a> {
+    /// Name of the only action that the operator takes.
+    pub action: Option<&'a str>,
+    /// The only crash. It counts from the beginning of the action, which is then taken once.
+    pub crash: Option<Crash>,
+}
+
 /// Runs a seed. With `print`, events are printed as they happen.
-pub fn run_with_operator(seed: u64, print: bool) -> Result<OperatorReport, Box<Failure>> {
-    run(seed, None, print)
-}
-
-/// Runs a seed in which the operator takes only the action with this name.
-pub fn run_with_action(seed: u64, action: &str) -> Result<OperatorReport, Box<Failure>> {
-    run(seed, Some(action), false)
-}
-
-fn run(seed: u64, only: Option<&str>, print: bool) -> Result<OperatorReport, Box<Failure>> {
+pub fn run_with_operator(seed: u64, focus: Focus<'_>, print: bool) -> Result<OperatorReport, Box<Failure>> {
     let failed = |violation, trace, hash| {
         Box::new(Failure {
             seed,
@@ -58,10 +66,10 @@ fn run(seed: u64, only: Option<&str>, print: bool) -> Result<OperatorReport, Box
         })
     };
     let mut site = Site::new(seed).map_err(|error| failed(error.to_string(), Vec::new(), 0))?;
-    site.trace.print = print;
+    (site.trace.print, site.only_crash) = (print, focus.crash);
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         site.install()?;
-        site.operate(only)?;
+        site.operate(focus.action)?;
         site.recover()
     }));
     let hash = site.trace.hash();

@@ -1,12 +1,12 @@
 //! Delivers requests and Raft messages by address. This file plays the part of the crate `peer`.
 
+use super::damage::Delivery;
 use super::environment::Request;
 use super::site::{HOSTS, Site};
-
 use crate::transport::{Endpoint, Envelope, Message};
 use model::MemberId;
 use startup::founding::Stage;
-use startup::{Answer, Caller, Fetched};
+use startup::{Answer, Caller, Fetched, Profile};
 use std::collections::BTreeMap;
 
 impl Site {
@@ -42,14 +42,14 @@ impl Site {
                 return false;
             };
             let (own, other) = (&sender.started, &receiver.started);
-            let stage = *own.supervisor.stage().borrow();
+            let sent = (*own.supervisor.stage().borrow(), own.supervisor.process());
+            let (stage, process) = (!self.hosts[from].flags.is_earlier).then_some(sent).unzip();
+            let is_accepted = other.supervisor.stage().borrow().accepts(stage)
+                && other.supervisor.admits(own.identity.member, process)
+                && !other.supervisor.denies(own.identity.member);
             (self.reaches(from, *host)
                 && (other.identity.cluster, other.identity.member) == (own.identity.cluster, to))
-                && other.supervisor.stage().borrow().accepts(Some(stage))
-                && other
-                    .supervisor
-                    .admits(own.identity.member, Some(own.supervisor.process()))
-                && !other.supervisor.denies(own.identity.member)
+                && (is_accepted || self.hosts[*host].flags.is_earlier)
                 && self.hosts[*host]
                     .node()
                     .is_some_and(|node| !node.cluster().is_removed(own.identity.member))
@@ -100,12 +100,24 @@ impl Site {
 
     fn deliver_request(&mut self, from: usize, to: usize, request: Request) {
         let loses_response = self.rng.percent(2);
+        let delivery = match &request {
+            Request::Fetch(_, request, _) => self.delivery(to, request),
+            _ => Delivery::Intact,
+        };
         let host = &self.hosts[to];
         let Some((process, member)) = host.process().zip(host.member.as_ref()) else {
             return self.answer_without_node(to, request);
         };
         let (node, supervisor) = (process.node.clone(), member.started.supervisor.clone());
+        let earlier = || {
+            let members = node.cluster().members().cloned().collect();
+            Profile::of_earlier_program(&host.url, node.cluster_id().0, members)
+        };
         match request {
+            Request::Probe(_, response) if host.flags.is_earlier => {
+                drop(response.send(Answer::Running(Box::new(earlier()))));
+            }
+            Request::Exchange(_, response) if host.flags.is_earlier => drop(response.send(Some(earlier()))),
             Request::Probe(_, response) => process.spawn(async move {
                 let profile = supervisor.exchange(None).await;
                 drop(response.send(profile.map_or(Answer::Starting, |it| Answer::Running(Box::new(it)))));
@@ -151,7 +163,7 @@ impl Site {
                         {
                             Ok(store)
                                 if !response.is_closed()
-                                    && crate::machine::copy(store.path(), &request.dir).is_ok() =>
+                                    && delivery.copy(store.path(), &request.dir).is_ok() =>
                             {
                                 Fetched::Bytes(0)
                             }

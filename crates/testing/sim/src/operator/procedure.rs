@@ -8,7 +8,6 @@ use crate::oracle::Violation;
 use crate::time::{Nanos, SECOND};
 use model::MemberId;
 use node::Handle;
-use std::sync::atomic::Ordering;
 
 /// Attempts of a command that the manual says to repeat.
 const ATTEMPTS: usize = 20;
@@ -122,7 +121,8 @@ impl Site {
         // Gives a fork the time to show.
         self.run_until(15 * SECOND, |site| !site.checks.has_conflicts())?;
         for host in &mut self.hosts {
-            host.crash_in.store(0, Ordering::Relaxed);
+            host.crashes.plan(None);
+            host.crashes.settle();
             host.flags.force = false;
         }
         let host = self.choose_cluster()?;

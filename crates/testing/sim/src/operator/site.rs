@@ -1,8 +1,10 @@
 //! The hosts of a run and their clients, in steps of time.
 
 use super::checks::Checks;
-use super::host::{CRASH, Host};
-use super::volume::Volume;
+use super::crashes::{CRASH, Crash};
+use super::damage::OldStore;
+use super::host::Host;
+use super::volume::{LOG_DIRS, Volume};
 use crate::config::SimConfig;
 use crate::oracle::Violation;
 use crate::rng::Rng;
@@ -36,9 +38,13 @@ pub struct Site {
     pub clock: Arc<SkewedClock>,
     /// Files that the operator has saved with `snapshot save`.
     pub snapshots: Vec<PathBuf>,
+    pub old_store: Option<OldStore>,
+    /// The only crash of the run, if they are not random.
+    pub only_crash: Option<Crash>,
     pub trace: EventTrace,
     pub counts: BTreeMap<&'static str, u64>,
     config: SimConfig,
+    log_dir: &'static str,
     files: u64,
     // After the hosts, whose files it removes.
     dir: tempfile::TempDir,
@@ -64,6 +70,7 @@ impl Site {
         };
         let mut site = Site {
             now: BEGIN,
+            log_dir: rng.pick::<&str>(&LOG_DIRS),
             rng,
             hosts: Vec::new(),
             cut: 0,
@@ -71,6 +78,8 @@ impl Site {
             checks: Checks::default(),
             clock: Arc::new(SkewedClock::new(0, Rng::new(0))),
             snapshots: Vec::new(),
+            old_store: None,
+            only_crash: None,
             trace: EventTrace::default(),
             counts: BTreeMap::new(),
             config,
@@ -78,7 +87,7 @@ impl Site {
             dir: crate::simulation::scratch()?,
         };
         for number in 0..HOSTS {
-            let (volume, rng) = (Volume::empty(site.new_path())?, site.rng.fork(number as u64));
+            let (volume, rng) = (site.new_volume()?, site.rng.fork(number as u64));
             site.hosts.push(Host::new(number, volume, rng));
         }
         Ok(site)
@@ -87,6 +96,10 @@ impl Site {
     pub fn new_path(&mut self) -> PathBuf {
         self.files += 1;
         self.dir.path().join(self.files.to_string())
+    }
+
+    pub fn new_volume(&mut self) -> io::Result<Volume> {
+        Volume::empty(self.new_path(), self.log_dir)
     }
 
     pub fn record(&mut self, line: &str) {
@@ -189,7 +202,11 @@ impl Site {
             host.begin(now).map_err(text)?;
         }
         let failure = match host.continue_start(now) {
+            // The power can also fail after the last operation.
+            Some(Ok(_)) if host.crashes.step(None).is_err() => None,
             Some(Ok(started)) => {
+                self.check_take_over(number)?;
+                self.check_repair(number)?;
                 self.on_started(number, &started);
                 self.hosts[number].run(started, now, &self.config).err()
             }
@@ -207,16 +224,30 @@ impl Site {
             }
             is_busy = turn.write || turn.apply;
         }
+        if host.crashes.has_struck() {
+            host.kill(*self.rng.pick(&[0, 64]));
+            host.start_at = Some(now + SECOND);
+            self.record(&format!("h{number} stops: {CRASH}"));
+            self.after_crash(number)?;
+            // etcd's service can still be enabled.
+            return self.try_etcd(number).map(|()| false);
+        }
         match failure.or_else(|| host.outcome()) {
             Some(error) => self.on_failure(number, &error).map(|()| false),
             None => Ok(is_busy),
         }
     }
 
+    /// Lets the crash of a host take effect on its files.
+    pub fn after_crash(&mut self, host: usize) -> Result<(), Violation> {
+        self.count("crashes within a step");
+        self.hosts[host].crashes.finish(&mut self.rng).map_err(text)?;
+        self.check_store_is_kept(host)
+    }
+
     fn on_failure(&mut self, number: usize, error: &Error) -> Result<(), Violation> {
         /// The outcomes that a member may report, by a part of their message.
         const EXPECTED: [(&str, &str); 16] = [
-            (CRASH, "crashes within a step"),
             ("was forced or restored without", "stops: replaced"),
             ("permanently removed", "stops: removed"),
             ("has a history of its own", "stops: usurper"),
@@ -230,6 +261,7 @@ impl Site {
             ("needs a data directory with data", "stops: nothing to force"),
             ("the flags lack this member", "stops: not in its flags"),
             ("the store is corrupt", "stops: corrupt"),
+            ("WAL is corrupt", "stops: corrupt"),
             ("cannot found the cluster from its backup", "stops: no restore"),
             ("have restored different states", "stops: different restores"),
         ];
@@ -239,6 +271,13 @@ impl Site {
             return Err(format!("h{number} has stopped unexpectedly: {message}"));
         };
         self.count(outcome);
+        match *outcome {
+            "stops: outvoted" => self.check_outvoted(number)?,
+            "stops: corrupt" if !self.hosts[number].volume.is_damaged() => {
+                return Err(format!("h{number} has damaged its own files: {message}"));
+            }
+            _ => {}
+        }
         let volume = &self.hosts[number].volume;
         let has_data = volume.has_served || !volume.has_founded;
         if matches!(*outcome, "stops: replaced" | "stops: usurper") && has_data {
@@ -246,7 +285,7 @@ impl Site {
         }
         let kept = *self.rng.pick(&[0, 64]);
         if self.hosts[number].fail(error, self.now, kept).map_err(text)? {
-            self.count("repairs");
+            self.note_damage(number, false)?;
         }
         Ok(())
     }

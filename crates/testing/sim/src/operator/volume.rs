@@ -1,16 +1,32 @@
 //! A data directory that an operator can put aside, copy and mount elsewhere.
 
 use super::checks::Writes;
+use super::damage::BeforeRepair;
+use super::site::text;
 use crate::bit_rot;
+use crate::oracle::Violation;
 use crate::store::Stores;
 use startup::data_dir::{self, NewMember, StoreOpener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-/// A data directory, and what the checks know about it.
+/// Places of the log on a volume: the default, a directory of its own, and one that it shares with the data directory.
+pub const LOG_DIRS: [&str; 3] = ["data/member/wal", "log", ""];
+
+/// Files of the operator, in the data directory and in that of the log. No step may remove them.
+const OWN_FILES: [&[&str]; 2] = [
+    &["notes", "member/store.backup", "member/snap/backup.db"],
+    &["backup.db", "my.wal", "spare-keys.tmp"],
+];
+
+/// A file system with a data directory and a log, and what the checks know about it.
 pub struct Volume {
+    pub root: PathBuf,
+    /// The data directory.
     pub dir: PathBuf,
+    /// The directory of the log.
+    pub wal: PathBuf,
     pub stores: Arc<Stores>,
     /// The writes that a process on it has shown last.
     pub writes: Writes,
@@ -34,13 +50,23 @@ pub struct Volume {
     pub founding: Option<u128>,
     /// The number of changes of volumes at the time when it yielded to another history for good.
     pub yielded_at: Option<u64>,
+    /// Whether a version without the placeholder has run on it last.
+    pub lacks_placeholder: bool,
+    /// Index of the last entry that etcd has left, until Quorate starts.
+    pub etcd_log_end: Option<u64>,
+    pub before_repair: Option<BeforeRepair>,
+    pub has_operators_files: bool,
 }
 
 impl Volume {
-    pub fn empty(dir: PathBuf) -> io::Result<Volume> {
+    /// `log_dir` is one of [`LOG_DIRS`].
+    pub fn empty(root: PathBuf, log_dir: &str) -> io::Result<Volume> {
+        let dir = root.join("data");
         fs::create_dir_all(&dir)?;
         fs::write(dir.join(bit_rot::ENABLED), "")?;
         Ok(Volume {
+            wal: root.join(log_dir).components().collect(),
+            root,
             dir,
             stores: Arc::default(),
             writes: Writes::default(),
@@ -54,14 +80,22 @@ impl Volume {
             forced_from: None,
             founding: None,
             yielded_at: None,
+            lacks_placeholder: false,
+            etcd_log_end: None,
+            before_repair: None,
+            has_operators_files: false,
         })
     }
 
     /// Returns a copy as a disk snapshot makes it: the state after a crash.
-    pub fn copy_to(&self, dir: PathBuf) -> io::Result<Volume> {
-        copy_tree(&self.dir, &dir)?;
+    pub fn copy_to(&self, root: PathBuf) -> io::Result<Volume> {
+        copy_tree(&self.root, &root)?;
+        let log_dir = self.wal.strip_prefix(&self.root).map_err(io::Error::other)?;
         Ok(Volume {
-            dir,
+            dir: root.join("data"),
+            wal: root.join(log_dir).components().collect(),
+            root,
+            before_repair: self.before_repair.clone(),
             stores: Arc::new(self.stores.crashed(0)),
             writes: self.writes.clone(),
             ..*self
@@ -72,6 +106,49 @@ impl Volume {
         let repair = startup::repair::Record::load(&self.dir).ok().flatten();
         self.dir.join("member/store").join(bit_rot::ROTTEN).exists()
             || repair.is_some_and(|it| it.is_pending())
+            || self.before_repair.is_some()
+    }
+
+    pub fn store_path(&self) -> Result<PathBuf, Violation> {
+        let store = data_dir::current_store(&self.dir).map_err(text)?;
+        Ok(store.ok_or("the volume has no store")?)
+    }
+
+    /// Returns the store, which a running node shares.
+    pub fn current_store(&self) -> Result<Arc<dyn storage::Backend>, Violation> {
+        self.stores.open(&self.store_path()?).map_err(text)
+    }
+
+    /// Reads a copy of the log, because a process may have locked it.
+    pub fn log(&self) -> Result<wal::Recovered, Violation> {
+        let copy = wal::MemoryDir::new();
+        for entry in fs::read_dir(&self.wal).map_err(text)?.flatten() {
+            if let (Ok(name), Ok(bytes)) = (entry.file_name().into_string(), fs::read(entry.path())) {
+                copy.write(&name, bytes);
+            }
+        }
+        let log = wal::Wal::inspect(&copy).map_err(text)?;
+        Ok(log.ok_or("the volume has no log")?.recovered)
+    }
+
+    fn operators_files(&self) -> impl Iterator<Item = PathBuf> {
+        let places = [&self.dir, &self.wal].into_iter().zip(OWN_FILES);
+        places.flat_map(|(dir, names)| names.iter().map(move |name| dir.join(name)))
+    }
+
+    /// Adds the operator's files to the directories of a running member.
+    pub fn add_operators_files(&mut self) -> io::Result<()> {
+        self.has_operators_files = true;
+        self.operators_files()
+            .try_for_each(|path| fs::write(path, "the operator's"))
+    }
+
+    pub fn check_operators_files(&self) -> Result<(), Violation> {
+        let mut expected = self.operators_files().filter(|_| self.has_operators_files);
+        match expected.find(|path| !path.is_file()) {
+            Some(path) => Err(format!("the operator's file {} was removed", path.display())),
+            None => Ok(()),
+        }
     }
 
     pub fn opener(&self) -> StoreOpener {
@@ -105,7 +182,7 @@ impl Volume {
             background: false,
             fsync: true,
         };
-        member.create_log(&self.dir.join("member/wal"), options)?;
+        member.create_log(&self.wal, options)?;
         Ok(())
     }
 }

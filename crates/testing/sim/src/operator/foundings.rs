@@ -1,0 +1,134 @@
+//! Faults while the first members of a cluster agree on its ID, and machines that return with the data of another one.
+
+use super::host::VOTERS;
+use super::site::{HOSTS, Site};
+use crate::oracle::Violation;
+use crate::time::SECOND;
+use startup::founding::{self, Record};
+
+impl Site {
+    fn founding_record(&self, host: usize) -> Option<Record> {
+        founding::file::load(&self.hosts[host].volume.dir).ok().flatten()
+    }
+
+    /// Runs with a network that changes all the time, until one founder has the ID and another has only accepted it. Returns
+    /// these two.
+    fn await_half_agreement(&mut self) -> Result<Option<(usize, usize)>, Violation> {
+        for _ in 0..60 {
+            self.heal();
+            self.cut = 1 << self.rng.below(2 * VOTERS as u64) & 0b111;
+            self.run_for(SECOND / 10)?;
+            let find =
+                |test: fn(Record) -> bool| (0..VOTERS).find(|it| self.founding_record(*it).is_some_and(test));
+            let decided = find(|record| record.stage.id().is_some());
+            let undecided = find(|record| record.stage.id().is_none() && record.accepted.is_some());
+            if decided.is_some() {
+                self.heal();
+                return Ok(decided.zip(undecided));
+            }
+        }
+        self.heal();
+        Ok(None)
+    }
+
+    /// Notes the one loss of a volume after which an ID can serve a second history: a founder has only accepted that ID, and
+    /// has never met this volume.
+    pub(super) fn note_unrecognizable_loss(&mut self, host: usize) {
+        let Some(lost) = self.founding_record(host) else {
+            return;
+        };
+        let volumes = self
+            .hosts
+            .iter()
+            .flat_map(|it| it.shelf.iter().chain([&it.volume]));
+        let records = volumes.filter_map(|volume| founding::file::load(&volume.dir).ok()?);
+        let mut proposals = records
+            .filter(|it| it.stage.id().is_none())
+            .filter_map(|it| it.accepted);
+        if proposals.any(|it| Some(it.id) == lost.stage.id() && !it.founders.contains_key(&lost.member)) {
+            self.checks.rolled_back.insert(lost.stage.id().map(|id| id.0));
+        }
+    }
+
+    /// The only founder that knows the ID is down while the others are apart, so that they need a second ballot.
+    pub(super) fn disturb_first_start(&mut self) -> Result<(), Violation> {
+        if let Some((decided, undecided)) = self.await_half_agreement()? {
+            self.count("second ballots");
+            self.stop(decided);
+            self.cut = 1 << undecided;
+            self.run_for(4 * SECOND)?;
+            self.heal();
+            self.run_for(SECOND)?;
+            self.start(decided);
+        }
+        Ok(())
+    }
+
+    /// All machines lose their disks, and begin again without the backup.
+    fn found_again(&mut self) -> Result<(), Violation> {
+        for host in 0..HOSTS {
+            self.wipe(host)?;
+            let flags = &mut self.hosts[host].flags;
+            (flags.initial_cluster, flags.is_existing) = (super::actions::initial_cluster(0..VOTERS), false);
+            flags
+                .backup
+                .iter_mut()
+                .for_each(|backup| backup.restore_on_start = false);
+        }
+        (0..VOTERS).for_each(|host| self.start(host));
+        Ok(())
+    }
+
+    /// One founder stops before it has learned the ID. The others acknowledge writes, and lose their disks.
+    pub(super) fn interrupt_founding(&mut self, _: usize) -> Result<(), Violation> {
+        self.found_again()?;
+        let Some((_, undecided)) = self.await_half_agreement()? else {
+            return Ok(());
+        };
+        self.stop(undecided);
+        self.run_for(5 * SECOND)?;
+        for other in (0..VOTERS).filter(|other| *other != undecided) {
+            self.wipe(other)?;
+        }
+        (0..VOTERS).for_each(|host| self.start(host));
+        self.run_for(5 * SECOND)
+    }
+
+    /// One machine finds its volume again after the others have founded a new cluster.
+    pub(super) fn return_after_new_founding(&mut self, host: usize) -> Result<(), Violation> {
+        self.found_again()?;
+        self.run_for(3 * SECOND)?;
+        // It learns of them during its start, or while it runs.
+        self.cut = u32::from(self.rng.percent(50)) << host;
+        self.remount(host)?;
+        self.run_for(2 * SECOND)?;
+        self.heal();
+        self.run_for(SECOND)
+    }
+
+    /// Checks that a member which stops for another founding is not among a majority that only a stray member opposes.
+    pub(super) fn check_outvoted(&self, host: usize) -> Result<(), Violation> {
+        let Some(own) = self.hosts[host]
+            .serving()
+            .filter(|node| node.founding().is_some())
+        else {
+            return Ok(());
+        };
+        let is_peer = |other: usize| {
+            let node = self.hosts[other].serving();
+            node.is_some_and(|it| it.founding() == own.founding())
+                && self
+                    .listed(host, other)
+                    .is_some_and(|it| !it.is_learner && Some(it.id) == node.map(node::Handle::member_id))
+        };
+        let has_rival = (0..HOSTS).any(|other| {
+            let node = self.hosts[other].node();
+            node.is_some_and(|it| it.founding() != own.founding() && it.leader().is_some())
+        });
+        let is_majority = (0..HOSTS).filter(|it| is_peer(*it)).count() > own.cluster().voters().count() / 2;
+        match is_majority && !has_rival && !self.checks.rolled_back.contains(&own.founding()) {
+            true => Err(format!("h{host} has stopped in a healthy majority")),
+            false => Ok(()),
+        }
+    }
+}
