@@ -1,6 +1,7 @@
 //! Implementation of the storage interface with RocksDB.
 
 use crate::cursor::RangeCursor;
+use crate::damaged_compactions::{self, Waits};
 use crate::db::{Db, OwnedSnapshot};
 use crate::error::{classify_open_error, open_error, runtime_error};
 use crate::info_log::InfoLog;
@@ -44,6 +45,7 @@ struct Engine {
     read_durable: ReadOptions,
     write: WriteOptions,
     fail_stop: FailStop,
+    waits: Arc<Waits>,
 }
 
 /// Opens the store in `path`, or creates one if the directory is missing or empty.
@@ -60,6 +62,7 @@ fn open_with(path: &Path, settings: Settings) -> Result<Arc<dyn Backend>> {
     let log = InfoLog::new(path);
     let mut store = settings.store();
     store.set_info_logger(log.logger());
+    let waits = damaged_compactions::tolerate(&mut store);
     let families = settings.families().map_err(|e| classify_open_error(path, e))?;
     let rocks = DB::open_cf_descriptors(&store, path, families).map_err(|e| classify_open_error(path, e))?;
     if is_new {
@@ -78,6 +81,7 @@ fn open_with(path: &Path, settings: Settings) -> Result<Arc<dyn Backend>> {
         read_durable,
         write,
         fail_stop: FailStop::default(),
+        waits,
     }))
 }
 
@@ -209,10 +213,11 @@ impl Backend for Engine {
             }
         }
         self.fail_stop.guard(|| {
-            self.db
-                .rocks()
-                .write_opt(out, &self.write)
-                .map_err(|e| self.db.error(e))
+            let written = self
+                .waits
+                .writes
+                .count(|| self.db.rocks().write_opt(out, &self.write));
+            written.map_err(|e| self.db.error(e))
         })
     }
 
@@ -221,10 +226,11 @@ impl Backend for Engine {
         let mut options = FlushOptions::default();
         options.set_wait(true);
         self.fail_stop.guard(|| {
-            self.db
-                .rocks()
-                .flush_cfs_opt(&families, &options)
-                .map_err(|e| self.db.error(e))
+            let flushed = self
+                .waits
+                .flushes
+                .count(|| self.db.rocks().flush_cfs_opt(&families, &options));
+            flushed.map_err(|e| self.db.error(e))
         })
     }
 

@@ -5,6 +5,7 @@
 //! atomically. After a crash the store is at its last flush, and the raft log has the rest.
 
 mod cursor;
+mod damaged_compactions;
 mod db;
 mod engine;
 mod error;

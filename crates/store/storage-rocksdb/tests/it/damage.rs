@@ -65,6 +65,7 @@ fn damage_is_found_in_every_block_and_in_the_manifest() {
     assert!(matches!(verify(), Err(Error::Corrupt(_))));
 }
 
+/// Catches a member that stops at once although its cluster needs it, and one whose writes wait for ever.
 #[test]
 fn damage_that_a_compaction_meets_is_reported() {
     let scratch = tempfile::tempdir().unwrap();
@@ -74,13 +75,16 @@ fn damage_that_a_compaction_meets_is_reported() {
     let mut bytes = std::fs::read(&table).unwrap();
     bytes[100] ^= 1;
     std::fs::write(table, bytes).unwrap();
-    // Eight files begin a compaction. Its failure can reach the last flush.
-    (0..7).for_each(|_| drop(flush_rows(&*store)));
+    // Eight files begin a compaction.
+    (0..7).for_each(|_| flush_rows(&*store).unwrap());
     let is_reported = (0..6000).any(|_| {
         std::thread::park_timeout(Duration::from_millis(10));
         store.damage().is_some() && store.trouble().errors > 0
     });
     assert!(is_reported);
+    (0..4).for_each(|_| flush_rows(&*store).unwrap());
+    let error = (0..1000).find_map(|_| flush_rows(&*store).err());
+    assert!(matches!(error, Some(Error::Corrupt(_))), "{error:?}");
 }
 
 /// Catches success although the compaction could not write, as on a full disk.
