@@ -14,6 +14,9 @@ use std::sync::Arc;
 /// etcd and its tools silently ignore files with this extension.
 pub(crate) const NAME: &str = "synced.tmp";
 
+/// Writes after which the file is created again if it is gone. Its name invites a cleanup.
+const WRITES_PER_CHECK: u64 = 32;
+
 /// Size of the file. It is within one sector, so a write is atomic.
 const BYTES: usize = 128;
 const HARD_STATE_BYTES_MAX: usize = BYTES - 4 * 8 - 2 * 4 - 2;
@@ -43,6 +46,7 @@ pub(crate) struct PersistRecord {
     file: Arc<dyn File>,
     /// Term and index of a lost entry, until the log is as up to date again.
     lost: Option<(u64, u64)>,
+    writes: u64,
 }
 
 impl PersistRecord {
@@ -78,9 +82,10 @@ impl PersistRecord {
         let mut record = PersistRecord {
             file,
             lost: lost.as_ref().map(|lost| lost.last),
+            writes: 0,
         };
         match &lost {
-            None => record.write(end, hard_state)?,
+            None => record.write(dir, end, hard_state)?,
             // The log is about to grow, after which its length no longer shows the loss.
             Some(lost) => {
                 let beyond = End {
@@ -96,7 +101,18 @@ impl PersistRecord {
     }
 
     /// Records that the log is synced up to `end`.
-    pub fn write(&mut self, end: End, hard_state: &[u8]) -> Result<()> {
+    pub fn write(&mut self, dir: &dyn Dir, end: End, hard_state: &[u8]) -> Result<()> {
+        self.writes += 1;
+        let is_missing = || {
+            dir.open(NAME)
+                .is_err_and(|error| error.kind() == ErrorKind::NotFound)
+        };
+        if self.writes.is_multiple_of(WRITES_PER_CHECK)
+            && is_missing()
+            && let Some(file) = unless_full("create", dir.create(NAME))?
+        {
+            self.file = file;
+        }
         self.lost.take_if(|lost| *lost <= end.last);
         let last = self.lost.unwrap_or(end.last);
         self.write_at(End { last, ..end }, hard_state)

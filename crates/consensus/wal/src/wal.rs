@@ -507,7 +507,7 @@ impl Wal {
             last: (self.last_term, self.last_index),
         };
         let record = self.persist_record.as_mut();
-        record.map_or(Ok(()), |record| record.write(end, &self.hard_state))
+        record.map_or(Ok(()), |record| record.write(&*self.dir, end, &self.hard_state))
     }
 
     fn next_bytes(&self) -> u64 {

@@ -116,6 +116,11 @@ pub(crate) fn inspect(
             tracing::warn!(%error, path = %layout.founding().display(), "rebuilding a damaged file; check the disk");
             rebuilt
         }
+        // A restored log has no entries, and the history beside it is that of its predecessor.
+        Ok(None) if rebuilt.is_some() && log.has_entries => {
+            tracing::warn!(path = %layout.founding().display(), "rebuilding a missing file");
+            rebuilt
+        }
         Err(error) if !settings.force_new_cluster => fail!(
             "cannot read {}; remove this member from the cluster and add it again with an empty data directory, or \
              continue from its data with --force-new-cluster: {error}",

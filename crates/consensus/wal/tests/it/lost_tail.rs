@@ -56,6 +56,23 @@ fn a_loss_is_remembered_until_the_log_is_as_up_to_date() {
 }
 
 #[test]
+fn a_record_that_was_deleted_is_created_again() {
+    let (dir, _) = log(1);
+    let (mut wal, _) = open(&dir).unwrap();
+    dir.remove("synced.tmp").unwrap();
+    for index in 2..=40 {
+        commit(&mut wal, &entries(index, index, 2), &[7]).unwrap();
+    }
+    drop(wal);
+    let names = dir.list().unwrap().into_iter();
+    let last = names.filter(|name| name.ends_with(".wal")).max().unwrap();
+    let mut bytes = dir.read(&last).unwrap();
+    bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).unwrap() - 10);
+    dir.write(&last, bytes);
+    assert_eq!(lost(&dir), Some(((2, 40), vec![7])));
+}
+
+#[test]
 fn a_power_failure_is_no_loss() {
     let (dir, _) = log(5);
     let (mut wal, _) = open(&dir).unwrap();

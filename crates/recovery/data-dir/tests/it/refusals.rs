@@ -73,6 +73,21 @@ fn a_missing_log() {
     assert_refused(&host, "there is no raft log");
 }
 
+/// Catches a forced start that leaves its cluster and then fails, after which no member repairs it.
+#[test]
+fn a_forced_start_with_a_store_ahead_of_the_log() {
+    let (mut host, earlier) = (quorate_directory(), tempfile::tempdir().unwrap());
+    copy_files(&host.wal_dir(), earlier.path());
+    let mut quorate = Quorate::start(&mut host);
+    quorate.append(vec![host.put()]);
+    quorate.flush();
+    drop(quorate);
+    drop(open(&host).unwrap().take_over(IDENTITY, true).unwrap());
+    copy_files(earlier.path(), &host.wal_dir());
+    let error = open(&host).unwrap().take_over(IDENTITY, true).err().unwrap();
+    assert!(error.to_string().contains("Nothing was forced"), "{error}");
+}
+
 #[test]
 fn a_missing_store() {
     let mut host = etcd_directory(1);

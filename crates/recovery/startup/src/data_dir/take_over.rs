@@ -1,6 +1,7 @@
 //! Makes a data directory Quorate's.
 
 use crate::data_dir::import::{self, Import};
+use crate::data_dir::log::{Log, last_index};
 use crate::data_dir::open::{State, lock_member};
 use crate::data_dir::store::{Store, remove_stores};
 use crate::data_dir::voters::{can_fork, list};
@@ -39,6 +40,9 @@ impl DataDir {
             State::Quorate(recorded) => {
                 let has_store = layout.current_store()?.is_some();
                 check_identity(&layout, recorded.filter(|_| has_store), identity)?;
+                if force_new_cluster {
+                    check_usable(&layout, &open_store)?;
+                }
                 is_recorded = recorded == Some(identity);
                 // The process that wrote the placeholder may have died before the sync.
                 disk.sync_dir(&layout.snap())?;
@@ -99,6 +103,23 @@ pub(crate) fn check_identity(layout: &Layout, recorded: Option<Identity>, log: I
         ),
         _ => Ok(()),
     }
+}
+
+/// Rejects files on which a node cannot start. A forced start would leave its cluster first, and no member would repair it then.
+fn check_usable(layout: &Layout, open_store: &StoreOpener) -> Result<()> {
+    let Some((store, log)) = layout.current_store()?.zip(Log::read(&layout.wal)?) else {
+        return Ok(());
+    };
+    let applied = Store::open(&store, open_store)?.applied.index.0;
+    let (first, last) = (log.contents().marker.index, last_index(log.contents()));
+    if !(first..=last).contains(&applied) {
+        fail!(
+            "log and store do not match: the store is at index {applied}, but the log has the entries from {} to {last}. \
+             Nothing was forced; continue from another member, or start without --force-new-cluster beside the others",
+            first + 1
+        );
+    }
+    Ok(())
 }
 
 /// Rejects a store whose wrong voters have allowed this member to acknowledge writes without the others.

@@ -101,6 +101,10 @@ impl Guard {
             {
                 self.responses.retain(|url, _| !added.peer_urls.contains(url));
             }
+            // An operator removes the address of a rival after stopping it. One that still runs calls again.
+            if members.len() < self.own.members.len() {
+                self.callers.clear();
+            }
             self.own.members = members;
         }
         let history = &mut self.history;
@@ -275,5 +279,58 @@ fn founder_view(view: &ReplicaView) -> View {
         voters: voters.map(|it| (it.id.0, it.peer_urls.clone())).collect(),
         revision: view.revision,
         is_ready: view.is_ready,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::founding::{FoundingId, Record, Start};
+    use crate::history::unnamed;
+    use membership::Cluster;
+    use model::ClusterId;
+
+    /// Returns a member of the cluster with the IDs up to `size`. Each ID has the same address in every cluster.
+    fn member(id: u64, size: u64, founding: u128) -> (Profile, History) {
+        let member = |id: u64| Member {
+            name: format!("m{id}"),
+            client_urls: vec![format!("http://{id}:2")],
+            ..unnamed(id, vec![format!("http://{id}:1")])
+        };
+        let history = History {
+            origin: Origin::Empty,
+            has_served: true,
+            members: (1..=size).map(member).collect(),
+            ..History::default()
+        };
+        let record = Record::at_start(None, (9, id), Start::Force(FoundingId(founding)), id);
+        (
+            Profile::of_files(record, &history, id, &member(id).peer_urls),
+            history,
+        )
+    }
+
+    /// Catches a cluster that yields for good to a member that the operator has just stopped and removed.
+    #[test]
+    fn an_earlier_call_does_not_count_after_a_removal() {
+        let ((own, history), (rival, _)) = (member(1, 3, 7), member(3, 4, 8));
+        let view = |size: usize| {
+            let cluster = Cluster::from_members(ClusterId(9), history.members[..size].to_vec());
+            ReplicaView::new(Arc::new(cluster))
+        };
+        let mut guard = Guard::new(
+            own,
+            history.clone(),
+            &view(3),
+            Quorum::Majority,
+            0,
+            Arc::default(),
+        );
+        guard.on_call(rival.clone(), Duration::ZERO);
+        assert_eq!(guard.conflict(), None);
+        guard.set_view(&view(2));
+        assert_eq!(guard.conflict(), None);
+        guard.on_call(rival, Duration::ZERO);
+        assert!(matches!(guard.conflict(), Some(Conflict::Usurper(_))));
     }
 }

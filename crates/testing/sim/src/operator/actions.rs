@@ -13,7 +13,7 @@ use std::fs;
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 33] = [
+const ACTIONS: [(&str, Action); 34] = [
     ("restart", Site::restart),
     ("stop", |site, host| {
         site.stop(host);
@@ -45,6 +45,7 @@ const ACTIONS: [(&str, Action); 33] = [
     ("start a member before it is added", Site::start_too_early),
     ("damage a store", Site::damage_store),
     ("damage a forced member", Site::damage_forced_member),
+    ("damage the founding", Site::damage_founding),
     ("damage a log", Site::damage_log),
     ("go back to etcd and forth", Site::go_back_and_forth),
     (

@@ -170,6 +170,14 @@ impl Site {
         let is_first = self.checks.volume_changes == 0 && self.cut == 0 && voters.len() == VOTERS;
         let must_return =
             is_first && is_whole && restores && self.await_backup(host, 10 * SECOND)? == Some(true);
+        if must_return {
+            // Members that restart before their first segment can begin two timelines. They prove by themselves that one
+            // continues the other, and until then a restore asks for a choice.
+            self.expect("the proof that two timelines agree", REPORT_TIME, |site| {
+                let members = site.hosts[host].flags.backup.as_ref().map(Backup::members);
+                !members.is_some_and(|it| it.is_err_and(|error| error.contains("does not continue")))
+            })?;
+        }
         (0..HOSTS).try_for_each(|host| self.wipe(host))?;
         self.start_all();
         if must_return {

@@ -105,6 +105,27 @@ impl Site {
         Ok(())
     }
 
+    /// The record of the founding is deleted or cut. The member must rebuild it.
+    pub(super) fn damage_founding(&mut self, host: usize) -> Result<(), Violation> {
+        let is_plain = self.checks.volume_changes == 0 && self.cut == 0;
+        if !(is_plain && self.may_damage(host) && (0..VOTERS).all(|other| self.is_working_voter(host, other)))
+        {
+            return Ok(());
+        }
+        self.stop(host);
+        let path = startup::founding::file::path(&self.hosts[host].volume.dir);
+        match self.rng.percent(50) {
+            true => fs::remove_file(path).map_err(text)?,
+            false => fs::write(path, "{").map_err(text)?,
+        }
+        self.start(host);
+        self.expect(
+            "the start without a record of the founding",
+            15 * SECOND,
+            |site| site.hosts[host].serving().is_some(),
+        )
+    }
+
     /// A forced cluster grows to its size again, and the flag stays.
     pub(super) fn damage_forced_member(&mut self, host: usize) -> Result<(), Violation> {
         let is_whole = (0..VOTERS).all(|other| self.is_working_voter(host, other));

@@ -36,7 +36,9 @@ impl Site {
         for host in 0..VOTERS {
             self.hosts[host].crashes.plan(None);
             self.expect("the start of a member", 15 * SECOND, |site| {
-                site.hosts[host].serving().is_some()
+                site.hosts[host]
+                    .serving()
+                    .is_some_and(|node| node.cluster().version().is_some())
             })?;
         }
         for host in 0..VOTERS {
