@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// Time for which a listing can show an object that is gone.
 const STALE: Duration = Duration::from_secs(20);
+/// Time after which a member has read a merged segment. Until then its name counts, because listings cannot show damage.
+const MERGE_READ_AFTER: Duration = Duration::from_secs(60 + 10);
 /// Time after which a member must report a write that cannot be restored.
 const ALERT_AFTER: Duration = Duration::from_secs(60 + 120 + 20);
 /// Greatest error of an entry's time: the delay of its uploader, the error of its clock, and one step.
@@ -20,6 +22,8 @@ const TIME_ERROR: Duration = Duration::from_secs(3 + 3 + 1);
 pub struct Checks {
     /// Time at which an object was last deleted or damaged from outside.
     pub tampered: Option<Duration>,
+    /// Time at which the destination last accepted a merged segment and stored only a part of it.
+    cut_merge: Option<Duration>,
     pub has_wrong_clock: bool,
     pub was_locked: bool,
     /// Timelines whose claims were deleted from outside, or to which an old member has uploaded.
@@ -82,6 +86,9 @@ impl World {
             }
         }
         self.checks.failed_merges.remove(&(who, item));
+        if is_damaged && matches!(item.kind, Kind::Segment(_)) {
+            self.checks.cut_merge = Some(self.now);
+        }
         self.store.put(self.now, item, content, is_damaged);
         if let Kind::Snapshot(name) = item.kind {
             let entry_ms = self
@@ -256,9 +263,15 @@ impl World {
             point.revision == cluster.log[index as usize].revision,
             "reports a wrong revision"
         );
+        // Such a segment seems to replace a piece that was deleted from outside.
+        let unread = checks
+            .tampered
+            .and(checks.cut_merge)
+            .map(|then| then + MERGE_READ_AFTER);
         if checks
             .tampered
             .max(checks.expired)
+            .max(unread)
             .is_some_and(|then| then + STALE >= listed)
         {
             return Ok(());
