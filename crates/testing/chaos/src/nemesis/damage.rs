@@ -251,7 +251,9 @@ impl Nemesis<'_> {
                 words if words.is_empty() => testbed.last_error(member),
                 words => words,
             };
-            let is_advised = ADVICE.iter().any(|advice| error.contains(advice));
+            // A process that has logged this is about to end, or to repair itself.
+            let is_stopping = error.contains("stopping this member") && host.last_words.borrow().is_empty();
+            let is_advised = !is_stopping && ADVICE.iter().any(|advice| error.contains(advice));
             if is_advised && part != Part::Identity {
                 testbed.history.violation(
                     Check::Repair,
