@@ -236,6 +236,6 @@ fn header(token: &str) -> Result<MetadataValue<Ascii>> {
 fn after_refusal(error: &Error) -> Error {
     Error::Rejected {
         code: Code::Unavailable,
-        message: format!("{error}; a member refuses requests, probably because it has no leader"),
+        message: format!("{error}; a member refuses requests, probably because it has no leader or lags"),
     }
 }

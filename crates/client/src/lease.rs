@@ -1,12 +1,13 @@
 //! Keep-alives of leases.
 
 use crate::call::PAUSE;
-use crate::{Client, Result, Retry};
+use crate::{Client, Error, Result, Retry};
 use api::etcdserverpb::lease_client::LeaseClient;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use model::pb::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::{Response, Status};
 
@@ -31,6 +32,7 @@ impl Client {
             client: self.clone(),
             id,
             last: None,
+            lapse: watch::Sender::new(Lapse::Unanswered),
         }
     }
 }
@@ -41,6 +43,19 @@ pub struct KeepAlive {
     id: i64,
     /// When the last confirmed renewal was sent, and its TTL. The server counts from a later time.
     last: Option<(Instant, Duration)>,
+    /// What has happened since that renewal.
+    lapse: watch::Sender<Lapse>,
+}
+
+/// The reason why a lease was not renewed.
+#[derive(Clone, Debug)]
+pub enum Lapse {
+    /// No attempt got a response.
+    Unanswered,
+    /// The last attempt that ended had this error.
+    Failed(Error),
+    /// The cluster does not have the lease: it was revoked, or has expired.
+    Gone,
 }
 
 impl KeepAlive {
@@ -60,6 +75,7 @@ impl KeepAlive {
             }
         };
         if response.ttl <= 0 {
+            self.lapse.send_replace(Lapse::Gone);
             return Ok(None);
         }
         self.renewed(sent, response.ttl);
@@ -69,7 +85,12 @@ impl KeepAlive {
     /// Records a grant or a renewal. Returns the new time of expiry.
     pub(crate) fn renewed(&mut self, sent: Instant, ttl: i64) -> Instant {
         self.last = Some((sent, duration(ttl)));
+        self.lapse.send_replace(Lapse::Unanswered);
         sent + duration(ttl)
+    }
+
+    pub(crate) fn lapses(&self) -> watch::Receiver<Lapse> {
+        self.lapse.subscribe()
     }
 
     pub(crate) fn expires(&self) -> Option<Instant> {
@@ -86,7 +107,12 @@ impl KeepAlive {
             attempts.push(self.attempt());
             match tokio::time::timeout(patience, attempts.next()).await {
                 Ok(Some(Ok(renewed))) => return renewed,
-                Ok(_) => tokio::time::sleep(patience.min(PAUSE * 5)).await,
+                Ok(failed) => {
+                    if let Some(Err(error)) = failed {
+                        self.lapse.send_replace(Lapse::Failed(error));
+                    }
+                    tokio::time::sleep(patience.min(PAUSE * 5)).await;
+                }
                 Err(_) => {
                     link.reconnect();
                     failover.skip(&link);

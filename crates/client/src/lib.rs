@@ -16,13 +16,14 @@ mod link;
 mod mutex;
 mod options;
 mod pool;
+mod progress;
 mod queue;
 mod session;
 mod tls;
 mod unary;
 mod watch;
 
-pub use crate::lease::KeepAlive;
+pub use crate::lease::{KeepAlive, Lapse};
 pub use crate::tls::tls_config;
 pub use call::{Client, outlast_outage};
 pub use connection::open_channel;
@@ -35,6 +36,7 @@ pub use link::Link;
 pub use mutex::Mutex;
 pub use options::{Endpoint, Options, Tls};
 pub use pool::{ChannelPool, PooledChannel};
+pub use progress::ProgressCheck;
 pub use session::Session;
 pub use watch::Watcher;
 

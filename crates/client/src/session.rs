@@ -1,6 +1,6 @@
 //! Sessions: leases that are kept alive as long as their owner exists.
 
-use crate::{Client, Error, Result};
+use crate::{Client, Error, Lapse, Result};
 use model::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -13,6 +13,7 @@ pub struct Session {
     client: Client,
     lease: i64,
     expiry: Expiry,
+    lapse: watch::Receiver<Lapse>,
     renewal: JoinHandle<()>,
 }
 
@@ -22,7 +23,11 @@ pub(crate) struct Expiry(watch::Receiver<Instant>);
 
 impl Expiry {
     pub fn has_passed(&self) -> bool {
-        self.0.has_changed().is_err() || *self.0.borrow() <= Instant::now()
+        self.is_within(Duration::ZERO)
+    }
+
+    fn is_within(&self, margin: Duration) -> bool {
+        self.0.has_changed().is_err() || self.0.borrow().saturating_duration_since(Instant::now()) <= margin
     }
 
     async fn within(&self, margin: Duration) {
@@ -63,6 +68,7 @@ impl Session {
         }
         let mut keep_alive = client.with_timeout(None).keep_alive(lease);
         let (report, expiry) = watch::channel(keep_alive.renewed(sent, ttl));
+        let lapse = keep_alive.lapses();
         let renewal = tokio::spawn(async move {
             while let (Ok(Some(_)), Some(expires)) = (keep_alive.next().await, keep_alive.expires()) {
                 report.send_replace(expires);
@@ -72,6 +78,7 @@ impl Session {
             client: client.clone(),
             lease,
             expiry: Expiry(expiry),
+            lapse,
             renewal,
         })
     }
@@ -95,6 +102,11 @@ impl Session {
     /// client takes over. The margin must be well below two thirds of the TTL, which remain when a renewal is due.
     pub async fn expires_within(&self, margin: Duration) {
         self.expiry.within(margin).await;
+    }
+
+    /// Returns why the lease was not renewed, if it [expires within](Session::expires_within) `margin`.
+    pub fn lapse(&self, margin: Duration) -> Option<Lapse> {
+        self.expiry.is_within(margin).then(|| self.lapse.borrow().clone())
     }
 
     pub(crate) fn expiry(&self) -> Expiry {

@@ -3,16 +3,19 @@
 use crate::call::PAUSE;
 use crate::failure::is_broken;
 use crate::link::require_leader;
-use crate::{Client, Error, Link, Result, Retry, is_resumable, kv, outlast_outage};
+use crate::progress::is_requested_report;
+use crate::{Client, Error, Link, ProgressCheck, Result, Retry, is_resumable, kv, outlast_outage};
 use api::etcdserverpb::watch_client::WatchClient;
 use futures::StreamExt;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
+use tonic::{Status, Streaming};
 
 /// A watch with its own stream. Ends when dropped.
 pub struct Watcher {
@@ -31,6 +34,42 @@ struct WatchStream {
     link: Arc<Link<()>>,
     requests: mpsc::Sender<WatchRequest>,
     responses: Streaming<WatchResponse>,
+    check: ProgressCheck,
+    /// When to request the next progress report.
+    progress_due: Instant,
+    /// Whether the caller waits for a progress report. Requests and reports cannot be paired, because servers ignore
+    /// some requests.
+    is_report_owed: AtomicBool,
+    /// Whether the last request for progress was not the caller's.
+    is_report_own: AtomicBool,
+}
+
+impl WatchStream {
+    /// Returns the next response, and requests progress while there is none.
+    async fn receive(&mut self) -> Option<Result<WatchResponse, Status>> {
+        loop {
+            tokio::select! {
+                biased;
+                next = self.responses.next() => match next {
+                    Some(Ok(response)) if !self.check.admit(&response) => {}
+                    next => return next,
+                },
+                () = tokio::time::sleep_until(self.progress_due), if self.check.is_reliable() => {
+                    self.progress_due = Instant::now() + ProgressCheck::INTERVAL;
+                    *self.is_report_own.get_mut() = true;
+                    // A full queue has such a request already, and a closed stream ends the responses.
+                    _ = self.requests.try_send(progress_request());
+                }
+            }
+        }
+    }
+
+    /// Returns whether a response is a progress report that the caller has not asked for.
+    fn hides(&mut self, response: &WatchResponse) -> bool {
+        is_requested_report(response)
+            && !std::mem::take(self.is_report_owed.get_mut())
+            && *self.is_report_own.get_mut()
+    }
 }
 
 /// Interval at which the endpoint of an idle watch is probed, if there are others.
@@ -41,7 +80,8 @@ const LOGINS_MAX: u32 = 3;
 impl Client {
     /// Creates a watch. Sends nothing before the first [`Watcher::next`].
     ///
-    /// The server ends the stream when it has no leader, and the watch then switches to another endpoint.
+    /// The server ends the stream when it has no leader, and the watch then switches to another endpoint. A watch
+    /// without events follows the revision of the cluster, so that it can resume after a compaction.
     pub fn watch(&self, request: WatchCreateRequest) -> Watcher {
         Watcher {
             client: self.with_timeout(None),
@@ -69,12 +109,16 @@ impl Watcher {
             let (link, failover) = (Arc::clone(&stream.link), self.client.failover());
             let next = tokio::select! {
                 biased;
-                next = stream.responses.next() => next,
+                next = stream.receive() => next,
                 () = failover.replaced(&link, PATIENCE) => None,
             };
             match next {
                 Some(Ok(response)) => {
-                    if let Some(response) = self.accept(response)? {
+                    let is_hidden = stream.hides(&response);
+                    if is_requested_report(&response) && !stream.check.is_reliable() {
+                        return Ok(response);
+                    }
+                    if let Some(response) = self.accept(response)?.filter(|_| !is_hidden) {
                         return Ok(response);
                     }
                 }
@@ -95,11 +139,10 @@ impl Watcher {
     /// Requests a progress report. [`Watcher::next`] returns it, with watch ID −1.
     pub async fn request_progress(&self) {
         if let Some(stream) = &self.stream {
+            stream.is_report_owed.store(true, Ordering::Relaxed);
+            stream.is_report_own.store(false, Ordering::Relaxed);
             // `next` handles a closed stream.
-            _ = stream
-                .requests
-                .send(wrap(RequestUnion::ProgressRequest(WatchProgressRequest {})))
-                .await;
+            _ = stream.requests.send(progress_request()).await;
         }
     }
 
@@ -113,8 +156,10 @@ impl Watcher {
         let bytes_max = client.options().response_bytes_max;
         let attempt = |link: &Arc<Link<()>>| {
             let (requests, receiver) = mpsc::channel(4);
-            // Cannot fail: the channel is new and empty.
-            _ = requests.try_send(wrap(RequestUnion::CreateRequest(create.clone())));
+            for request in ProgressCheck::opening(create.clone()) {
+                // Cannot fail: the channel is new and has room.
+                _ = requests.try_send(wrap(request));
+            }
             let mut request = client.request(ReceiverStream::new(receiver));
             require_leader(&mut request);
             let mut service = WatchClient::new(link.channel()).max_decoding_message_size(bytes_max);
@@ -125,6 +170,10 @@ impl Watcher {
                     link,
                     requests,
                     responses,
+                    check: ProgressCheck::default(),
+                    progress_due: Instant::now() + ProgressCheck::INTERVAL,
+                    is_report_owed: AtomicBool::new(false),
+                    is_report_own: AtomicBool::new(false),
                 }))
             }
         };
@@ -171,6 +220,10 @@ impl Watcher {
         }
         Ok(Some(response))
     }
+}
+
+fn progress_request() -> WatchRequest {
+    wrap(RequestUnion::ProgressRequest(WatchProgressRequest {}))
 }
 
 fn wrap(request: RequestUnion) -> WatchRequest {

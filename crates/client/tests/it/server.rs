@@ -47,6 +47,12 @@ pub struct State {
     pub requests: Vec<String>,
     pub created: Vec<WatchCreateRequest>,
     pub tokens: u32,
+    /// Revisions for the answers to the next requests for progress. Later ones are ignored.
+    pub reports: VecDeque<i64>,
+    /// Whether progress is reported without regard to the watches, as by etcd 3.5.0.
+    pub reports_prematurely: bool,
+    /// Whether a watch stream breaks after the last of `reports`.
+    pub breaks_after_reports: bool,
 }
 
 #[derive(Clone)]
@@ -160,23 +166,51 @@ impl Watch for Service {
 
     async fn watch(&self, request: Request<Streaming<WatchRequest>>) -> RpcResult<Self::WatchStream> {
         let mut requests = request.into_inner();
-        let first = requests
-            .message()
-            .await?
-            .and_then(|request| request.request_union);
-        let Some(RequestUnion::CreateRequest(create)) = first else {
-            return Err(Status::invalid_argument("no create request"));
+        let mut early = Vec::new();
+        let create = loop {
+            match requests
+                .message()
+                .await?
+                .and_then(|request| request.request_union)
+            {
+                Some(RequestUnion::CreateRequest(create)) => break create,
+                Some(RequestUnion::ProgressRequest(_)) => early.push(report(1000)),
+                _ => return Err(Status::invalid_argument("no create request")),
+            }
         };
         let mut state = self.0.lock().unwrap();
         state.created.push(create);
         let script = state.watches.pop_front().expect("a script for the watch");
-        let responses = stream::iter(script.responses.into_iter().map(Ok));
+        early.retain(|_| state.reports_prematurely);
+        let responses = stream::iter(early.into_iter().chain(script.responses).map(Ok));
+        let state = self.0.clone();
+        let reports = requests.flat_map(move |_| {
+            let mut state = state.lock().unwrap();
+            let answer = state.reports.pop_front().map(|revision| Ok(report(revision)));
+            let breaks = answer.is_some() && state.reports.is_empty() && state.breaks_after_reports;
+            stream::iter(
+                answer
+                    .into_iter()
+                    .chain(breaks.then(|| Err(Status::unavailable("gone")))),
+            )
+        });
         Ok(Response::new(match script.breaks {
             true => responses
                 .chain(stream::iter([Err(Status::unavailable("gone"))]))
                 .boxed(),
-            false => responses.chain(stream::pending()).boxed(),
+            false => responses.chain(reports).boxed(),
         }))
+    }
+}
+
+fn report(revision: i64) -> WatchResponse {
+    WatchResponse {
+        header: Some(ResponseHeader {
+            revision,
+            ..Default::default()
+        }),
+        watch_id: -1,
+        ..Default::default()
     }
 }
 

@@ -1,11 +1,14 @@
 //! Tests of watches that resume after a lost connection, and of lease keep-alives.
 
-use crate::server::{FakeServer, WatchScript};
+use crate::server::{Behavior, FakeServer, WatchScript};
 use bytes::Bytes;
 use client::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
 use client::pb::mvccpb;
-use client::{Client, Error, Options, Session};
+use client::{Client, Error, Lapse, Options, Session};
+use model::Rejection;
 use prost::Message;
+use std::time::Duration;
+use tonic::Code;
 
 fn response(revision: i64, events: &[i64]) -> WatchResponse {
     let event = |modified: &i64| {
@@ -94,6 +97,49 @@ async fn a_watch_without_events_resumes_from_its_creation() {
     assert_eq!(starts(&server), [0, 5]);
 }
 
+/// Fault: a quiet watch resumes at a revision that is long compacted, or its user sees reports that it did not ask for.
+#[tokio::test]
+async fn a_quiet_watch_resumes_after_the_last_progress_report() {
+    let (server, client) = start([
+        script(false, &[created(5)]),
+        script(false, &[created(30), response(31, &[31])]),
+    ])
+    .await;
+    {
+        let mut state = server.state.lock().unwrap();
+        state.reports.extend([10, 20]);
+        state.breaks_after_reports = true;
+    }
+    let mut watcher = client.watch(WatchCreateRequest::default());
+    assert_eq!(watcher.next().await.unwrap(), created(5));
+    watcher.request_progress().await;
+    let report = watcher.next().await.unwrap();
+    assert_eq!((report.watch_id, report.header.unwrap().revision), (-1, 10));
+    assert_eq!(watcher.next().await.unwrap(), created(30));
+    assert_eq!(starts(&server), [0, 21]);
+}
+
+/// Fault: a report overtakes events, the connection breaks, and the watch skips them.
+#[tokio::test]
+async fn premature_progress_reports_do_not_move_a_watch() {
+    let (server, client) = start([script(false, &[created(20)]), script(false, &[created(30)])]).await;
+    {
+        let mut state = server.state.lock().unwrap();
+        state.reports.push_back(20);
+        state.reports_prematurely = true;
+        state.breaks_after_reports = true;
+    }
+    let mut watcher = client.watch(WatchCreateRequest {
+        start_revision: 3,
+        ..Default::default()
+    });
+    assert_eq!(watcher.next().await.unwrap(), created(20));
+    watcher.request_progress().await;
+    assert_eq!(watcher.next().await.unwrap().watch_id, -1);
+    assert_eq!(watcher.next().await.unwrap(), created(30));
+    assert_eq!(starts(&server), [3, 3]);
+}
+
 #[tokio::test]
 async fn fragments_are_merged_into_one_response() {
     let fragment_of = |events: &[i64]| WatchResponse {
@@ -151,7 +197,7 @@ async fn a_lease_is_renewed_three_times_per_ttl_until_it_expires() {
     let begin = tokio::time::Instant::now();
     assert_eq!(keep_alive.next().await.unwrap().unwrap().ttl, 3);
     assert_eq!(keep_alive.next().await.unwrap().unwrap().ttl, 3);
-    assert!(begin.elapsed() >= std::time::Duration::from_secs(1));
+    assert!(begin.elapsed() >= Duration::from_secs(1));
     assert!(keep_alive.next().await.unwrap().is_none());
 }
 
@@ -164,4 +210,25 @@ async fn a_session_detects_the_expiry_of_its_lease() {
     session.expired().await;
     assert!(session.close().await.is_ok());
     assert_eq!(server.requests(), ["grant -", "revoke -"]);
+}
+
+#[tokio::test]
+async fn a_session_tells_why_its_lease_was_not_renewed() {
+    let lapse = async |renewal: Behavior| {
+        let (server, client) = start([]).await;
+        server.state.lock().unwrap().renewals.extend(vec![renewal; 1000]);
+        let session = Session::begin(&client, 3).await.unwrap();
+        session.expired().await;
+        session.lapse(Duration::ZERO).unwrap()
+    };
+    let denied = Rejection::PermissionDenied;
+    let lapses = tokio::join!(
+        lapse(Behavior::Respond),
+        lapse(Behavior::Hang),
+        lapse(Behavior::Reject(Code::PermissionDenied, denied.message())),
+    );
+    assert!(
+        matches!(&lapses, (Lapse::Gone, Lapse::Unanswered, Lapse::Failed(error)) if error.is(denied)),
+        "{lapses:?}"
+    );
 }

@@ -8,6 +8,7 @@ use crate::outage::Outage;
 use crate::upstream::{Connection, Lane, Upstream, connection_failure};
 use crate::watch_hub::{Action, Caller, Limits, NO_WATCH, WatchHub};
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
+use client::ProgressCheck;
 use futures::StreamExt;
 use http::HeaderMap;
 use http::uri::PathAndQuery;
@@ -17,6 +18,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use std::collections::HashMap;
 use std::marker::PhantomData;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -33,6 +35,9 @@ const PAUSE: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Time after which a request for progress is repeated. Members ignore it until the watch has caught up.
 const PROGRESS_RETRY: Duration = Duration::from_secs(1);
+/// Time that each upstream watch adds to the interval of the regular requests for progress, if there are many. It limits
+/// these requests to 1,000 per second.
+const PROGRESS_SPACING: Duration = Duration::from_millis(1);
 
 /// The watches of all clients.
 pub struct Watches {
@@ -212,14 +217,20 @@ impl Watches {
         };
         // First fragments of a response.
         let mut fragments: Option<WatchResponse> = None;
-        // A response to a request for progress could arrive before the confirmation and events that precede it.
-        let mut is_created = false;
+        let mut check = ProgressCheck::default();
         let mut awaits_progress = false;
+        let mut progress_due = pin!(tokio::time::sleep(self.progress_interval()));
         loop {
             let response = tokio::select! {
                 response = responses.message() => Some(response),
-                () = progress.notified(), if is_created => None,
+                () = progress.notified(), if check.is_reliable() => None,
                 () = tokio::time::sleep(PROGRESS_RETRY), if awaits_progress => None,
+                // A quiet watch must keep up with the cluster's revision, or it cannot resume after a compaction.
+                () = &mut progress_due, if check.is_reliable() => {
+                    progress_due.as_mut().reset(Instant::now() + self.progress_interval());
+                    wants_progress.notify_one();
+                    continue;
+                }
             };
             let Some(response) = response else {
                 wants_progress.notify_one();
@@ -232,7 +243,9 @@ impl Watches {
                 Err(status) => return status,
             };
             *outage = Outage::default();
-            is_created |= response.created;
+            if !check.admit(&response) {
+                continue;
+            }
             awaits_progress &= response.watch_id != NO_WATCH;
             self.namespace.strip_events(&mut response.events);
             if let Some(mut first) = fragments.take() {
@@ -248,6 +261,12 @@ impl Watches {
         }
     }
 
+    /// Returns the time until the next regular request for progress.
+    fn progress_interval(&self) -> Duration {
+        let watches = u32::try_from(self.state.lock().tasks.len()).unwrap_or(u32::MAX);
+        ProgressCheck::INTERVAL.max(PROGRESS_SPACING * watches)
+    }
+
     /// Opens a stream at a member with one watch. Each notification of `wants_progress` sends a request for progress.
     async fn create(
         &self,
@@ -260,7 +279,7 @@ impl Watches {
             wanted.notified().await;
             Some((RequestUnion::ProgressRequest(WatchProgressRequest {}), wanted))
         });
-        let requests = futures::stream::iter([RequestUnion::CreateRequest(request)]).chain(progress);
+        let requests = futures::stream::iter(ProgressCheck::opening(request)).chain(progress);
         let mut request = Request::new(requests.map(wrap).boxed());
         set_caller(request.metadata_mut(), caller);
         let pooled = connection.data().acquire(Lane::Waiting).await?;
