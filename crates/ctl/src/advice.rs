@@ -9,8 +9,10 @@ use std::time::Duration;
 /// Time limit for asking an endpoint about its state after a timeout.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
-const NO_LEADER: &str = "The member has no leader, because it cannot reach a majority: start the missing members, \
-                         which 'quoratectl top' lists. If they are lost for good, follow docs/emergency.md.";
+/// A member that lags refuses requests with the same error as one without a leader. Neither tells how the others are.
+pub const NO_LEADER: &str = "The member has no leader, or lags far behind it: 'quoratectl top' shows all members. If the \
+                         others work, check this member's disk and network. If a majority is down, start the missing \
+                         members, or follow docs/emergency.md if they are lost for good.";
 const NO_LOGIN: &str = "A login needs a leader: check that a majority of the members runs, or raise --dial-timeout. If the majority \
      is lost for good, follow docs/emergency.md.";
 const PEER_PORT: &str =
@@ -172,7 +174,7 @@ mod tests {
     #[test]
     fn a_refusal_is_one_short_error() {
         let nested = "rpc error: code = Unavailable desc = rpc error: code = Unavailable desc = h2 protocol error; a \
-                      member refuses requests, probably because it has no leader";
+                      member refuses requests, probably because it has no leader or lags";
         assert_eq!(known(nested), Some(NO_LEADER));
         assert_eq!(without_transport_errors(nested), "etcdserver: no leader");
         assert_eq!(

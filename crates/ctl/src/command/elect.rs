@@ -1,6 +1,7 @@
 //! `elect`
 
-use super::lock::{cancel, hold, interrupted};
+use super::lock::{cancel, hold, interrupted, wait_for_turn};
+use super::lock_loss::Loss;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
@@ -9,9 +10,11 @@ use clap::Args;
 use client::pb::etcdserverpb::RangeResponse;
 use client::{Election, Observer, Session};
 use prost::Message;
+use std::time::Duration;
 
 /// TTL of etcdctl's sessions, in seconds.
 const SESSION_TTL: i64 = 60;
+const LOST: &str = "elect: session expired: the leadership is lost";
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
     path: "elect",
@@ -74,13 +77,14 @@ async fn observe(context: &Context, name: &str) -> Result {
 async fn campaign(context: &Context, name: &str, proposal: &str) -> Result {
     let client = context.client_without_timeout().await?;
     let session = Session::begin(&client, SESSION_TTL).await?;
+    let proposal = proposal.to_owned().into();
     let election = tokio::select! {
-        election = Election::campaign(&session, name, proposal.to_owned().into()) => election?,
+        election = wait_for_turn(&session, Election::campaign(&session, name, proposal)) => election?,
         signal = interrupted() => return signal.and(cancel(context, session).await),
     };
     tokio::select! {
         held = hold(context, &session, election.key()) => held?,
-        () = election.lost() => return Err(Failure::error("elect: session expired: the leadership is lost")),
+        () = election.lost() => return Err(Loss::note(&session, Duration::ZERO).explain(LOST).await),
     }
     Ok(election.resign().await?)
 }

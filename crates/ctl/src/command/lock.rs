@@ -1,5 +1,6 @@
 //! `lock`
 
+use super::lock_loss::Loss;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::go::io_error;
@@ -58,7 +59,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let ttl = if flags.ttl > 0 { flags.ttl } else { 60 };
     let session = Session::begin(&context.client_without_timeout().await?, ttl).await?;
     let mutex = tokio::select! {
-        mutex = Mutex::lock(&session, name) => mutex?,
+        mutex = wait_for_turn(&session, Mutex::lock(&session, name)) => mutex?,
         signal = interrupted() => return signal.and(cancel(context, session).await),
     };
     if let Some((program, arguments)) = command.split_first() {
@@ -67,7 +68,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     }
     tokio::select! {
         held = hold(context, &session, mutex.key()) => held?,
-        () = mutex.lost() => return Err(Failure::error(LOST)),
+        () = mutex.lost() => return Err(Loss::note(&session, Duration::ZERO).explain(LOST).await),
     }
     Ok(mutex.unlock().await?)
 }
@@ -105,16 +106,19 @@ async fn run_locked(
         () = mutex.lost() => None,
     };
     let Some(status) = ended else {
-        return Err(Failure::error(match job.stop(grace).await {
+        let loss = Loss::note(session, grace);
+        let message = match job.stop(grace).await {
             true => format!("{LOST}, and the command was stopped"),
             false => format!("{LOST}, and processes of the command cannot be stopped"),
-        }));
+        };
+        return Err(loss.explain(message).await);
     };
     let ending = status_text(status);
     match (status.code(), mutex.release().await) {
-        (_, Ok(false)) => Err(Failure::error(format!(
-            "{LOST}, and the command has ended with {ending}"
-        ))),
+        (_, Ok(false)) => {
+            let message = format!("{LOST}, and the command has ended with {ending}");
+            Err(Loss::note(session, Duration::ZERO).explain(message).await)
+        }
         (Some(0), Ok(true)) => Ok(()),
         (Some(0), Err(error)) => Err(Failure::error(format!(
             "{error}\nThe command has succeeded, but the release of the lock is not confirmed. It ends with its TTL."
@@ -123,6 +127,19 @@ async fn run_locked(
             code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1),
             ending,
         )),
+    }
+}
+
+/// Waits for a lock or a leadership. Adds the cause if the place in the queue is lost.
+pub(super) async fn wait_for_turn<T>(
+    session: &Session,
+    turn: impl Future<Output = client::Result<T>>,
+) -> Result<T> {
+    match turn.await {
+        Err(error @ client::Error::SessionExpired) => {
+            Err(Loss::note(session, Duration::ZERO).explain(error).await)
+        }
+        result => Ok(result?),
     }
 }
 

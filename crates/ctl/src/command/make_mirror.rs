@@ -1,5 +1,6 @@
 //! `make-mirror`
 
+use super::mirror_overlap::{Side, overlaps};
 use super::mirror_stale::StaleKeys;
 use super::single;
 use crate::context::{Context, credentials, identity, print_line, revision};
@@ -128,6 +129,12 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         prune: flags.prune,
         total: Cell::new(0),
     };
+    if flags.prune && mirror.overlaps_itself().await? {
+        return Err(Failure::arguments(
+            "`--prune` would delete original keys: source and destination are one cluster, and one prefix contains the \
+             other. Correct the destination, or choose a separate `--dest-prefix`",
+        ));
+    }
     let reporting = async {
         loop {
             tokio::time::sleep(REPORT).await;
@@ -153,6 +160,11 @@ struct Mirror {
 }
 
 impl Mirror {
+    async fn overlaps_itself(&self) -> client::Result<bool> {
+        let side = |client, prefix| Side { client, prefix };
+        overlaps(side(&self.from, &self.prefix), side(&self.to, &self.new_prefix)).await
+    }
+
     async fn run(&self, start: i64) -> Result {
         let start = match start {
             // As in etcdctl, 0 and 1 mean all keys.
