@@ -80,6 +80,7 @@ mod accounting;
 mod backpressure;
 mod call;
 mod caller;
+mod content_encoding;
 mod error;
 mod http;
 mod http_message;
@@ -103,6 +104,7 @@ mod transport;
 pub use admission::client_limits;
 pub use audit;
 pub use console::{Descriptors, pb::MemberStatus};
+pub use content_encoding::encode_page;
 pub use error::Error;
 pub use json::requests as json_requests;
 pub use options::{

@@ -3,6 +3,7 @@
 use crate::kv;
 use crate::proxy::Proxy;
 use crate::unary::Call;
+use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
 use http_body_util::Full;
@@ -21,7 +22,7 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(10);
 const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 
 /// Handles a request that is not a gRPC call.
-pub async fn respond(proxy: &Arc<Proxy>, method: Method, uri: Uri) -> Response<Body> {
+pub async fn respond(proxy: &Arc<Proxy>, method: Method, uri: Uri, headers: HeaderMap) -> Response<Body> {
     let path = uri.path();
     // Health checks of load balancers.
     if method == Method::OPTIONS && path == "*" {
@@ -39,12 +40,12 @@ pub async fn respond(proxy: &Arc<Proxy>, method: Method, uri: Uri) -> Response<B
     }
     match path {
         "/metrics" => match tokio::time::timeout(METRICS_TIMEOUT, cluster_metrics(proxy)).await {
-            Ok(Ok(text)) => page(StatusCode::OK, METRICS_TYPE, text),
+            Ok(Ok(text)) => metrics(&headers, text),
             Ok(Err(error)) => failure(&format!("cannot get the metrics of a member: {error}")),
             Err(_) => failure("a member did not send its metrics in time"),
         },
         "/proxy/metrics" => match proxy.scrape() {
-            Ok(text) => page(StatusCode::OK, METRICS_TYPE, text),
+            Ok(text) => metrics(&headers, text),
             Err(error) => failure(&error.to_string()),
         },
         "/proxy/health" => health(check_proxy(proxy).await),
@@ -52,12 +53,19 @@ pub async fn respond(proxy: &Arc<Proxy>, method: Method, uri: Uri) -> Response<B
     }
 }
 
-fn page(status: StatusCode, content_type: &'static str, text: impl Into<String>) -> Response<Body> {
-    let mut response = Response::new(Body::new(Full::new(text.into().into())));
+fn page(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Body> {
+    let mut response = Response::new(Body::new(Full::new(body.into())));
     *response.status_mut() = status;
     response
         .headers_mut()
         .insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+fn metrics(request: &HeaderMap, text: String) -> Response<Body> {
+    let (body, headers) = gateway::encode_page(request, text);
+    let mut response = page(StatusCode::OK, METRICS_TYPE, body);
+    response.headers_mut().extend(headers);
     response
 }
 

@@ -84,6 +84,7 @@ pub async fn serve_all(proxy: Arc<Proxy>, listeners: Vec<Listener>, resources: R
                         &proxy,
                         request.method().clone(),
                         request.uri().clone(),
+                        request.headers().clone(),
                     ))
                     .await
                 }

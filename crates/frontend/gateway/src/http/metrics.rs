@@ -1,22 +1,27 @@
 //! Metrics endpoints for Prometheus and expvar.
 
 use crate::call::response_body::ResponseBody;
+use crate::content_encoding::encode_page;
 use crate::http_message;
 use crate::shared::Shared;
-use http::{Response, StatusCode};
+use http::{HeaderMap, Response, StatusCode};
 use prometheus::TextEncoder;
 
 /// Flags whose values contain a password.
 const SECRET_FLAGS: [&str; 2] = ["discovery-user", "discovery-password"];
 
 /// Returns all metrics of the registry.
-pub(super) fn scrape(shared: &Shared) -> Response<ResponseBody> {
+pub(super) fn scrape(shared: &Shared, request: &HeaderMap) -> Response<ResponseBody> {
     let scrape = shared.metrics.scrape();
     let encoded = TextEncoder::new().encode_to_string(&shared.registry.gather());
     match encoded {
         Ok(text) => {
             scrape.done("200");
-            http_message::body(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
+            let (body, headers) = encode_page(request, text);
+            let mut response =
+                http_message::body(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", body);
+            response.headers_mut().extend(headers);
+            response
         }
         Err(error) => {
             scrape.done("500");

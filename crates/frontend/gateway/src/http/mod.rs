@@ -66,7 +66,7 @@ async fn route(connection: &Connection, request: Request<ClientBody>) -> Respons
     let path = request.uri().path();
     let is_metrics_only = connection.client.protocols == AllowedProtocols::Metrics;
     match path {
-        "/metrics" => metrics::scrape(shared),
+        "/metrics" => metrics::scrape(shared, request.headers()),
         "/health" => health::health(shared, request.method(), request.uri()).await,
         _ if path.starts_with("/livez") || path.starts_with("/readyz") => {
             health::probe(shared, request.method(), request.uri()).await
