@@ -3,12 +3,13 @@
 use super::snapshot;
 use crate::messages::responses::Responses;
 use crate::shared::Shared;
-use crate::status::status;
+use crate::status::{rejected, status};
 use api::etcdserverpb::maintenance_server;
 use model::pb::etcdserverpb as pb;
-use model::{MemberId, Revision};
+use model::{MemberId, Rejection, Revision};
 use std::sync::Arc;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status, async_trait};
 
@@ -52,7 +53,9 @@ impl maintenance_server::Maintenance for Maintenance {
     ) -> Result<Response<pb::DefragmentResponse>, Status> {
         let caller = self.0.root_caller(&request).await?;
         let _running = Defragmenting::start(&self.0.defragmenting);
-        self.0.node.defragment(&caller).await.map_err(status)?;
+        // The work goes on when its client gives up, as etcdctl does after 5 seconds. The task still logs its end.
+        let task = tokio::spawn(defragment_and_log(Arc::clone(&self.0), caller));
+        task.await.map_err(|_| rejected(Rejection::Stopped))??;
         Ok(Response::new(pb::DefragmentResponse { header: None }))
     }
 
@@ -116,6 +119,18 @@ impl maintenance_server::Maintenance for Maintenance {
         self.0.fill(&mut response.header);
         Ok(Response::new(response))
     }
+}
+
+/// Defragments the store. The log has etcd's phrases, which scripts search for.
+async fn defragment_and_log(shared: Arc<Shared>, caller: node::Caller) -> Result<(), Status> {
+    tracing::info!("starting defragment");
+    let begin = Instant::now();
+    let result = shared.node.defragment(&caller).await.map_err(status);
+    match &result {
+        Ok(()) => tracing::info!(took = ?begin.elapsed(), "finished defragment"),
+        Err(error) => tracing::warn!(error = error.message(), "failed to defragment"),
+    }
+    result
 }
 
 /// Counts a running defragmentation for the health service until dropped, which includes a canceled call.

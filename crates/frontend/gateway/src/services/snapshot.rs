@@ -16,6 +16,7 @@ use std::mem;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 use tonic::Status;
 
 /// Size of a blob: etcd's, below any client's message limit.
@@ -58,14 +59,25 @@ pub(super) async fn blobs(
         // Clients wait for puts, but not for the backup. Without permission to change the priority, the backup only
         // slows other work more.
         let _ = setpriority_process(Some(rustix::thread::gettid()), BACKGROUND_PRIORITY);
-        let blobs = Blobs::new(backup.bytes, version, sender.clone());
+        // Scripts search for these phrases of etcd.
+        let (bytes, begin) = (backup.bytes, Instant::now());
+        tracing::info!("total-bytes" = bytes, "sending database snapshot to client");
+        let blobs = Blobs::new(bytes, version, sender.clone());
         let mut out = Spill::new(&shared, compacted_bytes, blobs);
         // Drops the view when it returns.
         let written = (backup.write)(&mut out);
         timer.observe_duration();
-        if let Err(error) = written.and_then(|()| out.end()) {
-            // Fails only if the client has disconnected.
-            let _ = sender.blocking_send(Err(Status::unknown(error.to_string())));
+        match written.and_then(|()| out.end()) {
+            Ok(()) => tracing::info!(
+                "total-bytes" = bytes,
+                took = ?begin.elapsed(),
+                "successfully sent database snapshot to client"
+            ),
+            Err(error) => {
+                tracing::warn!(%error, "failed to send database snapshot to client");
+                // Fails only if the client has disconnected.
+                let _ = sender.blocking_send(Err(Status::unknown(error.to_string())));
+            }
         }
     };
     // A separate thread, because a lowered priority cannot be raised again without privileges. The runtime waits for it
