@@ -111,6 +111,8 @@ pub struct Running {
     /// The listeners for clients, until the gateway serves them.
     clients: Vec<gateway::Listener>,
     gateway: Option<Server<Result<(), gateway::Error>>>,
+    /// Whether the gateway accepts clients.
+    is_open: tokio::sync::watch::Sender<bool>,
     peer_server: Server<()>,
 }
 
@@ -177,6 +179,7 @@ impl Running {
             backup: None,
             clients,
             gateway: None,
+            is_open: tokio::sync::watch::Sender::new(false),
         })
     }
 
@@ -193,6 +196,10 @@ impl Running {
         let (supervisor, bootstrap) = (self.started.supervisor.clone(), Bootstrap::of(&self.started));
         let mut ended = pin!(ended(config, &node, &peers, &supervisor));
         let mut unsupported = pin!(unsupported(config, &node, &peers, &bootstrap, &*connector));
+        // A liveness probe must succeed while the member waits for a quorum, or it would be restarted again and again.
+        if !config.listen_metrics.is_empty() {
+            self.start_gateway(config, host.stops_abruptly);
+        }
         // Until the member is part of the cluster, it cannot serve clients, and signals keep their default action.
         tokio::select! {
             biased;
@@ -202,7 +209,12 @@ impl Running {
             ready = self.become_ready(config) => ready?,
         }
         let stop = host.process.stop_request().context("cannot catch signals")?;
-        self.serve_clients(config, host.stops_abruptly);
+        self.is_open.send_replace(true);
+        if self.gateway.is_none() {
+            self.start_gateway(config, host.stops_abruptly);
+        }
+        info!("ready to serve client requests");
+        log_listeners(config);
         service.ready(&format!(
             "serving clients on {}",
             texts(&config.listen_client).join(", ")
@@ -248,7 +260,8 @@ impl Running {
         Ok(())
     }
 
-    fn serve_clients(&mut self, config: &Config, stops_abruptly: bool) {
+    /// Serves metrics and health checks, and clients as soon as `is_open` is true.
+    fn start_gateway(&mut self, config: &Config, stops_abruptly: bool) {
         let mut options = gateway_options(config);
         options.console = gateway::ConsoleOptions {
             enabled: config.console,
@@ -262,12 +275,14 @@ impl Running {
         if stops_abruptly {
             options.drain_timeout = Duration::ZERO;
         }
-        let (clients, (stop, stopped)) = (std::mem::take(&mut self.clients), oneshot::channel());
+        let clients = self
+            .clients
+            .drain(..)
+            .map(|it| it.with_clients_after(self.is_open.subscribe()));
+        let (clients, (stop, stopped)) = (clients.collect(), oneshot::channel());
         let (node, registry) = (self.node.clone(), self.prepared.registry.clone());
         let serving = gateway::serve(options, clients, node, registry, async { drop(stopped.await) });
         self.gateway = Some((stop, tokio::spawn(serving)));
-        info!("ready to serve client requests");
-        log_listeners(config);
     }
 
     /// Stops all parts, in the reverse order of their start.
@@ -283,7 +298,7 @@ impl Running {
         }
         // A member that has yielded to another history must not acknowledge the requests that are still under way.
         let has_yielded = ended.as_ref().is_err_and(|error| error.is::<startup::Error>());
-        let is_graceful = self.gateway.is_some() && !host.stops_abruptly && !has_yielded;
+        let is_graceful = *self.is_open.borrow() && !host.stops_abruptly && !has_yielded;
         if has_yielded {
             self.node.halt().await;
         }

@@ -59,6 +59,7 @@ pub async fn serve(
         phase: transport.phase.subscribe(),
         leaderless,
         quorum_loss: QuorumLoss::new(),
+        is_open: listeners.iter().find_map(|listener| listener.is_open.clone()),
         defragmenting: watch::Sender::new(0),
         node,
     });

@@ -25,6 +25,8 @@ pub(crate) struct Shared {
     /// True while no leader has been known for three election timeouts.
     pub leaderless: watch::Receiver<bool>,
     pub quorum_loss: QuorumLoss,
+    /// False while only metrics and health checks are served; `None` if clients are served from the beginning.
+    pub is_open: Option<watch::Receiver<bool>>,
     /// Number of running defragmentations.
     pub defragmenting: watch::Sender<usize>,
     /// Memory that clients make this member hold.

@@ -30,6 +30,8 @@ pub struct Listener {
     pub(crate) socket: Accept,
     pub(crate) protocols: AllowedProtocols,
     pub(crate) handshake: Handshake,
+    /// Connections wait in the kernel until this is true.
+    pub(crate) is_open: Option<tokio::sync::watch::Receiver<bool>>,
 }
 
 /// Whether connections start with a TLS handshake.
@@ -59,6 +61,7 @@ impl Listener {
             socket,
             protocols,
             handshake: Handshake::None,
+            is_open: None,
         }
     }
 
@@ -68,6 +71,7 @@ impl Listener {
             socket,
             protocols,
             handshake: Handshake::Required(secure),
+            is_open: None,
         }
     }
 
@@ -77,7 +81,14 @@ impl Listener {
             socket,
             protocols,
             handshake: Handshake::Optional(secure),
+            is_open: None,
         }
+    }
+
+    /// Lets connections wait until `is_open` is true, unless this listener is only for metrics and health checks.
+    pub fn with_clients_after(self, is_open: tokio::sync::watch::Receiver<bool>) -> Listener {
+        let is_open = (self.protocols != AllowedProtocols::Metrics).then_some(is_open);
+        Listener { is_open, ..self }
     }
 }
 

@@ -53,6 +53,9 @@ async fn unhealthy_reason(shared: &Shared, uri: &Uri, serializable: bool) -> Opt
 }
 
 async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
+    if !serializable && shared.is_open.as_ref().is_some_and(|is_open| !*is_open.borrow()) {
+        return Err("member does not serve clients yet".into());
+    }
     if !serializable && *shared.node.lag_watch().borrow() {
         return Err("member lags behind the others".into());
     }

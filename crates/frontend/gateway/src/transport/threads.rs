@@ -126,11 +126,16 @@ async fn wait_until_drained(connections: &[Arc<watch::Sender<usize>>]) {
 
 /// Accepts connections from one listener and sends each to the thread with the fewest.
 async fn accept(
-    listener: Listener,
+    mut listener: Listener,
     transport: Arc<Transport>,
     workers: Arc<Vec<WorkerSender>>,
     connection_limit: Arc<Semaphore>,
 ) {
+    if let Some(is_open) = &mut listener.is_open
+        && is_open.wait_for(|is_open| *is_open).await.is_err()
+    {
+        return;
+    }
     loop {
         // Connections that are not accepted wait in the kernel and cost no file descriptor.
         let permit = match Arc::clone(&connection_limit).try_acquire_owned() {

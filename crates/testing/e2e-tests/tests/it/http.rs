@@ -51,3 +51,30 @@ async fn member_without_quorum_is_alive_but_unhealthy() {
     .await;
     assert_eq!(get(port, "/livez").await.unwrap().0, 200);
 }
+
+/// Catches a liveness probe that restarts a member again and again while it waits for the others.
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_port_responds_before_the_first_quorum() {
+    let reserved = e2e_tests::reserve_port();
+    let port = reserved.local_addr().unwrap().port();
+    let setup =
+        e2e_tests::Setup::default().own_flag(0, &format!("--listen-metrics-urls=http://127.0.0.1:{port}"));
+    let mut cluster = setup.prepare(3);
+    cluster.members[0].start();
+    e2e_tests::eventually(std::time::Duration::from_secs(20), || async {
+        anyhow::ensure!(get(port, "/livez").await?.0 == 200);
+        Ok(())
+    })
+    .await;
+    assert_eq!(get(port, "/readyz").await.unwrap().0, 503);
+    assert!(
+        get(port, "/metrics")
+            .await
+            .unwrap()
+            .1
+            .contains("etcd_server_has_leader 0")
+    );
+    cluster.members[1].start();
+    cluster.wait_serving(0).await;
+    assert_eq!(get(port, "/readyz").await.unwrap().0, 200);
+}
