@@ -292,8 +292,7 @@ async fn common_mistakes_get_their_cause_and_remedy() {
     cluster.members[1].kill();
     eventually(Duration::from_secs(60), async || {
         let (_, text) = ctl.run(&["put", "a", "b"], "");
-        let expected =
-            "Error: etcdserver: no leader\nThe member has no leader, because it cannot reach a majority";
+        let expected = "Error: etcdserver: no leader\nThe member has no leader, or lags far behind it";
         anyhow::ensure!(text.starts_with(expected), "{text}");
         Ok(())
     })

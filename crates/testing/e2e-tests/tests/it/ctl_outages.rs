@@ -176,9 +176,9 @@ async fn a_mirror_names_or_deletes_stale_keys() {
         .await;
     assert_eq!(keys(), "a/2 b/2 c ");
     mirror(&["--no-dest-prefix", "--prune"])
-        .prints("deleted in the destination: 2")
+        .fails_with("would delete original keys")
         .await;
-    assert_eq!(keys(), "2 a/2 ");
+    assert_eq!(keys(), "a/2 b/2 c ");
 }
 
 /// Fault: a write that has timed out is reported as a plain failure, although it is executed later.
