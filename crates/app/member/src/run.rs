@@ -135,6 +135,7 @@ fn log_start(config: &Config) {
     info!(
         "etcd-version" = ETCD_VERSION,
         "quorate-version" = VERSION,
+        "tls-library" = tls::library(),
         name = config.name,
         "data-dir" = %config.data_dir.display(),
         "storage-backend" = ?config.storage.engine,

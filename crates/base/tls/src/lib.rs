@@ -9,6 +9,7 @@
 
 mod options;
 mod protocol;
+mod provider;
 
 mod client;
 mod server;
@@ -34,5 +35,6 @@ pub use expiry::{CertificateInUse, certificates_in_use};
 pub use go_errors::{explain_rejection, to_go_error};
 pub use options::{AllowedNames, KeyPairPaths, Options};
 pub use protocol::Protocol;
+pub use provider::library;
 pub use self_signed::self_signed;
 pub use server::Server;

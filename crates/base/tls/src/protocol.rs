@@ -1,7 +1,8 @@
 //! TLS versions and cipher suites, with the names used by Go and etcd.
 
 use crate::Error;
-use rustls::crypto::{CryptoProvider, ring};
+use crate::provider::default_provider;
+use rustls::crypto::CryptoProvider;
 use rustls::version::{TLS12, TLS13};
 use rustls::{CipherSuite, SupportedCipherSuite, SupportedProtocolVersion};
 use std::sync::Arc;
@@ -102,7 +103,8 @@ impl Protocol {
         };
         for name in suites {
             match AVAILABLE.iter().find(|(known, _)| known == name) {
-                Some((_, suite)) => protocol.suites.push(*suite),
+                Some((_, suite)) if is_provided(*suite) => protocol.suites.push(*suite),
+                Some((known, _)) => protocol.ignored.push(known),
                 None => {
                     let known = UNSUPPORTED.iter().find(|known| *known == name);
                     protocol
@@ -119,7 +121,11 @@ impl Protocol {
         if !self.ignored.is_empty() {
             tracing::warn!(
                 "cipher-suites" = self.ignored.join(","),
-                "ignoring cipher suites without forward secrecy or authenticated encryption"
+                "ignoring cipher suites without {}",
+                match cfg!(feature = "fips") {
+                    true => "forward secrecy, authenticated encryption or FIPS approval",
+                    false => "forward secrecy or authenticated encryption",
+                }
             );
         }
     }
@@ -129,8 +135,9 @@ impl Protocol {
         let Some(suite) = self.ignored.first() else {
             return Error::Setup(error.to_string());
         };
-        let current = AVAILABLE[..AVAILABLE.len() - 2].iter().map(|(name, _)| *name);
-        let for_12: Vec<_> = current.filter(|name| name.contains("ECDHE")).collect();
+        let current = AVAILABLE[..AVAILABLE.len() - 2].iter();
+        let provided = current.filter_map(|(name, suite)| is_provided(*suite).then_some(*name));
+        let for_12: Vec<_> = provided.filter(|name| name.contains("ECDHE")).collect();
         Error::UnsupportedSuite {
             suite: (*suite).to_owned(),
             available: for_12.join(", "),
@@ -144,9 +151,9 @@ impl Protocol {
             .collect()
     }
 
-    /// Returns ring's algorithms, with the configured suites in their order of preference.
+    /// Returns the library's algorithms, with the configured suites in their order of preference.
     pub(crate) fn provider(&self) -> Arc<CryptoProvider> {
-        let mut provider = ring::default_provider();
+        let mut provider = default_provider();
         if !self.suites.is_empty() || !self.ignored.is_empty() {
             let all = std::mem::take(&mut provider.cipher_suites);
             let is_13 = |suite: &&SupportedCipherSuite| suite.version() == &TLS13;
@@ -160,6 +167,12 @@ impl Protocol {
         }
         Arc::new(provider)
     }
+}
+
+/// A build for FIPS lacks the suites with ChaCha20.
+fn is_provided(suite: CipherSuite) -> bool {
+    let all = default_provider().cipher_suites;
+    all.iter().any(|provided| provided.suite() == suite)
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -180,6 +193,9 @@ fn version(name: &str) -> Result<Option<Version>, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Number of the suites of TLS 1.3.
+    const OF_13: usize = if cfg!(feature = "fips") { 2 } else { 3 };
 
     fn protocol(min: &str, max: &str, suites: &[&str]) -> Result<Protocol, String> {
         let suites: Vec<_> = suites.iter().map(|suite| (*suite).to_owned()).collect();
@@ -220,8 +236,8 @@ mod tests {
                 .map(|builder| builder.crypto_provider().cipher_suites.len())
                 .map_err(|error| protocol.no_handshake(&error))
         };
-        assert_eq!(offered("TLS1.2", &[old, new]).unwrap(), 4);
-        assert_eq!(offered("", &[old]).unwrap(), 3, "only those of TLS 1.3");
+        assert_eq!(offered("TLS1.2", &[old, new]).unwrap(), OF_13 + 1);
+        assert_eq!(offered("", &[old]).unwrap(), OF_13, "only those of TLS 1.3");
         let refusal = offered("TLS1.2", &[old]).unwrap_err().to_string();
         assert!(refusal.contains(old) && refusal.contains(new), "{refusal}");
     }
@@ -236,6 +252,17 @@ mod tests {
     }
 
     #[test]
+    #[cfg(feature = "fips")]
+    fn a_build_for_fips_ignores_chacha20() {
+        let chacha = "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305";
+        let protocol = protocol("", "", &[chacha, "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"]).unwrap();
+        assert_eq!(protocol.ignored, [chacha]);
+        assert_eq!(protocol.provider().cipher_suites.len(), OF_13 + 1);
+        assert!(protocol.provider().fips());
+    }
+
+    #[test]
+    #[cfg(not(feature = "fips"))]
     fn cipher_suites_restrict_only_tls_1_2() {
         let protocol = protocol("", "", &["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305"]).unwrap();
         let suites: Vec<_> = protocol
@@ -254,10 +281,13 @@ mod tests {
 
     #[test]
     fn suite_names_and_supported_suites_correspond() {
-        let all = ring::default_provider().cipher_suites;
+        let all = default_provider().cipher_suites;
         for (name, suite) in AVAILABLE {
-            assert!(all.iter().any(|known| known.suite() == *suite), "{name}");
+            let is_left_out = cfg!(feature = "fips") && name.contains("CHACHA20");
+            assert_eq!(is_provided(*suite), !is_left_out, "{name}");
         }
-        assert_eq!(all.len(), AVAILABLE.len() - 2, "a suite has no name");
+        let current = &AVAILABLE[..AVAILABLE.len() - 2];
+        let named = current.iter().filter(|(_, suite)| is_provided(*suite));
+        assert_eq!(all.len(), named.count(), "a suite has no name");
     }
 }

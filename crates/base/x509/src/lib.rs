@@ -7,13 +7,14 @@
 //! Release 5c7bd85 used webpki, and its users keep their certificates too. So the functions that end in `_tolerantly` also
 //! accept what it accepted, unless that admits a client that the operator has not chosen to trust.
 //!
-//! This crate decides what is checked. The cryptography is that of ring, or of RustCrypto where ring lacks an algorithm
-//! or a key size. It reads neither files nor the clock. `crates/testing/start-diff` compares it with etcd.
+//! This crate decides what is checked. The cryptography is that of ring or AWS-LC, and of RustCrypto where ring lacks an
+//! algorithm or a key size. It reads neither files nor the clock. `crates/testing/start-diff` compares it with etcd.
 
 mod der;
 pub mod pem;
 
 mod curve;
+mod library;
 mod private_key;
 mod public_key;
 mod scheme;

@@ -1,12 +1,12 @@
 //! Private keys, and signing.
 
 use crate::der::{self, INTEGER, OCTET_STRING, Reader, SEQUENCE, constructed};
+use crate::library::signature::{self as algorithms, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair};
+use crate::library::{SystemRandom, ecdsa_key_pair, rsa_signature_len};
 use crate::public_key::{EC, Public, RSA, unsupported_algorithm};
 use crate::scheme::ED25519;
 use crate::{Curve, Error, Hash, KeyType, PublicKey, Scheme};
 use p521::ecdsa::signature::Signer as _;
-use ring::rand::SystemRandom;
-use ring::signature::{self as ring_signature, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair};
 use rsa::BoxedUint;
 use rsa::sha2::{Sha256, Sha384, Sha512};
 
@@ -17,7 +17,7 @@ pub struct PrivateKey {
 }
 
 enum Signer {
-    /// ring is faster, but takes only 2048, 3072 or 4096 bits, two primes, and exponents from 65537.
+    /// ring is faster, but takes only 2048, 3072 or 4096 bits, two primes, and exponents from 65537. AWS-LC takes more.
     UsualRsa(Box<RsaKeyPair>),
     AnyRsa(Box<rsa::PrivateKey>),
     /// P-256 or P-384.
@@ -171,15 +171,15 @@ fn sec1(der: &[u8], parameters: &[u8]) -> Result<PrivateKey, Error> {
 
 /// Creates a key. Except for P-521, checks that the point belongs to the secret.
 fn ecdsa(curve: Curve, secret: &[u8], point: Vec<u8>) -> Option<PrivateKey> {
-    let with_ring = |algorithm| {
-        let pair =
-            EcdsaKeyPair::from_private_key_and_public_key(algorithm, secret, &point, &SystemRandom::new());
-        Some(Signer::Ecdsa(Box::new(pair.ok()?)))
+    let usual = |algorithm| {
+        Some(Signer::Ecdsa(Box::new(ecdsa_key_pair(
+            algorithm, secret, &point,
+        )?)))
     };
     let signer = match curve {
         Curve::P224 => return None,
-        Curve::P256 => with_ring(&ring_signature::ECDSA_P256_SHA256_FIXED_SIGNING)?,
-        Curve::P384 => with_ring(&ring_signature::ECDSA_P384_SHA384_FIXED_SIGNING)?,
+        Curve::P256 => usual(&algorithms::ECDSA_P256_SHA256_FIXED_SIGNING)?,
+        Curve::P384 => usual(&algorithms::ECDSA_P384_SHA384_FIXED_SIGNING)?,
         Curve::P521 => Signer::P521(Box::new(p521::ecdsa::SigningKey::from_slice(secret).ok()?)),
     };
     let public = PublicKey(Public::Ecdsa(curve, point));
@@ -196,16 +196,16 @@ fn ed25519(der: &[u8]) -> Option<PrivateKey> {
 }
 
 fn sign_usual_rsa(pair: &RsaKeyPair, scheme: Scheme, message: &[u8]) -> Option<Vec<u8>> {
-    let encoding: &'static dyn ring_signature::RsaEncoding = match scheme {
-        Scheme::RsaPkcs1(Hash::Sha256) => &ring_signature::RSA_PKCS1_SHA256,
-        Scheme::RsaPkcs1(Hash::Sha384) => &ring_signature::RSA_PKCS1_SHA384,
-        Scheme::RsaPkcs1(Hash::Sha512) => &ring_signature::RSA_PKCS1_SHA512,
-        Scheme::RsaPss(Hash::Sha256) => &ring_signature::RSA_PSS_SHA256,
-        Scheme::RsaPss(Hash::Sha384) => &ring_signature::RSA_PSS_SHA384,
-        Scheme::RsaPss(Hash::Sha512) => &ring_signature::RSA_PSS_SHA512,
+    let encoding: &'static dyn algorithms::RsaEncoding = match scheme {
+        Scheme::RsaPkcs1(Hash::Sha256) => &algorithms::RSA_PKCS1_SHA256,
+        Scheme::RsaPkcs1(Hash::Sha384) => &algorithms::RSA_PKCS1_SHA384,
+        Scheme::RsaPkcs1(Hash::Sha512) => &algorithms::RSA_PKCS1_SHA512,
+        Scheme::RsaPss(Hash::Sha256) => &algorithms::RSA_PSS_SHA256,
+        Scheme::RsaPss(Hash::Sha384) => &algorithms::RSA_PSS_SHA384,
+        Scheme::RsaPss(Hash::Sha512) => &algorithms::RSA_PSS_SHA512,
         _ => return None,
     };
-    let mut signature = vec![0; pair.public().modulus_len()];
+    let mut signature = vec![0; rsa_signature_len(pair)];
     pair.sign(encoding, &SystemRandom::new(), message, &mut signature)
         .ok()?;
     Some(signature)

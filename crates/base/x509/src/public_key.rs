@@ -1,9 +1,9 @@
 //! Public keys, and the verification of signatures.
 
 use crate::der::{self, INTEGER, NULL, Reader, SEQUENCE};
+use crate::library::signature::{self as algorithms, RsaPublicKeyComponents, UnparsedPublicKey};
 use crate::scheme::ED25519;
 use crate::{Curve, Error, Hash, Scheme};
-use ring::signature::{self as ring_signature, RsaPublicKeyComponents, UnparsedPublicKey};
 use rsa::BoxedUint;
 use rsa::sha2::{Sha256, Sha384, Sha512};
 
@@ -129,10 +129,10 @@ impl PublicKey {
             }
             (Public::Ecdsa(curve, point), Scheme::Ecdsa(hash)) => {
                 let algorithm = match (curve, hash) {
-                    (Curve::P256, Hash::Sha256) => &ring_signature::ECDSA_P256_SHA256_ASN1,
-                    (Curve::P256, Hash::Sha384) => &ring_signature::ECDSA_P256_SHA384_ASN1,
-                    (Curve::P384, Hash::Sha256) => &ring_signature::ECDSA_P384_SHA256_ASN1,
-                    (Curve::P384, Hash::Sha384) => &ring_signature::ECDSA_P384_SHA384_ASN1,
+                    (Curve::P256, Hash::Sha256) => &algorithms::ECDSA_P256_SHA256_ASN1,
+                    (Curve::P256, Hash::Sha384) => &algorithms::ECDSA_P256_SHA384_ASN1,
+                    (Curve::P384, Hash::Sha256) => &algorithms::ECDSA_P384_SHA256_ASN1,
+                    (Curve::P384, Hash::Sha384) => &algorithms::ECDSA_P384_SHA384_ASN1,
                     _ => {
                         return curve
                             .verify(point, hash.of(message).as_ref(), signature)
@@ -147,7 +147,7 @@ impl PublicKey {
                 .signature_to_der(signature)
                 .is_some_and(|signature| self.verify(Scheme::Ecdsa(hash), message, &signature)),
             (Public::Ed25519(bytes), Scheme::Ed25519) => {
-                let key = UnparsedPublicKey::new(&ring_signature::ED25519, bytes);
+                let key = UnparsedPublicKey::new(&algorithms::ED25519, bytes);
                 key.verify(message, signature).is_ok()
             }
             _ => false,
@@ -161,7 +161,7 @@ pub(crate) fn unsupported_algorithm(oid: &str) -> Error {
     ))
 }
 
-/// Verifies with ring, which is faster but limits the size of keys.
+/// Verifies with the main library, which is faster but limits the size of keys.
 fn verify_usual_rsa(
     key: RsaPublicKeyComponents<&[u8]>,
     scheme: Scheme,
@@ -169,12 +169,12 @@ fn verify_usual_rsa(
     signature: &[u8],
 ) -> bool {
     let parameters = match scheme {
-        Scheme::RsaPkcs1(Hash::Sha256) => &ring_signature::RSA_PKCS1_2048_8192_SHA256,
-        Scheme::RsaPkcs1(Hash::Sha384) => &ring_signature::RSA_PKCS1_2048_8192_SHA384,
-        Scheme::RsaPkcs1(Hash::Sha512) => &ring_signature::RSA_PKCS1_2048_8192_SHA512,
-        Scheme::RsaPss(Hash::Sha256) => &ring_signature::RSA_PSS_2048_8192_SHA256,
-        Scheme::RsaPss(Hash::Sha384) => &ring_signature::RSA_PSS_2048_8192_SHA384,
-        Scheme::RsaPss(Hash::Sha512) => &ring_signature::RSA_PSS_2048_8192_SHA512,
+        Scheme::RsaPkcs1(Hash::Sha256) => &algorithms::RSA_PKCS1_2048_8192_SHA256,
+        Scheme::RsaPkcs1(Hash::Sha384) => &algorithms::RSA_PKCS1_2048_8192_SHA384,
+        Scheme::RsaPkcs1(Hash::Sha512) => &algorithms::RSA_PKCS1_2048_8192_SHA512,
+        Scheme::RsaPss(Hash::Sha256) => &algorithms::RSA_PSS_2048_8192_SHA256,
+        Scheme::RsaPss(Hash::Sha384) => &algorithms::RSA_PSS_2048_8192_SHA384,
+        Scheme::RsaPss(Hash::Sha512) => &algorithms::RSA_PSS_2048_8192_SHA512,
         _ => return false,
     };
     key.verify(parameters, message, signature).is_ok()

@@ -2,7 +2,7 @@
 
 use crate::Error;
 use crate::der::{self, Algorithm, INTEGER, NULL, Reader, SEQUENCE, constructed};
-use ring::digest;
+use crate::library::digest;
 
 /// A hash function.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

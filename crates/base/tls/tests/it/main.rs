@@ -2,5 +2,7 @@
 
 mod handshakes;
 mod pki;
+#[cfg(feature = "aws-lc-rs")]
+mod post_quantum;
 mod reload;
 mod self_signed;

@@ -1,0 +1,16 @@
+//! The library for key exchanges, ciphers and random numbers. The features of this crate choose it for the whole program,
+//! because every configuration of rustls is made here. They also choose that of `x509`, which makes the signatures.
+
+#[cfg(feature = "aws-lc-rs")]
+pub(crate) use rustls::crypto::aws_lc_rs::default_provider;
+#[cfg(not(feature = "aws-lc-rs"))]
+pub(crate) use rustls::crypto::ring::default_provider;
+
+/// Returns the name of the library: `ring`, `aws-lc-rs`, or `aws-lc-rs-fips` if that reports its FIPS mode.
+pub fn library() -> &'static str {
+    match (cfg!(feature = "aws-lc-rs"), default_provider().fips()) {
+        (false, _) => "ring",
+        (true, false) => "aws-lc-rs",
+        (true, true) => "aws-lc-rs-fips",
+    }
+}
