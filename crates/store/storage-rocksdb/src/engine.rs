@@ -9,6 +9,7 @@ use crate::manifest;
 use crate::memory::Memory;
 use crate::options::{Options, Settings};
 use crate::prefetch;
+use crate::rate_limiter::RateLimiter;
 use crate::tables::{self, ActivePurge};
 use crate::verify::{self, Source};
 use bytes::Bytes;
@@ -46,6 +47,7 @@ struct Engine {
     write: WriteOptions,
     fail_stop: FailStop,
     waits: Arc<Waits>,
+    rate_limiter: RateLimiter,
 }
 
 /// Opens the store in `path`, or creates one if the directory is missing or empty.
@@ -61,6 +63,7 @@ fn open_with(path: &Path, settings: Settings) -> Result<Arc<dyn Backend>> {
     let is_new = !path.exists();
     let log = InfoLog::new(path);
     let mut store = settings.store();
+    let rate_limiter = RateLimiter::of(&store);
     store.set_info_logger(log.logger());
     let waits = damaged_compactions::tolerate(&mut store);
     let families = settings.families().map_err(|e| classify_open_error(path, e))?;
@@ -82,6 +85,7 @@ fn open_with(path: &Path, settings: Settings) -> Result<Arc<dyn Backend>> {
         write,
         fail_stop: FailStop::default(),
         waits,
+        rate_limiter,
     }))
 }
 
@@ -325,6 +329,8 @@ impl Backend for Engine {
     }
 
     fn trouble(&self) -> Trouble {
+        // The only call that a member makes regularly, also while its writes are stopped.
+        self.rate_limiter.check_clock();
         let is_set = |property: &CStr| self.property(property).is_ok_and(|value| value > 0);
         let mut trouble = self.db.log.trouble();
         trouble.is_stalled =

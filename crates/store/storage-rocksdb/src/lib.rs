@@ -14,6 +14,7 @@ mod manifest;
 mod memory;
 mod options;
 mod prefetch;
+mod rate_limiter;
 mod tables;
 mod verify;
 

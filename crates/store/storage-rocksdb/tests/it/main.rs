@@ -1,5 +1,6 @@
 //! Runs the contract tests on RocksDB, and tests the handling of invalid directories.
 
+mod clock;
 mod damage;
 mod directory;
 mod tables;

@@ -5,7 +5,9 @@
  * CLOCK_MONOTONIC and other clocks are not changed.
  */
 #define _GNU_SOURCE
+#include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -49,4 +51,26 @@ time_t time(time_t *out) {
     if (out)
         *out = now.tv_sec;
     return now.tv_sec;
+}
+
+/* As in the kernel, a wait ends when the wall clock shows the deadline, also if that clock is set meanwhile. The server has
+ * no condition variables with another clock. */
+int pthread_cond_timedwait(pthread_cond_t *restrict cond, pthread_mutex_t *restrict mutex,
+                           const struct timespec *restrict deadline) {
+    const int64_t second = 1000000000, step = second / 10;
+    for (;;) {
+        struct timespec now;
+        clock_gettime(CLOCK_REALTIME, &now);
+        int64_t left = deadline->tv_sec - now.tv_sec;
+        left = left > 1 ? step : left < 0 ? 0 : left * second + deadline->tv_nsec - now.tv_nsec;
+        if (left <= 0)
+            return ETIMEDOUT;
+        clock_gettime(CLOCK_MONOTONIC, &now);
+        int64_t end = now.tv_nsec + (left < step ? left : step);
+        now.tv_sec += end / second;
+        now.tv_nsec = end % second;
+        int result = pthread_cond_clockwait(cond, mutex, CLOCK_MONOTONIC, &now);
+        if (result != ETIMEDOUT)
+            return result;
+    }
 }
