@@ -143,6 +143,7 @@ pub use error::{
 };
 pub use handle::{Handle, ReadCallback, TransferCallback};
 pub use health::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health};
+pub use log_writer::snapshot_install_dir;
 pub use message::{MessageKind, PeerMessage};
 pub use observer::{EntryRange, LeaderChange, LogWrite, Observer};
 pub use options::{Bootstrap, Member, Options};

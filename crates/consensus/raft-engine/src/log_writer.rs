@@ -188,7 +188,7 @@ fn reset(
 }
 
 /// Returns the directory that holds the files of an accepted snapshot until the state machine has installed them.
-pub(crate) fn snapshot_install_dir(snapshot_dir: &Path, index: u64, term: u64) -> PathBuf {
+pub fn snapshot_install_dir(snapshot_dir: &Path, index: u64, term: u64) -> PathBuf {
     snapshot_dir.join(format!("install-{term:016x}-{index:016x}"))
 }
 

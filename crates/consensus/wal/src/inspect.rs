@@ -1,9 +1,10 @@
 //! Reads a log without changing it, for tools that convert a data directory.
 
 use crate::dir::Dir;
+use crate::persist_record::{self, End, LostTail};
 use crate::recovery::replay;
 use crate::segment_pool::is_spare;
-use crate::{Error, Recovered, Result, Wal, persist_record, segment};
+use crate::{Error, Recovered, Result, Wal, segment};
 
 /// A log, and the files that it consists of.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -20,6 +21,15 @@ pub struct Inspection {
 }
 
 impl Wal {
+    /// Returns what [`Wal::lost_tail`] would return after the log in `dir` was opened, and changes nothing.
+    pub fn inspect_lost_tail(dir: &dyn Dir) -> Result<Option<LostTail>> {
+        let replay = replay(dir)?;
+        Ok(replay.and_then(|replay| {
+            let end = End::of(replay.index.tail()?, replay.end, &replay.recovered);
+            persist_record::lost_tail(&*dir.open(persist_record::NAME).ok()?, end, replay.running_crc)
+        }))
+    }
+
     /// Reads the log in `dir` and changes nothing. Returns `None` if it has no segments.
     pub fn inspect(dir: &dyn Dir) -> Result<Option<Inspection>> {
         let Some(replay) = replay(dir)? else {

@@ -6,7 +6,8 @@
 
 use crate::dir::{Dir, File};
 use crate::frame::ChecksumSeed;
-use crate::{Error, Result};
+use crate::segment::Segment;
+use crate::{Error, Recovered, Result};
 use bytes::{Buf, BufMut, Bytes};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -49,6 +50,34 @@ pub(crate) struct PersistRecord {
     writes: u64,
 }
 
+impl End {
+    /// Returns the end of a log whose last segment has records up to `offset`.
+    pub fn of(tail: &Segment, offset: u64, log: &Recovered) -> End {
+        let last = log.entries.last().map(|entry| (entry.term, entry.index));
+        End {
+            sequence: tail.sequence,
+            seed: tail.seed.unwrap_or(ChecksumSeed::new(0, 0)),
+            offset,
+            last: last.unwrap_or((log.marker.term, log.marker.index)),
+        }
+    }
+}
+
+/// Compares the record in `file` with the `end` that was read.
+pub(crate) fn lost_tail(file: &dyn File, end: End, running_crc: u32) -> Option<LostTail> {
+    let mut bytes = [0; BYTES];
+    // The record only adds knowledge, so an unreadable one counts as missing.
+    let stored = file.read_at(&mut bytes, 0).ok().and_then(|_| decode(&bytes));
+    stored.and_then(|(synced, was_lost, hard_state)| {
+        // Any other segment belongs to an earlier time, or to a log that another program has replaced.
+        let is_cut = (synced.sequence, synced.seed) == (end.sequence, end.seed) && synced.offset > end.offset;
+        let next = end.sequence.wrapping_add(1);
+        let lacks_segment = (synced.sequence, synced.seed) == (next, ChecksumSeed::new(next, running_crc));
+        let last = synced.last;
+        (is_cut || lacks_segment || (was_lost && last > end.last)).then_some(LostTail { last, hard_state })
+    })
+}
+
 impl PersistRecord {
     /// Opens or creates the file, and compares it with the `end` that was read. Returns no file on a full disk, because a
     /// member must still start there.
@@ -65,20 +94,7 @@ impl PersistRecord {
         let Some(file) = unless_full("open", file)? else {
             return Ok((None, None));
         };
-        let mut bytes = [0; BYTES];
-        // The record only adds knowledge, so an unreadable one counts as missing.
-        let stored = file.read_at(&mut bytes, 0).ok().and_then(|_| decode(&bytes));
-        let lost = stored.and_then(|(synced, was_lost, hard_state)| {
-            // Any other segment belongs to an earlier time, or to a log that another program has replaced.
-            let is_cut =
-                (synced.sequence, synced.seed) == (end.sequence, end.seed) && synced.offset > end.offset;
-            let next = end.sequence.wrapping_add(1);
-            let lacks_segment =
-                (synced.sequence, synced.seed) == (next, ChecksumSeed::new(next, running_crc));
-            let last = synced.last;
-            (is_cut || lacks_segment || (was_lost && last > end.last))
-                .then_some(LostTail { last, hard_state })
-        });
+        let lost = lost_tail(&*file, end, running_crc);
         let mut record = PersistRecord {
             file,
             lost: lost.as_ref().map(|lost| lost.last),

@@ -3,7 +3,7 @@
 mod invariants;
 
 use crate::dir::{Dir, Disk, NoSync};
-use crate::frame::{ChecksumSeed, Encoder, RecordType};
+use crate::frame::{Encoder, RecordType};
 use crate::persist_record::{self, End, LostTail, PersistRecord};
 use crate::reader::Reader;
 use crate::record::encode_entry_header;
@@ -185,13 +185,7 @@ impl Wal {
                 .iter()
                 .chain(names.iter().filter(|name| is_spare(name))),
         )?;
-        let last = recovered.entries.last().map(|entry| (entry.term, entry.index));
-        let end = End {
-            sequence: tail.sequence,
-            seed: tail.seed.unwrap_or(ChecksumSeed::new(0, 0)),
-            offset: replay.end,
-            last: last.unwrap_or((recovered.marker.term, recovered.marker.index)),
-        };
+        let end = End::of(&tail, replay.end, &recovered);
         // The record would make up for these bugs, so that no simulation could show that it finds them.
         let hides_bug = SeededBug::SyncErrorIgnored.is_on() || SeededBug::CorruptionTruncated.is_on();
         let (persist_record, lost_tail) = match options.fsync && !hides_bug {

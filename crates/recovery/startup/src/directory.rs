@@ -27,6 +27,11 @@ pub(crate) struct Logged {
 
 /// Reads a log without changing it. Returns `None` if there is no log, or an empty one.
 pub(crate) fn read_log(dir: &Path) -> Result<Option<Logged>> {
+    read_log_since(dir, 0)
+}
+
+/// Like [`read_log`], but also fails if the log has lost synced entries and now ends before `alone_until`.
+fn read_log_since(dir: &Path, alone_until: u64) -> Result<Option<Logged>> {
     let failed = |error: wal::Error| match error {
         wal::Error::Locked { path } => Error::InUse(path.into()),
         error => unreadable_log(dir, &error),
@@ -35,6 +40,16 @@ pub(crate) fn read_log(dir: &Path) -> Result<Option<Logged>> {
         true => Wal::read(dir).map_err(failed)?,
         false => None,
     };
+    if let Some(log) = &log
+        && let Some(reason) =
+            repair::lost_history(&wal::Disk::open(dir).at(dir)?, log, alone_until).map_err(failed)?
+    {
+        fail!(
+            "the raft log in {} is corrupt: {reason}. Nothing was changed. Remove this member from the cluster and add it \
+             again with an empty data directory; if there is no other member, restore it from a backup",
+            dir.display()
+        );
+    }
     let Some(log) = log.filter(|log| !raft_engine::is_uninitialized(log)) else {
         return Ok(None);
     };
@@ -82,7 +97,13 @@ pub(crate) fn inspect(
     let is_blank = Staging::recover(&settings.data_dir, &layout.wal, disk.clone())?;
     let locked = open(settings, disk, open_store)?;
     let (record, history) = (founding::file::load(&settings.data_dir), History::load(&layout)?);
-    let Some(log) = read_log(&layout.wal)? else {
+    // An operator who forces this member wants it to be the only voter.
+    let is_forced = |it: &History| settings.force_new_cluster && !it.has_old_force_flag(settings);
+    let alone_until = history
+        .as_ref()
+        .filter(|it| !is_forced(it))
+        .map_or(0, |it| it.alone_until);
+    let Some(log) = read_log_since(&layout.wal, alone_until)? else {
         let record = record.ok().flatten();
         // A start as a new member would replace the record that the log belongs to.
         if record.as_ref().is_some_and(|record| record.has_history) && layout.store().exists() {

@@ -211,7 +211,8 @@ impl Supervisor {
             crate::yield_after_blocking().await;
             polls.retain(|id, _| targets.iter().any(|target| target.id == *id));
             for target in targets {
-                let is_connected = replica.is_connected(target.id) && !self.gate.denies(target.id.0);
+                let is_connected =
+                    replica.is_connected(target.id) && !target.has_moved && !self.gate.denies(target.id.0);
                 let is_due = |poll: &Poll| poll.is_due(&target, &own, version, is_connected);
                 if polls.get(&target.id).is_none_or(is_due) {
                     let (sent, delivered, is_running) = (Instant::now(), None, true);

@@ -112,7 +112,13 @@ fn check_usable(layout: &Layout, open_store: &StoreOpener) -> Result<()> {
     };
     let applied = Store::open(&store, open_store)?.applied.index.0;
     let (first, last) = (log.contents().marker.index, last_index(log.contents()));
-    if !(first..=last).contains(&applied) {
+    // The node finishes the installation of a snapshot that its log has recorded.
+    let snapshot = raft_engine::snapshot_install_dir(
+        &layout.member.join("snapshots"),
+        first,
+        log.contents().marker.term,
+    );
+    if applied > last || (applied < first && !snapshot.is_dir()) {
         fail!(
             "log and store do not match: the store is at index {applied}, but the log has the entries from {} to {last}. \
              Nothing was forced; continue from another member, or start without --force-new-cluster beside the others",

@@ -32,6 +32,8 @@ pub(crate) struct History {
     pub forced_at: Vec<String>,
     /// Number of members before `--force-new-cluster`.
     pub size_before_force: usize,
+    /// An applied index at or after the entry that last gave the only voter a second one.
+    pub alone_until: u64,
 }
 
 impl History {

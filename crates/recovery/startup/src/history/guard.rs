@@ -9,7 +9,7 @@ use crate::founding::{Founder, LISTEN_TIME, Quorum, Stage, View};
 use crate::lobby::CALLERS_MAX;
 use membership::Member;
 use model::MemberId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +26,8 @@ pub(crate) struct Target {
     pub is_peer: bool,
     /// Whether a process without data at its address must hear from this member.
     pub is_called: bool,
+    /// Whether a process with its ID has called from another address. A connection then says nothing about `urls`.
+    pub has_moved: bool,
 }
 
 /// The state machine of one member. After each call, the caller must make a changed [`Guard::profile`] and
@@ -41,6 +43,8 @@ pub(crate) struct Guard {
     /// Latest profiles by the URL that they came from, and by the IDs of callers, with their times.
     responses: BTreeMap<String, (Duration, Profile)>,
     callers: BTreeMap<(u64, u64), (Duration, Profile)>,
+    /// Members that have called from another address than the listed one.
+    moved: BTreeSet<MemberId>,
     gate: Arc<Gate>,
     /// Members and processes that may pass the gate once their data directories are recorded.
     accepted: Vec<(u64, Option<u64>)>,
@@ -63,6 +67,7 @@ impl Guard {
             recorded_term: None,
             responses: BTreeMap::new(),
             callers: BTreeMap::new(),
+            moved: BTreeSet::new(),
             gate,
             accepted: Vec::new(),
         };
@@ -108,6 +113,12 @@ impl Guard {
             self.own.members = members;
         }
         let history = &mut self.history;
+        let voters = |members: &[Member]| members.iter().filter(|it| !it.is_learner).count();
+        history.alone_until = match (voters(&history.members), voters(&self.own.members)) {
+            (_, ..=1) => 0,
+            (1, _) => view.lineage.head,
+            _ => history.alone_until,
+        };
         history.members.clone_from(&self.own.members);
         let peers = &history.members;
         if view.is_ready {
@@ -167,6 +178,12 @@ impl Guard {
     pub fn on_call(&mut self, other: Profile, now: Duration) {
         self.learn(&other, false, now);
         let ids = (other.record().cluster, other.record().member);
+        let listed = self.own.members.iter().find(|it| it.id.0 == ids.1);
+        if let Some((listed, details)) = listed.zip(other.details.as_ref())
+            && !overlap(&listed.peer_urls, &details.peer_urls)
+        {
+            self.moved.insert(listed.id);
+        }
         if self.callers.len() < CALLERS_MAX || self.callers.contains_key(&ids) {
             self.callers.insert(ids, (now, other));
         }
@@ -238,6 +255,7 @@ impl Guard {
             urls: member.peer_urls.clone(),
             is_peer,
             is_called: is_peer || (is_short && member.id.0 != id),
+            has_moved: self.moved.contains(&member.id),
         };
         let members = &self.own.members;
         let peers = members.iter().filter(|it| it.id.0 != id);
@@ -268,6 +286,10 @@ impl Guard {
         if let Some(details) = &mut self.own.details {
             details.lineage.founding = self.own.status.record.stage.id().map(|id| id.0);
             details.has_served = self.history.has_served;
+            // A cluster of etcd or an earlier version gets its ID between two elections.
+            if self.recorded_term.is_some() {
+                self.history.lineage.founding = details.lineage.founding;
+            }
         }
     }
 }
@@ -308,6 +330,23 @@ mod tests {
             Profile::of_files(record, &history, id, &member(id).peer_urls),
             history,
         )
+    }
+
+    /// Catches a cluster that stops calling a member's address while it is connected to a copy of that member elsewhere.
+    #[test]
+    fn a_call_from_another_address_is_noted() {
+        let ((own, history), (mut other, _)) = (member(1, 3, 7), member(2, 3, 7));
+        let view = ReplicaView::new(Arc::new(Cluster::from_members(
+            ClusterId(9),
+            history.members.clone(),
+        )));
+        let mut guard = Guard::new(own, history, &view, Quorum::Majority, 0, Arc::default());
+        let moved = |guard: &Guard| Vec::from_iter(guard.targets().iter().map(|it| it.has_moved));
+        guard.on_call(other.clone(), Duration::ZERO);
+        assert_eq!(moved(&guard), [false, false]);
+        other.details.as_mut().unwrap().peer_urls = vec!["http://copy:1".to_owned()];
+        guard.on_call(other, Duration::ZERO);
+        assert_eq!(moved(&guard), [true, false]);
     }
 
     /// Catches a cluster that yields for good to a member that the operator has just stopped and removed.

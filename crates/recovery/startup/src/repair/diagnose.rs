@@ -1,5 +1,7 @@
 //! Finds the damage that keeps a member from starting.
 
+use crate::StartBug;
+use crate::history::History;
 use crate::repair::error::At;
 use crate::repair::{Damage, Error, Part, Result, Site};
 use apply::ConsistentIndex;
@@ -22,6 +24,10 @@ pub fn diagnose(site: &Site, store: &Path) -> Result<Option<Damage>> {
         Ok(log) => log,
         Err(reason) => return damage(Part::Log, reason),
     };
+    let history = History::load(&site.layout).ok().flatten().unwrap_or_default();
+    if let Some(reason) = lost_history(&*site.log, &log, history.alone_until).at(site.log.path())? {
+        return damage(Part::Log, reason);
+    }
     let (first, last) = (log.marker.index, log.marker.index + log.entries.len() as u64);
     let commit = HardState::decode(log.hard_state).map_or(0, |state| state.commit);
     match read_store(site, store, true) {
@@ -43,6 +49,30 @@ pub fn diagnose(site: &Site, store: &Path) -> Result<Option<Damage>> {
         Err(storage::Error::Corrupt(reason)) => damage(Part::Store, reason),
         Err(error) => Err(error).at(store),
     }
+}
+
+/// Describes the damage of a log that has lost so much of its end that the member would not wait for the lost entries.
+/// `alone_until` is that of [`History`].
+pub(crate) fn lost_history(
+    dir: &dyn wal::Dir,
+    log: &Recovered,
+    alone_until: u64,
+) -> Result<Option<String>, wal::Error> {
+    let term = log.entries.last().map_or(log.marker.term, |entry| entry.term);
+    let commit = HardState::decode(log.hard_state.clone()).map_or(0, |state| state.commit);
+    let looks_restored = term <= 1 && !StartBug::CutLogLooksRestored.is_on();
+    let looks_alone = commit.max(log.marker.index) < alone_until && !StartBug::CutLogLooksAlone.is_on();
+    if !(looks_restored || looks_alone) {
+        return Ok(None);
+    }
+    let lost = Wal::inspect_lost_tail(dir)?.filter(|lost| lost.last.0 > 1);
+    Ok(lost.map(|lost| match looks_restored {
+        true => format!("the log has lost all entries up to index {}", lost.last.1),
+        false => format!(
+            "the log has lost all entries that add other voters, up to index {}",
+            lost.last.1
+        ),
+    }))
 }
 
 /// Returns the contents of the log, or a description of its damage.

@@ -30,6 +30,7 @@ mod site;
 
 pub use decide::{Damage, Part, Phase};
 pub use diagnose::diagnose;
+pub(crate) use diagnose::lost_history;
 pub use error::{Error, Result};
 pub use procedure::{Repair, Request};
 pub use record::Record;

@@ -94,7 +94,10 @@ async fn a_cluster_without_an_id_gets_one() {
     put(&cluster, 0, "key").await;
     for member in &mut cluster.members {
         member.kill();
-        fs::remove_file(member.data_dir().join("member/founding")).unwrap();
+        // With the second file, the member would rebuild the first.
+        for file in ["member/founding", "member/history"] {
+            fs::remove_file(member.data_dir().join(file)).unwrap();
+        }
     }
     cluster.members[..2].iter_mut().for_each(Member::start);
     assert!(has(&cluster, 0, "key").await);

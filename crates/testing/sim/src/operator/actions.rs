@@ -236,8 +236,14 @@ impl Site {
         self.hosts[host].crashes.settle();
         self.note_unrecognizable_loss(host);
         self.checks.volume_changes += 1;
+        self.checks.mounted_at = self.now;
         if volume.is_copy {
-            self.checks.rolled_back.insert(volume.founding);
+            // The copy can be from a start that had chosen a new founding, but did not serve yet.
+            let record = startup::founding::file::load(&volume.dir).ok().flatten();
+            let chosen = record.and_then(|it| it.stage.id()).map(|id| Some(id.0));
+            self.checks
+                .rolled_back
+                .extend(chosen.into_iter().chain([volume.founding]));
         }
         let before = std::mem::replace(&mut self.hosts[host].volume, volume);
         self.hosts[host].shelf.push(before);

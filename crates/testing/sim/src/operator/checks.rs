@@ -51,6 +51,8 @@ pub struct Checks {
     pub reverted: BTreeSet<Option<u128>>,
     /// Number of times that the operator has replaced or forced a volume.
     pub volume_changes: u64,
+    /// Time at which the operator has last replaced a volume.
+    pub mounted_at: Nanos,
     /// Time since which two hosts with diverged histories have been in conflict.
     conflicts: BTreeMap<(usize, usize), Nanos>,
     /// The members that the backup named when the process of a host restored it.
@@ -145,6 +147,10 @@ impl Site {
         };
         volume.has_joined = (volume.has_joined || started.is_joining) && !started.is_forced;
         volume.has_founded = (volume.has_founded || way == "starts: founding") && !started.is_forced;
+        if started.is_joining {
+            // It has no entries, so it has no history that could have yielded.
+            volume.yielded_at = None;
+        }
         if started.is_forced {
             // A flag that was left in the settings is not a decision of the operator.
             if !std::mem::replace(&mut volume.has_force_flag, true) {
@@ -262,9 +268,10 @@ impl Site {
             };
             let has_data = member.was_seen && member.since + SECOND < founder.started_at;
             let is_known = founder.flags.initial_cluster.contains(&host.url);
+            // A forced copy does not call the address of its original, which its own entry has kept.
             let is_calling = self
                 .listed(other, number)
-                .is_some_and(|it| !it.client_urls.is_empty());
+                .is_some_and(|it| !it.client_urls.is_empty() && it.id != node.member_id());
             if has_data && (is_known || is_calling) && node.founding() != founding {
                 return Err(format!(
                     "h{number} has founded a cluster although h{other} has data"
@@ -303,7 +310,10 @@ impl Site {
             ));
         }
         if let Some(write) = self.checks.stray_write(&state) {
-            return Err(format!("h{host} has the write {write} without those before it"));
+            let missing = Vec::from_iter(self.checks.histories[&write].difference(&state));
+            return Err(format!(
+                "h{host} has the write {write} without {missing:?} before it"
+            ));
         }
         let earlier = self.checks.acknowledged.entry(founding).or_default();
         let lost = earlier

@@ -164,6 +164,12 @@ impl Site {
         if !self.may_damage(host) {
             return Ok(());
         }
+        let is_plain = self.checks.volume_changes == 0 && self.cut == 0;
+        let is_whole = is_plain && (0..VOTERS).all(|other| self.is_working_voter(host, other));
+        let is_whole = is_whole
+            && self.hosts[host]
+                .node()
+                .is_some_and(|it| it.cluster().members().len() == VOTERS);
         self.stop(host);
         self.note_damage(host, true)?;
         let files = fs::read_dir(&self.hosts[host].volume.wal).map_err(text)?;
@@ -171,11 +177,22 @@ impl Site {
         let segments = paths.filter(|path| path.file_name().is_some_and(|name| name.len() == 37));
         let last = segments.max().ok_or("no log")?;
         let mut bytes = fs::read(&last).map_err(text)?;
-        // In the header, where no damage looks like a torn write.
-        bytes[self.rng.within(8, 40) as usize] ^= 4;
+        let is_first = last
+            .to_string_lossy()
+            .ends_with("0000000000000000-0000000000000000.wal");
+        if is_whole && is_first && self.rng.percent(50) {
+            // The entries of the first moments remain, when a cluster that has grown had one voter.
+            bytes.truncate(self.rng.within(100, 600) as usize);
+        } else {
+            // In the header, where no damage looks like a torn write.
+            bytes[self.rng.within(8, 40) as usize] ^= 4;
+        }
         fs::write(last, bytes).map_err(text)?;
         self.start(host);
-        self.run_for(2 * SECOND)
+        self.run_for(2 * SECOND)?;
+        self.expect("the repair of a log", 30 * SECOND, |site| {
+            !is_whole || site.is_working_voter(host, host)
+        })
     }
 
     /// Remembers the state of a stopped member for the checks of its repair.
@@ -206,17 +223,18 @@ impl Site {
         }
     }
 
-    /// Checks a directory on which a node is about to start.
-    pub(super) fn check_repair(&mut self, host: usize) -> Result<(), Violation> {
+    /// Checks a directory on which a node is about to start. Returns the state before a damage of the log that no repair
+    /// has followed.
+    pub(super) fn check_repair(&mut self, host: usize) -> Result<Option<BeforeRepair>, Violation> {
         self.check_store_is_kept(host)?;
         let volume = &mut self.hosts[host].volume;
         let Some(before) = volume.before_repair.take() else {
-            return Ok(());
+            return Ok(None);
         };
         let record = Record::load(&volume.dir).map_err(text)?;
         // `--force-new-cluster` cancels a repair.
         if record.is_none_or(|record| record.completed == before.completed_repairs) {
-            return Ok(());
+            return Ok(Some(before).filter(|it| it.is_log_damaged));
         }
         let entries = fs::read_dir(volume.dir.join("member")).map_err(text)?.flatten();
         let names: Vec<String> = entries
@@ -256,7 +274,7 @@ impl Site {
             "repairs of a store"
         });
         match fault {
-            "" => Ok(()),
+            "" => Ok(None),
             fault => Err(format!("the repair of h{host} has {fault}")),
         }
     }

@@ -65,6 +65,7 @@ impl Network for Requests {
 
 /// The process of a host during its start.
 pub struct Surroundings {
+    pub url: String,
     pub flags: Flags,
     pub open_store: StoreOpener,
     pub crashes: Crashes,
@@ -105,7 +106,13 @@ impl Environment for Surroundings {
     async fn discover(&mut self) -> Result<Initial, String> {
         let members =
             InitialCluster::parse(&self.flags.initial_cluster).map_err(|error| error.to_string())?;
-        let founders = self.flags.founder().map(|founder| (founder.cluster, founder.own));
+        let advertised = (!self.flags.is_existing).then_some(std::slice::from_ref(&self.url));
+        let founders = self.flags.founder().and_then(|founder| {
+            members
+                .verify(&self.flags.name, advertised)
+                .map_err(|error| error.to_string())?;
+            Ok((founder.cluster, founder.own))
+        });
         Ok(Initial::new(members, self.flags.token.clone(), false, founders))
     }
 

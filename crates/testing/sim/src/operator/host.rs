@@ -159,6 +159,7 @@ impl Host {
     pub fn begin(&mut self, now: Nanos) -> std::io::Result<()> {
         self.crashes.follow(&self.volume.root)?;
         let mut surroundings = Surroundings {
+            url: self.url.clone(),
             flags: self.flags.clone(),
             open_store: self.volume.opener(),
             crashes: self.crashes.clone(),

@@ -32,7 +32,6 @@ impl Site {
                 site.hosts[0].node()?.cluster().members().map(|it| it.id),
             ))
         };
-        let (before, minor) = (ids(self), self.rng.within(5, 7));
         for host in 0..VOTERS {
             self.hosts[host].crashes.plan(None);
             self.expect("the start of a member", 15 * SECOND, |site| {
@@ -41,6 +40,7 @@ impl Site {
                     .is_some_and(|node| node.cluster().version().is_some())
             })?;
         }
+        let (before, minor) = (ids(self), self.rng.within(5, 7));
         for host in 0..VOTERS {
             if !self.revert(host)? {
                 return Err(format!("h{host} cannot go back to etcd"));

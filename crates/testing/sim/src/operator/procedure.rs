@@ -218,12 +218,16 @@ impl Site {
                 continue;
             }
             self.record(&format!("h{new} starts empty"));
-            let token = self.hosts[host].flags.token.clone();
+            let seed = &self.hosts[host];
+            let (token, seed) = (
+                seed.flags.token.clone(),
+                format!("{}={}", seed.flags.name, seed.url),
+            );
             // A machine that the cluster has listed until the force needs no new flags either.
             let is_listed = self.listed(host, new).is_some() || forced_out.contains(&new);
             let flags = &mut self.hosts[new].flags;
             if !is_listed || flags.name != format!("h{new}") {
-                (flags.name, flags.initial_cluster) = (format!("h{new}"), initial_cluster([host]));
+                (flags.name, flags.initial_cluster) = (format!("new{new}"), seed);
             }
             flags.token = token;
             self.start(new);

@@ -206,9 +206,12 @@ impl Site {
             Some(Ok(_)) if host.crashes.step(None).is_err() => None,
             Some(Ok(started)) => {
                 self.check_take_over(number)?;
-                self.check_repair(number)?;
+                let unrepaired = self.check_repair(number)?;
                 self.on_started(number, &started);
-                self.hosts[number].run(started, now, &self.config).err()
+                let failed = self.hosts[number].run(started, now, &self.config).err();
+                // Only the node notices a log that ends before its store.
+                self.hosts[number].volume.before_repair = unrepaired.filter(|_| failed.is_some());
+                failed
             }
             Some(Err(error)) => Some(error),
             None => None,
@@ -247,7 +250,7 @@ impl Site {
 
     fn on_failure(&mut self, number: usize, error: &Error) -> Result<(), Violation> {
         /// The outcomes that a member may report, by a part of their message.
-        const EXPECTED: [(&str, &str); 16] = [
+        const EXPECTED: [(&str, &str); 19] = [
             ("was forced or restored without", "stops: replaced"),
             ("permanently removed", "stops: removed"),
             ("has a history of its own", "stops: usurper"),
@@ -260,7 +263,13 @@ impl Site {
             ("does not contain this member", "stops: not listed"),
             ("needs a data directory with data", "stops: nothing to force"),
             ("the flags lack this member", "stops: not in its flags"),
+            (
+                "missing from --initial-advertise-peer-urls",
+                "stops: not in its flags",
+            ),
             ("the store is corrupt", "stops: corrupt"),
+            ("the log has lost all entries", "stops: corrupt"),
+            ("but the log ends at", "stops: corrupt"),
             ("WAL is corrupt", "stops: corrupt"),
             ("cannot found the cluster from its backup", "stops: no restore"),
             ("have restored different states", "stops: different restores"),
@@ -281,7 +290,9 @@ impl Site {
         let volume = &self.hosts[number].volume;
         let has_data = volume.has_served || !volume.has_founded;
         if matches!(*outcome, "stops: replaced" | "stops: usurper") && has_data {
-            self.hosts[number].volume.yielded_at = Some(self.checks.volume_changes);
+            // The response that it has yielded to can be from a volume that was replaced a moment ago.
+            let is_outdated = self.now <= self.checks.mounted_at + STEP;
+            self.hosts[number].volume.yielded_at = Some(self.checks.volume_changes - u64::from(is_outdated));
         }
         let kept = *self.rng.pick(&[0, 64]);
         if self.hosts[number].fail(error, self.now, kept).map_err(text)? {

@@ -143,6 +143,7 @@ mod seeded {
     fn bugs_of_the_start_and_the_backup_are_found() {
         let action = |bug: &StartBug| match bug {
             StartBug::FlagsAreMembership | StartBug::UsedIdReused => "wipe",
+            StartBug::CutLogLooksRestored | StartBug::CutLogLooksAlone => "damage a log",
             StartBug::OldForceFlagPreventsRepair => "damage a forced member",
             StartBug::RestoreTrustsFlags => "lose all disks",
             StartBug::OneWitnessSuffices => "lose a member that only some have met",
