@@ -60,7 +60,10 @@ pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Optio
         });
         match begun {
             Some(Ok(true)) => pause = (pause * 2).clamp(REPAIR_PAUSE_MIN, REPAIR_PAUSE_MAX),
-            Some(Err(cause)) => return Err(error.context(format!("cannot begin a repair: {cause:#}"))),
+            Some(Err(cause)) => {
+                let advice = "remove that cause and start the member again, which then repairs itself";
+                return Err(error.context(format!("cannot begin a repair: {cause:#}; {advice}. The damage")));
+            }
             Some(Ok(false)) | None => return Err(error),
         }
     }

@@ -156,7 +156,10 @@ impl Nemesis<'_> {
         let has_etcd = testbed.members().any(|member| testbed.runs_etcd(member));
         let members = members
             .into_iter()
-            .filter(|member| !has_etcd && self.admit(*member, damage));
+            // Earlier releases do not repair every kind of damage.
+            .filter(|member| {
+                !has_etcd && !testbed.hosts[*member].runs_other.get() && self.admit(*member, damage)
+            });
         let tasks = members.map(|member| {
             let step = Step {
                 random: SplitMix64(step.random.next()),
@@ -206,8 +209,9 @@ impl Nemesis<'_> {
             testbed
                 .history
                 .note(format!("  the disk of m{member} reads again"));
-            // The member may start now, whatever it has printed.
-            while !testbed.is_running(member) {
+            // The member may start now, whatever it has printed, or prints for a read that has failed before.
+            let starts = host.starts.get();
+            while host.starts.get() == starts && !testbed.serves(member).await {
                 sleep(POLL).await;
             }
             host.last_words.take();
@@ -241,9 +245,12 @@ impl Nemesis<'_> {
             if has_restarted || host.down.any() {
                 self.damaged.borrow_mut().insert(member, Damage::Severe);
             }
-            let is_verified = |part| log.contains(&format!(r#""verified files","part":"{part}""#));
+            // Damage ends without a repair if its segment is released, or the disk reads again.
+            let found = log.rfind("found corrupt files");
+            let since = &log[found.unwrap_or(0)..];
+            let is_verified = |part| since.contains(&format!(r#""verified files","part":"{part}""#));
             let is_intact = log.contains("repaired this member")
-                || has_restarted && is_verified("log") && is_verified("store");
+                || (has_restarted || found.is_some()) && is_verified("log") && is_verified("store");
             if is_intact && testbed.serves(member).await {
                 return;
             }
@@ -253,7 +260,10 @@ impl Nemesis<'_> {
             };
             // A process that has logged this is about to end, or to repair itself.
             let is_stopping = error.contains("stopping this member") && host.last_words.borrow().is_empty();
-            let is_advised = !is_stopping && ADVICE.iter().any(|advice| error.contains(advice));
+            // On a full disk, the next start begins the repair.
+            let is_postponed = error.contains("cannot begin a repair") && error.contains("No space left");
+            let is_advised =
+                !is_stopping && !is_postponed && ADVICE.iter().any(|advice| error.contains(advice));
             if is_advised && part != Part::Identity {
                 testbed.history.violation(
                     Check::Repair,

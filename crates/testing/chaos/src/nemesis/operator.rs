@@ -37,8 +37,8 @@ impl<'a> Nemesis<'a> {
         }
         let fault = self.begin(Scope::Member(member), format!("{:?} m{member}", step.fault));
         let _may_exit = host.may_exit.add();
-        // etcd takes its old ID again if it reaches no other member.
-        if step.fault == Fault::Wipe && !testbed.runs_etcd(member) {
+        // etcd and earlier releases can take their old ID again.
+        if step.fault == Fault::Wipe && !host.runs_other.get() {
             drop(self.wipe(member));
             if timeout(step.duration, testbed.wait_serving([member]))
                 .await
