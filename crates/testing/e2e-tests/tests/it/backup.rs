@@ -285,6 +285,8 @@ async fn a_missing_destination_does_not_affect_clients() {
 async fn a_gap_fails_until_the_loss_is_accepted() {
     let (destination, files) = (TempDir::new().unwrap(), TempDir::new().unwrap());
     let mut cluster = setup(destination.path()).start(1).await;
+    // A write in the millisecond of the first snapshot would belong to the state at its time.
+    wait_uploaded(destination.path(), 1).await;
     let mut revisions = Vec::new();
     for _ in 0..3 {
         revisions.push(put(&cluster, "key", "value").await);

@@ -181,6 +181,8 @@ fn the_page_on_tls_works() {
             ("openssl s_client", "(set +o pipefail; {})…"),
             ("ETCDCTL_ENDPOINTS=", "fails env {}"),
             ("journalctl", "{}…"),
+            // A second build of the programs, from the internet.
+            ("cargo install", "true"),
         ],
     );
 }

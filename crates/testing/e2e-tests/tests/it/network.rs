@@ -83,18 +83,25 @@ async fn partitions_keep_history_linearizable() {
     cluster.wait_ready().await;
 
     // With PreVote, a rejoining follower must not depose the leader.
-    let leader = cluster.leader().await;
-    let term = cluster.status(leader).await.expect("a status").raft_term();
-    network.isolate((leader + 1) % 3);
-    tokio::time::sleep(Duration::from_secs(4)).await;
-    registers.progress(50).await;
-    network.heal();
-    cluster.wait_ready().await;
-    assert_eq!(
-        cluster.status(leader).await.expect("a status").raft_term(),
-        term,
-        "the isolated follower has forced an election"
-    );
+    for attempt in 1.. {
+        let leader = cluster.leader().await;
+        let term = cluster.status(leader).await.expect("a status").raft_term();
+        let logged = cluster.members[leader].log().len();
+        network.isolate((leader + 1) % 3);
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        registers.progress(50).await;
+        network.heal();
+        cluster.wait_ready().await;
+        if cluster.status(leader).await.expect("a status").raft_term() == term {
+            break;
+        }
+        // A leader whose machine has stood still is replaced for that reason, and the attempt shows nothing.
+        let has_stalled = cluster.members[leader].log()[logged..].contains("failed to send out heartbeat");
+        assert!(
+            has_stalled && attempt < 3,
+            "the isolated follower has forced an election"
+        );
+    }
 
     for flap in 0..20 {
         network.isolate(flap % 3);
