@@ -43,7 +43,7 @@ pub struct KeepAlive {
     id: i64,
     /// When the last confirmed renewal was sent, and its TTL. The server counts from a later time.
     last: Option<(Instant, Duration)>,
-    /// What has happened since that renewal.
+    /// The reason why no renewal has followed that one.
     lapse: watch::Sender<Lapse>,
 }
 

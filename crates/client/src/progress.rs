@@ -12,7 +12,7 @@ use std::time::Duration;
 /// Watch ID of the response to a request for progress.
 const REQUESTED: i64 = -1;
 
-/// What a stream with one watch has shown about the progress reports of its server.
+/// The evidence from a stream with one watch about the progress reports of its server.
 #[derive(Default, Debug)]
 pub struct ProgressCheck {
     is_created: bool,

@@ -1,4 +1,4 @@
-//! Files and sources that are no reason for a repair, or do not fit.
+//! Files and sources that do not justify a repair, or do not fit.
 
 use crate::member::{IDENTITY, MARKER, Member, position_of, write_store};
 use repair::{Repair, diagnose};
