@@ -22,24 +22,44 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 pub struct Client {
     shared: Arc<Shared>,
     timeout: Option<Duration>,
+    last_write: Arc<Mutex<Option<Outcome>>>,
+    login: Login,
+}
+
+/// The token that a call asks for when it must log in.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Login {
+    Ordinary,
+    /// Without a quorum, a status token will do. See [`api::status_login`].
+    Status,
 }
 
 struct Shared {
     options: Options,
     failover: Failover<()>,
     token: Mutex<Option<MetadataValue<Ascii>>>,
-    last_write: Mutex<Option<Outcome>>,
 }
 
 impl Client {
     /// Prepares the connections. Connects at once if the options ask for it, or to fetch a token for the credentials.
     pub async fn connect(options: Options) -> Result<Client> {
+        Client::connect_with(options, Login::Ordinary).await
+    }
+
+    /// Like [`Client::connect`], but the login also succeeds at a member of Quorate that has no quorum. [`Client::status`],
+    /// [`Client::member_list`] and [`Client::overview`] then work. Other calls log in again, which needs a quorum.
+    pub async fn connect_for_status(options: Options) -> Result<Client> {
+        Client::connect_with(options, Login::Status).await
+    }
+
+    async fn connect_with(options: Options, login: Login) -> Result<Client> {
         let client = Client {
             timeout: options.timeout,
+            last_write: Arc::default(),
+            login,
             shared: Arc::new(Shared {
                 failover: Failover::new(&options.endpoints, &options, |_| Ok(()))?,
                 token: Mutex::new(options.token.as_deref().map(header).transpose()?),
-                last_write: Mutex::default(),
                 options,
             }),
         };
@@ -47,13 +67,32 @@ impl Client {
             client.failover().connect().await?;
         }
         client.within(client.authenticate()).await?;
-        Ok(client)
+        Ok(Client {
+            login: Login::Ordinary,
+            ..client
+        })
     }
 
     /// Returns the same client with another timeout for each call.
     pub fn with_timeout(&self, timeout: Option<Duration>) -> Client {
         Client {
             timeout,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the same client with a [`Client::last_write`] of its own, for one of several concurrent writes.
+    pub fn with_own_outcome(&self) -> Client {
+        Client {
+            last_write: Arc::default(),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the same client for a call that a status token suffices for.
+    pub(crate) fn for_status(&self) -> Client {
+        Client {
+            login: Login::Status,
             ..self.clone()
         }
     }
@@ -66,7 +105,7 @@ impl Client {
     /// Returns the outcome of the last write of this client and its clones, for callers that write one request at a time.
     /// An error alone does not tell it: a timeout can end a call before or after its request was sent.
     pub fn last_write(&self) -> Option<Outcome> {
-        *lock(&self.shared.last_write)
+        *lock(&self.last_write)
     }
 
     pub(crate) fn options(&self) -> &Options {
@@ -119,12 +158,16 @@ impl Client {
     where
         F: Future<Output = Result<Response<A>, Status>>,
     {
-        match self.retried(retry, &attempt).await {
-            Err(Error::Rejected { message, .. }) if self.may_renew_token(&message) => {
-                self.authenticate().await?;
-                self.retried(retry, &attempt).await
+        // Only one member knows a status token, and a concurrent call can change the endpoint after the login.
+        let mut logins_left = if self.login == Login::Status { 3 } else { 1 };
+        loop {
+            match self.retried(retry, &attempt).await {
+                Err(Error::Rejected { message, .. }) if logins_left > 0 && self.may_renew_token(&message) => {
+                    logins_left -= 1;
+                    self.authenticate().await?;
+                }
+                result => return result,
             }
-            result => result,
         }
     }
 
@@ -153,7 +196,7 @@ impl Client {
 
     fn record(&self, retry: Retry, outcome: Outcome) {
         if retry == Retry::Unsent {
-            *lock(&self.shared.last_write) = Some(outcome);
+            *lock(&self.last_write) = Some(outcome);
         }
     }
 
@@ -199,7 +242,12 @@ impl Client {
         };
         let request = AuthenticateRequest { name, password };
         let attempt = |link: &Arc<Link<()>>| {
-            let (mut service, request) = (AuthClient::new(link.channel()), request.clone());
+            let (mut service, mut request) = (AuthClient::new(link.channel()), Request::new(request.clone()));
+            if self.login == Login::Status {
+                request
+                    .metadata_mut()
+                    .insert(api::status_login::HEADER, MetadataValue::from_static("true"));
+            }
             async move { service.authenticate(request).await }
         };
         let token = match self.retried(Retry::Idempotent, &attempt).await {

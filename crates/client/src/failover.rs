@@ -155,6 +155,14 @@ impl<T> Failover<T> {
         }
     }
 
+    /// Uses another endpoint if the present one has no leader, and another one has. Returns whether that happened.
+    pub(crate) async fn find_leader(&self) -> bool {
+        let link = self.current();
+        // Its last response did not need a leader.
+        link.forget_health();
+        self.replace(&link, HEAD_START).await
+    }
+
     /// Uses a better endpoint than `link`, if there is one. Returns whether there is.
     async fn replace(&self, link: &Arc<Link<T>>, head_start: Duration) -> bool {
         let mut links = self.read().clone();

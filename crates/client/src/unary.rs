@@ -61,14 +61,10 @@ calls! {
         Unsent member_remove(member_remove, MemberRemoveRequest) -> MemberRemoveResponse;
         /// Changes a member's peer addresses.
         Unsent member_update(member_update, MemberUpdateRequest) -> MemberUpdateResponse;
-        /// Lists the members.
-        Idempotent member_list(member_list, MemberListRequest) -> MemberListResponse;
         /// Promotes a learner to a voter.
         Unsent member_promote(member_promote, MemberPromoteRequest) -> MemberPromoteResponse;
     }
     MaintenanceClient {
-        /// Returns the status of the endpoint.
-        Idempotent status(status, StatusRequest) -> StatusResponse;
         /// Defragments the storage of the endpoint.
         Idempotent defragment(defragment, DefragmentRequest) -> DefragmentResponse;
         /// Returns the hash of the endpoint's store.
@@ -131,8 +127,6 @@ calls! {
         Unsent resign(resign, v3electionpb::ResignRequest) -> v3electionpb::ResignResponse;
     }
     ConsoleClient {
-        /// Returns the state of the cluster and its problems.
-        Idempotent overview(overview, console::OverviewRequest) -> console::OverviewResponse;
         /// Returns the children of a prefix.
         Idempotent tree(tree, console::TreeRequest) -> console::TreeResponse;
         /// Returns a version of a key, decoded for display.
@@ -142,6 +136,31 @@ calls! {
         /// Returns the latest slow requests to the endpoint.
         Idempotent slow_requests(slow_requests, console::SlowRequestsRequest) -> console::SlowRequestsResponse;
     }
+}
+
+/// Calls that a status token suffices for, so that they work with a password and without a quorum.
+macro_rules! status_calls {
+    ($($(#[$doc:meta])* $client:ident $name:ident($request:ty) -> $answer:ty;)*) => {
+        impl Client {
+            $(
+                $(#[$doc])*
+                pub async fn $name(&self, request: $request) -> Result<$answer> {
+                    let bytes_max = self.options().response_bytes_max;
+                    self.for_status().unary(Retry::Idempotent, request, move |channel, request| async move {
+                        $client::new(channel).max_decoding_message_size(bytes_max).$name(request).await
+                    })
+                    .await
+                }
+            )*
+        }
+    };
+}
+
+status_calls! {
+    /// Lists the members.
+    ClusterClient member_list(MemberListRequest) -> MemberListResponse;
+    /// Returns the status of the endpoint.
+    MaintenanceClient status(StatusRequest) -> StatusResponse;
 }
 
 macro_rules! console_streams {
@@ -171,6 +190,24 @@ console_streams! {
 }
 
 impl Client {
+    /// Returns the state of the cluster and its problems, as a member with a leader sees it if the endpoints have one.
+    pub async fn overview(&self, request: console::OverviewRequest) -> Result<console::OverviewResponse> {
+        let (client, bytes_max) = (self.for_status(), self.options().response_bytes_max);
+        let ask = || {
+            client.unary(Retry::Idempotent, request, move |channel, request| async move {
+                ConsoleClient::new(channel)
+                    .max_decoding_message_size(bytes_max)
+                    .overview(request)
+                    .await
+            })
+        };
+        let overview = ask().await?;
+        match overview.leader == 0 && self.failover().find_leader().await {
+            true => Ok(ask().await.unwrap_or(overview)),
+            false => Ok(overview),
+        }
+    }
+
     /// Lists, raises or clears alarms.
     pub async fn alarm(&self, request: AlarmRequest) -> Result<AlarmResponse> {
         let retry = match request.action() {
@@ -186,17 +223,18 @@ impl Client {
     /// Returns the status of the endpoint, with its program and version, such as `quorate/0.1.0`. etcd does not name
     /// itself.
     pub async fn status_and_program(&self) -> Result<(StatusResponse, Option<String>)> {
-        self.unary(
-            Retry::Idempotent,
-            StatusRequest {},
-            |channel, request| async move {
-                let response = MaintenanceClient::new(channel).status(request).await?;
-                let program = response.metadata().get("server");
-                let program = program.and_then(|program| program.to_str().ok().map(str::to_owned));
-                Ok(response.map(|status| (status, program)))
-            },
-        )
-        .await
+        self.for_status()
+            .unary(
+                Retry::Idempotent,
+                StatusRequest {},
+                |channel, request| async move {
+                    let response = MaintenanceClient::new(channel).status(request).await?;
+                    let program = response.metadata().get("server");
+                    let program = program.and_then(|program| program.to_str().ok().map(str::to_owned));
+                    Ok(response.map(|status| (status, program)))
+                },
+            )
+            .await
     }
 
     /// Reads keys in chunks, all at one revision.

@@ -139,12 +139,28 @@ impl StatusBridge {
 impl StatusExchange for StatusBridge {
     fn fetch(&self, member: MemberId) -> BoxFuture<Result<MemberStatus, String>> {
         let peers = self.peers.clone();
-        Box::pin(async move { peers.status(member).await.map_err(|error| error.to_string()) })
+        Box::pin(async move { peers.status(member).await.map_err(plain_reason) })
     }
 
     fn serve(&self, source: StatusSource) {
         // A member starts its gateway once.
         let _ = self.source.set(source);
+    }
+}
+
+/// Returns why a member has not sent its status, for readers of the console. The errors of the transport name its layers.
+fn plain_reason(error: Error) -> String {
+    match error {
+        Error::Rejected(Rejection::Stopped) => "it is starting or stopping".to_owned(),
+        Error::Rejected(rejection) => rejection.to_string(),
+        Error::TimedOut { .. } => "no response in time".to_owned(),
+        // The gateway recognizes this text.
+        Error::Unexpected { reason, .. } if reason.starts_with("members that run etcd") => reason,
+        Error::Unexpected { reason, .. } => {
+            tracing::debug!(reason, "failed to get the status of a peer");
+            "the request for its state failed".to_owned()
+        }
+        Error::Unreachable { .. } | Error::UnknownMember(_) => "there is no connection to it".to_owned(),
     }
 }
 

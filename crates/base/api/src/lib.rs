@@ -6,6 +6,7 @@
 pub mod methods;
 pub mod outcome;
 pub mod status;
+pub mod status_login;
 
 include!(concat!(env!("OUT_DIR"), "/services.rs"));
 

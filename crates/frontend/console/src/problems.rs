@@ -19,20 +19,14 @@ pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
     let mut found = Found(Vec::new());
     quorum(overview, &mut found);
     alarms(overview, &mut found);
-    let if_lost = match has_quorum(overview) {
-        true => "If its disk is lost, replace it with `quoratectl member remove` and `member add`.",
-        false => "Members cannot be removed or added without a quorum: see docs/emergency.md.",
-    };
     for member in &overview.members {
         match &member.status {
-            Some(status) => check(member, status, &mut found),
+            Some(status) => {
+                fault(member, &mut found);
+                check(member, status, &mut found);
+            }
             None if member.runs_etcd => {}
-            None => found.add(
-                Warning,
-                member.id,
-                format!("{} does not respond: {}.", name(member), member.error),
-                &format!("Check that its process runs, and that the other members can reach its peer URLs. {if_lost}"),
-            ),
+            None => missing(member, has_quorum(overview), &mut found),
         }
     }
     backup(overview, &mut found);
@@ -83,16 +77,28 @@ fn has_quorum(overview: &OverviewResponse) -> bool {
 fn quorum(overview: &OverviewResponse, found: &mut Found) {
     let (total, alive) = voters(overview);
     let quorum = total / 2 + 1;
-    if overview.leader == 0 {
+    let has_etcd = overview.members.iter().any(|member| member.runs_etcd);
+    if overview.leader == 0 && alive >= quorum && !has_etcd {
         found.add(
             Critical,
             0,
-            match overview.members.iter().any(|member| member.runs_etcd) {
-                true => format!("There is no leader: {quorum} of {total} voting members are needed."),
-                false => format!("There is no leader: {alive} of {total} voting members respond, and {quorum} are needed."),
+            format!("There is no leader, although {alive} of {total} voting members respond."),
+            "An election takes a few seconds. If this lasts, look in `quoratectl events` for disks that hang, and check the \
+             network between the other members. Neither force nor restore.\nSee docs/emergency.md#no-quorum",
+        );
+    } else if !has_quorum(overview) {
+        found.add(
+            Critical,
+            0,
+            match (overview.leader, has_etcd) {
+                (0, true) => format!("There is no leader: {quorum} of {total} voting members are needed."),
+                (0, false) => format!("There is no leader: {alive} of {total} voting members respond, and {quorum} are needed."),
+                _ => format!("The quorum is in doubt: {alive} of {total} voting members respond, and {quorum} are needed."),
             },
-            "Start the missing members, or repair the network between them. If a majority is lost forever, follow \
-             docs/emergency.md: continue from one member, or restore the whole cluster.",
+            "This is the view of one member. If it is only cut off, the others still work: ask each of them first.\n\
+             Safe: start the missing members, and repair the network. No acknowledged write is lost.\n\
+             Not safe while they may return: forcing a new cluster, a restore, or deleting data.\n\
+             See docs/emergency.md#no-quorum. If the majority is lost for good: docs/emergency.md#continue-from-one-member",
         );
     } else if total > 1 && alive <= quorum && alive < total {
         found.add(
@@ -113,21 +119,82 @@ fn quorum(overview: &OverviewResponse, found: &mut Found) {
     }
 }
 
+fn missing(member: &MemberOverview, has_quorum: bool, found: &mut Found) {
+    let name = name(member);
+    // A member gets its name at its first start.
+    let (description, check) = match member.name.is_empty() {
+        true => (
+            format!("{name} was added, and has not started yet."),
+            "Start it with `initial-cluster-state: existing` and the peer URLs that it was added with.",
+        ),
+        false => (
+            format!("{name} does not respond: {}.", member.error),
+            "Check that its process runs, and that the other members can reach its peer URLs. If its log says that it \
+             repairs itself, wait: it returns by itself.",
+        ),
+    };
+    let if_lost = match has_quorum {
+        true => {
+            "If it is lost for good, replace it with `quoratectl member remove` and `member add`. See docs/emergency.md#replace-one-member"
+        }
+        false => "Members cannot be removed or added without a quorum.",
+    };
+    found.add(Warning, member.id, description, &format!("{check}\n{if_lost}"));
+}
+
+/// Reports a fault that a member knows of itself.
+fn fault(member: &MemberOverview, found: &mut Found) {
+    if member.error.is_empty() {
+        return;
+    }
+    let (severity, advice) = if member.error.contains(" is corrupt: ") {
+        (
+            Critical,
+            "With `auto-repair`, it stops and fetches the data of another member as soon as the cluster can spare it. Keep \
+             the others running, and check its disk.\nSee docs/corruption.md#the-repair",
+        )
+    } else if member.error.contains("another history") {
+        (
+            Critical,
+            "Keep all data directories.\nSee docs/emergency.md#two-histories-have-met",
+        )
+    } else {
+        (
+            Warning,
+            "Check its disk and its log. Writes stop if this affects a majority.\nSee docs/troubleshooting.md#slow-requests",
+        )
+    };
+    found.add(
+        severity,
+        member.id,
+        format!("{} reports: {}.", name(member), member.error),
+        advice,
+    );
+}
+
 fn alarms(overview: &OverviewResponse, found: &mut Found) {
+    let first = match has_quorum(overview) {
+        true => "",
+        false => "Restore the quorum first. ",
+    };
+    let mut is_full = false;
     for alarm in &overview.alarms {
         match alarm.alarm() {
+            // Each member can raise it, and it stops the writes of all.
+            AlarmType::Nospace if std::mem::replace(&mut is_full, true) => {}
             AlarmType::Nospace => found.add(
                 Critical,
                 alarm.member_id,
                 "The store is full, and the cluster rejects writes.".to_owned(),
-                "Delete keys that are not needed, then run `quoratectl compaction REVISION`, `quoratectl defrag --cluster` and \
-                 `quoratectl alarm disarm`. Or raise `quota-backend-bytes`.",
+                &format!("{first}Reads and deletions still work. Delete keys that are not needed, then run `quoratectl compaction REVISION`, `quoratectl defrag --cluster` and \
+                 `quoratectl alarm disarm`. Or raise `quota-backend-bytes`.\nSee docs/troubleshooting.md#database-space-exceeded"),
             ),
             AlarmType::Corrupt => found.add(
                 Critical,
                 alarm.member_id,
                 "The data of this member differs from that of the others.".to_owned(),
-                "Remove the member, delete its data directory, and add it again. Then run `quoratectl alarm disarm`.",
+                &format!("{first}Compare the members with `quoratectl endpoint hashkv --cluster`, and replace the one that differs from \
+                 the majority. Then run `quoratectl alarm disarm`.\nSee docs/emergency.md#replace-one-member"),
             ),
             AlarmType::None => {}
         }
@@ -159,7 +226,8 @@ fn check(member: &MemberOverview, status: &MemberStatus, found: &mut Found) {
             if free < 2 { Critical } else { Warning },
             member.id,
             format!("The disk of {name} has only {free} % free space."),
-            "A member stops when its disk is full. Remove other files, or use a larger disk.",
+            "A member stops when its disk is full. Remove other files, or use a larger disk. Never delete files of \
+             the member.\nSee docs/troubleshooting.md#the-disk-is-full",
         );
     }
     let used = percent(status.memory_bytes, status.memory_limit_bytes);
@@ -322,11 +390,56 @@ mod tests {
         assert!(advises(&overview, "member remove"));
         lose(&mut overview, 2);
         assert!(!advises(&overview, "member remove") && advises(&overview, "docs/emergency.md"));
+        assert_eq!(
+            descriptions(&overview)[0],
+            "Critical The quorum is in doubt: 2 of 5 voting members respond, and 3 are needed."
+        );
         overview.leader = 0;
         assert_eq!(
             descriptions(&overview)[0],
             "Critical There is no leader: 2 of 5 voting members respond, and 3 are needed."
         );
+    }
+
+    /// Fault: the advice in an outage names a section that does not exist, or tells to start members that run.
+    #[test]
+    fn outages_name_existing_sections_of_the_manual() {
+        let mut electing = cluster(3);
+        electing.leader = 0;
+        assert_eq!(
+            descriptions(&electing),
+            ["Critical There is no leader, although 3 of 3 voting members respond."]
+        );
+        let mut damaged = cluster(5);
+        damaged.members[0].error = "the store is corrupt: bad block".into();
+        damaged.members[1].error = "another history".into();
+        damaged.members[2].status.as_mut().unwrap().disk_free_bytes = 1;
+        damaged.members[3].error = "its disk has not completed a write".into();
+        damaged.members[4].status = None;
+        let kinds = [AlarmType::Nospace, AlarmType::Nospace, AlarmType::Corrupt];
+        damaged.alarms.extend(kinds.map(|kind| AlarmMember {
+            member_id: 1,
+            alarm: kind as i32,
+        }));
+        assert_eq!(problems(&damaged).len(), 7);
+        let mut alone = cluster(2);
+        alone.members[1].status = None;
+        let found = [
+            problems(&electing),
+            problems(&damaged),
+            problems(&alone)[..1].to_vec(),
+        ];
+        for problem in found.concat() {
+            let references: Vec<&str> = problem.advice.split("docs/").skip(1).collect();
+            assert!(!references.is_empty(), "{problem:?}");
+            for reference in references {
+                let (page, rest) = reference.split_once('#').unwrap();
+                let title = format!("## {}\n", rest.split('.').next().unwrap().replace('-', " "));
+                let page =
+                    std::fs::read_to_string(format!("{}/../../../docs/{page}", env!("CARGO_MANIFEST_DIR")));
+                assert!(page.unwrap().to_lowercase().contains(&title), "{reference}");
+            }
+        }
     }
 
     #[test]

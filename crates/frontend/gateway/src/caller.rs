@@ -3,6 +3,8 @@
 use crate::shared::Shared;
 use crate::status::{rejected, status};
 use admission::client_identity::CertificateName;
+use api::methods::Method;
+use api::status_login;
 use model::Rejection;
 use node::Caller;
 use std::sync::Arc;
@@ -49,6 +51,13 @@ impl Credentials {
     }
 }
 
+/// Returns whether the client of a login accepts a status token.
+pub(crate) fn is_status_login(headers: &http::HeaderMap) -> bool {
+    headers
+        .get(status_login::HEADER)
+        .is_some_and(|value| value == "true")
+}
+
 impl Shared {
     /// Returns the caller of a request.
     pub async fn caller<T>(&self, request: &tonic::Request<T>) -> Result<Caller, Status> {
@@ -57,6 +66,25 @@ impl Shared {
             return Ok(Caller::anonymous());
         }
         self.identify(&Credentials::of(request)).await
+    }
+
+    /// Like [`caller`](Self::caller), but also accepts a status token if that suffices for the method.
+    pub async fn caller_of<T>(&self, method: Method, request: &tonic::Request<T>) -> Result<Caller, Status> {
+        self.identify_for(method, &Credentials::of(request)).await
+    }
+
+    /// Like [`identify`](Self::identify), but also accepts a status token if that suffices for the method.
+    pub async fn identify_for(&self, method: Method, credentials: &Credentials) -> Result<Caller, Status> {
+        match credentials {
+            Credentials::Token(token)
+                if token.starts_with(auth::STATUS_TOKEN_PREFIX)
+                    && status_login::accepts_token(method)
+                    && self.node.auth().is_enabled() =>
+            {
+                self.node.identify_for_status(token).map_err(status)
+            }
+            _ => self.identify(credentials).await,
+        }
     }
 
     /// Authenticates the credentials.

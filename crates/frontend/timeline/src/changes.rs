@@ -45,6 +45,7 @@ pub struct Changes {
     election: Option<PendingElection>,
     /// Uptime of each member at the last poll; `None` if it did not respond.
     uptimes: BTreeMap<u64, Option<i64>>,
+    first_poll_ms: Option<i64>,
 }
 
 impl Changes {
@@ -117,20 +118,26 @@ impl Changes {
     /// Observes the responses of all members.
     pub fn polled(&mut self, time_ms: i64, members: &[MemberOverview], events: &mut Events) {
         let before = std::mem::take(&mut self.uptimes);
+        let is_starting = time_ms - *self.first_poll_ms.get_or_insert(time_ms) < LEADERLESS_MS;
         // A member that was added has no name until it starts.
         for member in members
             .iter()
             .filter(|member| !member.runs_etcd && !member.name.is_empty())
         {
             let uptime_us = member.status.as_ref().map(|status| status.uptime_us);
+            // At its own start, a member is often faster than the others.
+            if is_starting && uptime_us.is_none() && !before.contains_key(&member.id) {
+                continue;
+            }
             self.uptimes.insert(member.id, uptime_us);
             let mut add = |time_ms, is_warning, text: String| {
                 events.add(event(time_ms, Availability, member.id, is_warning, text));
             };
             match (before.get(&member.id), uptime_us) {
-                // At its own start, a member is often faster than the others.
-                (None, _) | (Some(None), None) => {}
-                (Some(Some(_)), None) => add(time_ms, true, format!("Does not respond: {}.", member.error)),
+                (None, Some(_)) | (Some(None), None) => {}
+                (None | Some(Some(_)), None) => {
+                    add(time_ms, true, format!("Does not respond: {}.", member.error))
+                }
                 (Some(None), Some(_)) => add(time_ms, false, "Responds.".into()),
                 (Some(Some(old)), Some(new)) if new < *old => {
                     add(time_ms - new / 1000, true, "Restarted.".into())

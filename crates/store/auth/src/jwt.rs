@@ -203,6 +203,14 @@ impl Jwt {
         };
         Ok(format!("{message}.{}", BASE64.encode(signature)))
     }
+
+    /// Returns the lifetime of new tokens. Fails on a member that only verifies them.
+    pub fn ttl_of_new_tokens(&self) -> Result<Duration, Rejection> {
+        match self.key {
+            Key::Pair { private: None, .. } => Err(Rejection::TokenVerifyOnly),
+            _ => Ok(self.ttl),
+        }
+    }
 }
 
 impl fmt::Debug for Jwt {

@@ -18,6 +18,7 @@ mod permission_tree;
 mod rows;
 mod simple;
 mod snapshot;
+mod status_tokens;
 mod store;
 mod tokens;
 
@@ -25,5 +26,6 @@ pub use authorize::{LeaseKeys, NoLeases};
 pub use error::Error;
 pub use rows::Row;
 pub use snapshot::{AuthSnapshot, Credentials, Principal};
+pub use status_tokens::STATUS_TOKEN_PREFIX;
 pub use store::AuthStore;
 pub use tokens::{Identity, Tokens};

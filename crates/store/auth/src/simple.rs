@@ -36,6 +36,10 @@ impl SimpleTokens {
         }
     }
 
+    pub fn ttl(&self) -> Duration {
+        self.ttl
+    }
+
     pub fn assign(&self, user: &str, prefix: &str, index: LogIndex) -> String {
         let token = format!("{prefix}.{index}");
         // A member configured for other tokens sends no random prefix: such a token could be guessed.

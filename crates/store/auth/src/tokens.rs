@@ -2,6 +2,7 @@
 
 use crate::jwt::Jwt;
 use crate::simple::{self, PREFIX_LEN, SimpleTokens};
+use crate::status_tokens::{Lifetime, StatusTokens};
 use crate::{Error, Principal};
 use model::{LogIndex, Rejection};
 use std::time::Duration;
@@ -29,6 +30,7 @@ impl Identity {
 #[derive(Debug)]
 pub struct Tokens {
     kind: Kind,
+    status: StatusTokens,
 }
 
 #[derive(Debug)]
@@ -61,7 +63,10 @@ impl Tokens {
             "" => Kind::None,
             other => return Err(Error::BadOptions(format!("unknown token type {other:?}"))),
         };
-        Ok(Tokens { kind })
+        Ok(Tokens {
+            kind,
+            status: StatusTokens::default(),
+        })
     }
 
     /// Returns the value of `InternalAuthenticateRequest.simple_token`: 16 letters derived from `random`; empty for
@@ -113,6 +118,32 @@ impl Tokens {
         }
     }
 
+    /// Returns a token that only [`Tokens::identify_for_status`] of this member accepts, for a user whose password was
+    /// checked without a quorum. Fails if this member issues no ordinary tokens either.
+    pub fn issue_for_status(
+        &self,
+        identity: Identity,
+        random: u128,
+        now: Duration,
+    ) -> Result<String, Rejection> {
+        let lifetime = match &self.kind {
+            Kind::Simple(tokens) => Lifetime::SinceLastUse(tokens.ttl()),
+            Kind::Jwt(jwt) => Lifetime::SinceLogin(jwt.ttl_of_new_tokens()?),
+            Kind::None => return Err(Rejection::AuthFailed),
+        };
+        Ok(self.status.issue(identity, lifetime, random, now))
+    }
+
+    /// Returns the user of a token from [`Tokens::issue_for_status`].
+    pub fn identify_for_status(
+        &self,
+        token: &str,
+        now: Duration,
+        current_revision: u64,
+    ) -> Result<Identity, Rejection> {
+        self.status.identify(token, now, current_revision)
+    }
+
     /// Removes expired tokens. Call about once per second.
     pub fn remove_expired(&self, now: Duration) {
         if let Kind::Simple(tokens) = &self.kind {
@@ -135,6 +166,7 @@ impl Tokens {
     }
 
     pub(crate) fn invalidate_all(&self) {
+        self.status.invalidate_all();
         if let Kind::Simple(tokens) = &self.kind {
             tokens.invalidate_all();
         }

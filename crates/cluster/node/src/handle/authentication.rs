@@ -3,14 +3,17 @@
 use super::Handle;
 use super::keys::unexpected;
 use crate::{Caller, Result};
-use auth::{AuthSnapshot, Credentials, password};
+use auth::{AuthSnapshot, Credentials, Identity, password};
 use model::pb::etcdserverpb as pb;
 use model::{Rejection, Request, Response};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Maximum attempts of a login during which users or roles change.
 const ATTEMPTS_MAX: usize = 10;
+/// Time for each step of a status login that needs a quorum. Both fit into the 2 s in which etcdctl expects a login.
+const QUORUM_PATIENCE: Duration = Duration::from_millis(500);
 
 impl Handle {
     /// Verifies the password and returns a token. A simple token is replicated to all members first. Verifying takes
@@ -28,35 +31,83 @@ impl Handle {
             if self.auth().revision() != revision {
                 continue;
             }
-            let tokens = self.tokens();
-            let now = self.node.clock.time_of_day().as_secs();
-            if let Some(token) = tokens.sign(&request.name, revision, now) {
-                return Ok(pb::AuthenticateResponse {
-                    header: Some(pb::ResponseHeader {
-                        revision: self.header().revision,
-                        ..Default::default()
-                    }),
-                    token: token?,
-                });
-            }
-            // The password is not proposed, because the log is on every member's disk (etcd's audit, TOB-ETCD-012).
-            let internal = pb::InternalAuthenticateRequest {
-                name: request.name.clone(),
-                password: String::new(),
-                simple_token: tokens.prefix(&self.node.options.environment.random().to_be_bytes()),
-            };
-            let response = self
-                .node
-                .propose(Request::Authenticate(internal), &Caller::anonymous())
-                .await?;
-            let Response::Authenticate(response) = response else {
-                return Err(unexpected(&response));
-            };
-            if self.auth().revision() == revision {
+            if let Some(response) = self.issue_token(&request.name, revision).await? {
                 return Ok(response);
             }
         }
         Err(Rejection::AuthOldRevision.into())
+    }
+
+    /// Like [`Handle::authenticate`], but returns a status token if no quorum confirms the login in time. The password
+    /// is then checked against the users that this member knows. Only [`Handle::identify_for_status`] accepts the token.
+    pub async fn authenticate_for_status(
+        &self,
+        request: pb::AuthenticateRequest,
+        client: Option<IpAddr>,
+    ) -> Result<pb::AuthenticateResponse> {
+        for _ in 0..ATTEMPTS_MAX {
+            let mut is_current = false;
+            if self.leader().is_some() {
+                self.node.require_voter()?;
+                let barrier = tokio::time::timeout(QUORUM_PATIENCE, self.node.read_barrier());
+                is_current = matches!(barrier.await, Ok(Ok(())));
+            }
+            let revision = self.check_password(&request, client).await?;
+            if self.auth().revision() != revision {
+                continue;
+            }
+            if is_current {
+                match tokio::time::timeout(QUORUM_PATIENCE, self.issue_token(&request.name, revision)).await {
+                    Ok(Ok(Some(response))) => return Ok(response),
+                    Ok(Ok(None)) => continue,
+                    // Members whose disks hang confirm their leader, and commit nothing.
+                    Ok(Err(_)) | Err(_) => {}
+                }
+            }
+            let identity = Identity {
+                user: request.name,
+                revision,
+            };
+            let (random, now) = (self.node.options.environment.random(), self.node.clock.now());
+            let token = self.tokens().issue_for_status(identity, random, now)?;
+            return Ok(pb::AuthenticateResponse { header: None, token });
+        }
+        Err(Rejection::AuthOldRevision.into())
+    }
+
+    /// Returns the user of a status token. The caller must not use it for more than the state of the cluster.
+    pub fn identify_for_status(&self, token: &str) -> Result<Caller> {
+        let (now, revision) = (self.node.clock.now(), self.auth().revision());
+        Ok(self.tokens().identify_for_status(token, now, revision)?.into())
+    }
+
+    /// Returns a token for a user whose password was correct at `revision`; `None` if users or roles have changed since.
+    async fn issue_token(&self, name: &str, revision: u64) -> Result<Option<pb::AuthenticateResponse>> {
+        let tokens = self.tokens();
+        let now = self.node.clock.time_of_day().as_secs();
+        if let Some(token) = tokens.sign(name, revision, now) {
+            return Ok(Some(pb::AuthenticateResponse {
+                header: Some(pb::ResponseHeader {
+                    revision: self.header().revision,
+                    ..Default::default()
+                }),
+                token: token?,
+            }));
+        }
+        // The password is not proposed, because the log is on every member's disk (etcd's audit, TOB-ETCD-012).
+        let internal = pb::InternalAuthenticateRequest {
+            name: name.to_owned(),
+            password: String::new(),
+            simple_token: tokens.prefix(&self.node.options.environment.random().to_be_bytes()),
+        };
+        let response = self
+            .node
+            .propose(Request::Authenticate(internal), &Caller::anonymous())
+            .await?;
+        let Response::Authenticate(response) = response else {
+            return Err(unexpected(&response));
+        };
+        Ok((self.auth().revision() == revision).then_some(response))
     }
 
     /// Returns the user of a token, after the index named in the token has been applied here.

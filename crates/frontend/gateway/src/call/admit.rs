@@ -2,6 +2,7 @@
 
 use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
+use crate::caller::is_status_login;
 use crate::status::rejected;
 use crate::transport::refusal::refusal;
 use admission::memory::CallCharge;
@@ -18,6 +19,8 @@ pub(crate) struct AdmissionHeaders<'a> {
     pub version: Option<&'a [u8]>,
     /// `hasleader`: whether the call must fail without a leader.
     pub needs_leader: bool,
+    /// Whether the call is a login that needs no quorum, see [`api::status_login`].
+    is_status_login: bool,
 }
 
 impl<'a> AdmissionHeaders<'a> {
@@ -26,12 +29,16 @@ impl<'a> AdmissionHeaders<'a> {
         AdmissionHeaders {
             version,
             needs_leader: has_leader == Some(b"true"),
+            is_status_login: false,
         }
     }
 
-    pub fn of(headers: &HeaderMap) -> AdmissionHeaders<'_> {
+    pub fn of(method: Method, headers: &HeaderMap) -> AdmissionHeaders<'_> {
         let value = |name: &str| headers.get(name).map(HeaderValue::as_bytes);
-        AdmissionHeaders::new(value("client-api-version"), value("hasleader"))
+        AdmissionHeaders {
+            is_status_login: method == Method::Authenticate && is_status_login(headers),
+            ..AdmissionHeaders::new(value("client-api-version"), value("hasleader"))
+        }
     }
 }
 
@@ -53,11 +60,11 @@ pub(super) fn admit(
 ) -> Result<Admitted, Status> {
     let (rpc_thread, method) = (&*connection.rpc_thread, call.method);
     let node = &rpc_thread.shared.node;
-    if node.is_learner() && !is_served_by_learners(method) {
+    if node.is_learner() && !is_served_by_learners(method) && !headers.is_status_login {
         return Err(rejected(Rejection::NotSupportedForLearner));
     }
     connection.version.count(rpc_thread, method, headers.version)?;
-    if rpc_thread.shared.quorum_loss.refuses(method) {
+    if rpc_thread.shared.quorum_loss.refuses(method) && !headers.is_status_login {
         return Err(refusal());
     }
     if headers.needs_leader && node.leader().is_none() {

@@ -39,7 +39,7 @@ async fn check(
     method: Method,
     credentials: &Credentials,
 ) -> Result<Result<(), Status>, Status> {
-    let caller = shared.identify(credentials).await?;
+    let caller = shared.identify_for(method, credentials).await?;
     let auth = shared.node.auth();
     let require = |revision| {
         let user = &caller.username;

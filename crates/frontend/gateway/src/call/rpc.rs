@@ -40,11 +40,11 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
     if let Some(accounting) = &rpc_thread.shared.accounting {
         let credentials = Credentials::from_headers(request.headers(), request.extensions());
         // Boxed, because the state of all other calls would grow. Invalid credentials are reported by the handler.
-        let caller = Box::pin(rpc_thread.shared.identify(&credentials)).await;
+        let caller = Box::pin(rpc_thread.shared.identify_for(method, &credentials)).await;
         let user = caller.map(|caller| caller.username).unwrap_or_default();
         call.account = accounting.open(identity, method, &user, call.started);
     }
-    let headers = AdmissionHeaders::of(request.headers());
+    let headers = AdmissionHeaders::of(method, request.headers());
     let needs_leader = headers.needs_leader;
     let Admitted { charge, delay } = match admit(connection, &call, headers) {
         Ok(admitted) => admitted,

@@ -2,7 +2,7 @@
 //! applied.
 
 use super::kv::unexpected_response;
-use crate::caller::Credentials;
+use crate::caller::{Credentials, is_status_login};
 use crate::shared::Shared;
 use crate::status::status;
 use api::etcdserverpb::auth_server;
@@ -63,8 +63,11 @@ macro_rules! commands {
                 request: Request<pb::AuthenticateRequest>,
             ) -> Result<Response<pb::AuthenticateResponse>, Status> {
                 let client = request.extensions().get::<ClientAddress>().and_then(|client| client.0);
-                let login = self.0.node.authenticate(request.into_inner(), client);
-                let mut response = login.await.map_err(status)?;
+                let login = match is_status_login(request.metadata().as_ref()) {
+                    true => self.0.node.authenticate_for_status(request.into_inner(), client).await,
+                    false => self.0.node.authenticate(request.into_inner(), client).await,
+                };
+                let mut response = login.map_err(status)?;
                 self.0.fill(&mut response.header);
                 Ok(Response::new(response))
             }

@@ -4,6 +4,7 @@ use crate::caller::Credentials;
 use crate::shared::Shared;
 use crate::status::status;
 use api::etcdserverpb::cluster_server;
+use api::methods::Method;
 use model::MemberId;
 use model::pb::etcdserverpb as pb;
 use std::sync::Arc;
@@ -82,7 +83,7 @@ impl cluster_server::Cluster for Cluster {
         &self,
         request: Request<pb::MemberListRequest>,
     ) -> Result<Response<pb::MemberListResponse>, Status> {
-        let caller = self.0.caller(&request).await?;
+        let caller = self.0.caller_of(Method::MemberList, &request).await?;
         let linearizable = request.get_ref().linearizable;
         if linearizable {
             self.0.quorum_loss.check()?;

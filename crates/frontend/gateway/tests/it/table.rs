@@ -127,6 +127,61 @@ async fn callers_need_the_permission_and_are_recorded() {
     }
 }
 
+/// Fault: a password that no quorum has confirmed opens more than the state of the cluster, or is not checked or recorded.
+#[tokio::test(flavor = "multi_thread")]
+async fn status_tokens_show_only_the_state_of_the_cluster() {
+    let output = Output::default();
+    let server = Server::with(Options {
+        // Otherwise most calls would be refused before their token is looked at.
+        leader_loss_timeout: None,
+        ..output.options(vec![rule(Level::Metadata)])
+    })
+    .await;
+    enable_auth(&server).await;
+    let login = async |password: &str| {
+        let request = pb::AuthenticateRequest {
+            name: "root".into(),
+            password: password.into(),
+        };
+        let request = crate::auth::with_token(request, api::status_login::HEADER, "true");
+        server
+            .auth()
+            .await
+            .authenticate(request)
+            .await
+            .map(|response| response.into_inner().token)
+    };
+    // A busy machine can miss the time for an ordinary login.
+    within(async { while login("root's").await.unwrap().starts_with("status-") {} }).await;
+    let absent = vec!["http://127.0.0.1:1".into()];
+    server
+        .node
+        .member_add(absent, false, &server.node.root())
+        .await
+        .unwrap();
+    within(server.node.leader_watch().wait_for(Option::is_none))
+        .await
+        .unwrap();
+
+    assert_eq!(
+        login("wrong").await.unwrap_err().message(),
+        Rejection::AuthFailed.message()
+    );
+    let token = login("root's").await.unwrap();
+    let allowed = [Method::Status, Method::MemberList, Method::ConsoleOverview];
+    for (method, path) in rows(|method| method.rules().permission != Permission::Anyone) {
+        for (token, is_valid) in [(&*token, allowed.contains(&method)), ("status-00", false)] {
+            let error = first_error(call(&server, path, method, &any_request(), Some(token)).await).await;
+            let expected = (!is_valid).then(|| Rejection::InvalidAuthToken.message().to_owned());
+            assert_eq!(error.map(|error| error.message), expected, "{method:?} {path:?}");
+        }
+    }
+    server.stop().await;
+    let is_failed_login =
+        |record: &Value| record["type"] == "login" && record["user"] == "root" && record["code"] != "OK";
+    assert_eq!(output.records().into_iter().filter(is_failed_login).count(), 1);
+}
+
 /// Fault: a client escapes its limit with another method, or loses its watches and leases to it.
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_count_for_the_limits_of_their_client() {

@@ -144,3 +144,17 @@ fn members_alarms_and_compactions_are_reported_once() {
         ["4 Was promoted to a voter.", "1 The alarm NOSPACE was cleared."]
     );
 }
+
+/// Fault: a member that is lost before its first response is never named, or one that starts a moment later is.
+#[test]
+fn a_member_that_has_never_responded_is_named_once() {
+    let mut members = Cluster::new().members;
+    members[1].status = None;
+    let (mut changes, mut events) = (Changes::default(), Events::default());
+    let counts = [0, 500, 10_000, 20_000].map(|time_ms| {
+        changes.polled(time_ms, &members, &mut events);
+        events.all().len()
+    });
+    assert_eq!(counts, [0, 0, 1, 1]);
+    assert_eq!(events.all()[0].description, "Does not respond: refused.");
+}

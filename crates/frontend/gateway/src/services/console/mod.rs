@@ -1,6 +1,7 @@
 //! Console service: read-only queries for the web console and quoratectl. The queries themselves are in the crate
 //! `console`.
 
+mod faults;
 mod locks;
 mod queries;
 mod query_thread;
@@ -155,7 +156,10 @@ impl console_server::Console for Console {
         &self,
         request: Request<pb::OverviewRequest>,
     ) -> Result<Response<pb::OverviewResponse>, Status> {
-        let caller = self.0.caller(&request).await?;
+        let caller = self
+            .0
+            .caller_of(api::methods::Method::ConsoleOverview, &request)
+            .await?;
         let overview = status::overview(&self.0, &caller, request.get_ref()).await?;
         Ok(Response::new(overview))
     }

@@ -1,5 +1,6 @@
 //! State of this member and of the cluster.
 
+use super::faults;
 use crate::options::StatusExchange;
 use crate::recorded;
 use crate::shared::Shared;
@@ -104,7 +105,10 @@ async fn fetch(exchange: Option<&dyn StatusExchange>, member: MemberId) -> Resul
 
 fn describe(member: Member, status: Result<MemberStatus, String>) -> MemberOverview {
     let (status, error) = match status {
-        Ok(status) => (Some(status), String::new()),
+        Ok(mut status) => {
+            let error = faults::take(&mut status);
+            (Some(status), error)
+        }
         Err(error) => (None, error),
     };
     MemberOverview {
@@ -113,7 +117,7 @@ fn describe(member: Member, status: Result<MemberStatus, String>) -> MemberOverv
         peer_urls: member.peer_urls,
         client_urls: member.client_urls,
         is_learner: member.is_learner,
-        runs_etcd: error.ends_with(RUNS_ETCD),
+        runs_etcd: status.is_none() && error.ends_with(RUNS_ETCD),
         error,
         status,
     }
@@ -158,6 +162,11 @@ pub(crate) fn member_status(shared: &Shared) -> MemberStatus {
         ..Default::default()
     };
     shared.recorder.add_to_status(node.member_id().0, &mut member);
+    faults::add(
+        &[faults::of_speed(node), status.errors.clone()].concat(),
+        recorded::time_ms(),
+        &mut member,
+    );
     if let Some(backup) = &mut member.backup {
         // The other errors are about the leader and about alarms.
         let problem = status.errors.into_iter().find(|error| error.contains("backup"));

@@ -1,0 +1,18 @@
+//! A login that also succeeds without a quorum, for tools that show the state of the cluster.
+//!
+//! With the metadata [`HEADER`], a member first tries an ordinary login. If no quorum confirms it, the member checks the
+//! password alone, and returns a *status token*. Only that member accepts it, and only for the methods of
+//! [`accepts_token`]. Other servers ignore the metadata.
+
+use crate::methods::Method;
+
+/// Name of the metadata of `Authenticate` with which a client accepts a status token. Its value is `true`.
+pub const HEADER: &str = "quorate-status-login";
+
+/// Returns whether a status token suffices for a method. These change nothing, and return neither keys nor users.
+pub fn accepts_token(method: Method) -> bool {
+    matches!(
+        method,
+        Method::Status | Method::MemberList | Method::ConsoleOverview
+    )
+}
