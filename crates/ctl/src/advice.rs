@@ -12,9 +12,11 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// A member that lags refuses requests with the same error as one without a leader. Neither tells how the others are.
 pub const NO_LEADER: &str = "The member has no leader, or lags far behind it: 'quoratectl top' shows all members. If the \
                          others work, check this member's disk and network. If a majority is down, start the missing \
-                         members, or follow docs/emergency.md if they are lost for good.";
-const NO_LOGIN: &str = "A login needs a leader: check that a majority of the members runs, or raise --dial-timeout. If the majority \
-     is lost for good, follow docs/emergency.md.";
+                         members. See docs/emergency.md#no-quorum";
+const NO_RESPONSE: &str = "No endpoint responds in time. A member that accepts connections without responding is frozen, \
+     overloaded, or waits for its first quorum since its start. See docs/emergency.md#no-member-responds";
+const NO_LOGIN: &str = "No endpoint completes the login in time. The members are frozen or overloaded, or lack a quorum: check \
+     that a majority runs, or raise --dial-timeout. See docs/emergency.md#no-member-responds";
 const PEER_PORT: &str =
     "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";
 
@@ -53,14 +55,9 @@ pub async fn explain(context: &Context, failure: Failure) -> Failure {
     let Some(message) = failure.message.as_ref().filter(|text| !text.contains('\n')) else {
         return failure;
     };
-    let Some(advice) = find(context, message).await else {
-        return failure;
-    };
-    let message = without_transport_errors(message);
-    Failure {
-        message: Some(format!("{message}\n{advice}")),
-        ..failure
-    }
+    let advice = find(context, message).await;
+    let message = Some(without_transport_errors(message));
+    Failure { message, ..failure }.with_line(advice)
 }
 
 /// Returns the advice for an error.
@@ -84,14 +81,53 @@ fn is_refusal(message: &str) -> bool {
     message.contains("a member refuses requests")
 }
 
-/// Replaces the nested errors of the connections that a member without a leader has closed.
+/// Replaces the nested errors of a failed connection, which name the layers of the transport.
 pub fn without_transport_errors(message: &str) -> String {
-    match message.split_once("rpc error") {
-        Some((before, _)) if is_refusal(message) => {
-            let after = if before.ends_with('(') { ")" } else { "" };
-            format!("{before}etcdserver: no leader{after}")
-        }
-        _ => message.to_owned(),
+    let Some((before, error)) = message.split_once("rpc error") else {
+        return message.to_owned();
+    };
+    let after = if before.ends_with('(') { ")" } else { "" };
+    match transport_cause(error) {
+        _ if is_refusal(message) => format!("{before}etcdserver: no leader{after}"),
+        Some(cause) => format!("{before}rpc error: code = Unavailable desc = {cause}{after}"),
+        None => message.to_owned(),
+    }
+}
+
+/// Returns the cause of a failed connection in plain words. Errors of TLS keep their text, which has the cause.
+fn transport_cause(error: &str) -> Option<&'static str> {
+    let error = error.to_lowercase();
+    let has = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
+    if has(&[
+        "certificate",
+        "handshake",
+        "alert",
+        "invalidcontenttype",
+        "lookup",
+    ]) {
+        None
+    } else if has(&["connection refused"]) {
+        Some("connection refused")
+    } else if has(&["keep-alive timed out"]) {
+        Some("the member has stopped responding")
+    } else {
+        let layers = [
+            "transport error",
+            "h2 protocol error",
+            "http2 error",
+            "operation was canceled",
+        ];
+        has(&layers).then_some("the connection to the member failed")
+    }
+}
+
+/// Returns an error for a screen or a page: without codes, and without Go's words for a timeout.
+pub fn plain(error: &client::Error) -> String {
+    let text = without_transport_errors(&error.to_string());
+    match (error, text.split_once(" desc = ")) {
+        (client::Error::Timeout, _) => "no response in time".to_owned(),
+        (_, Some((_, reason))) => reason.to_owned(),
+        (_, None) => text,
     }
 }
 
@@ -101,6 +137,7 @@ fn has_unclear_cause(message: &str) -> bool {
         "request timed out",
         "code = Unimplemented",
         "code = Unavailable",
+        "the connection to the member failed",
         "does not have this service",
     ];
     symptoms.iter().any(|symptom| message.contains(symptom))
@@ -140,7 +177,7 @@ async fn probe(context: &Context, message: &str) -> Option<&'static str> {
     let status = async {
         let client = match context.last_client() {
             Some(client) => client,
-            None => context.client().await.ok()?,
+            None => context.status_client().await.ok()?,
         };
         Some(client.status(StatusRequest {}).await)
     };
@@ -155,7 +192,10 @@ async fn probe(context: &Context, message: &str) -> Option<&'static str> {
         Some(Ok(status)) => (status.leader == 0).then_some(NO_LEADER),
         Some(Err(error)) => of_endpoint(&error),
         // The question needs a login too.
-        None => (has_timed_out && context.user().is_some()).then_some(NO_LOGIN),
+        None if has_timed_out && context.user().is_some() && context.last_client().is_none() => {
+            Some(NO_LOGIN)
+        }
+        None => has_timed_out.then_some(NO_RESPONSE),
     }
 }
 
@@ -170,6 +210,27 @@ pub fn of_endpoint(error: &client::Error) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failed_connections_are_described_in_plain_words() {
+        let shown = |message: &str| plain(&tonic_error(message));
+        let lost = "h2 protocol error: error reading a body from connection: Connection reset by peer (os error 104)";
+        assert_eq!(shown(lost), "the connection to the member failed");
+        assert_eq!(
+            shown("transport error: Connection refused (os error 111)"),
+            "connection refused"
+        );
+        let tls = "transport error: invalid peer certificate: Expired";
+        assert_eq!(shown(tls), tls);
+        assert_eq!(plain(&client::Error::Timeout), "no response in time");
+    }
+
+    fn tonic_error(message: &str) -> client::Error {
+        client::Error::Rejected {
+            code: 14.into(),
+            message: message.into(),
+        }
+    }
 
     #[test]
     fn a_refusal_is_one_short_error() {

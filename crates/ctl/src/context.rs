@@ -1,6 +1,6 @@
 //! The client and the printer of all commands.
 
-use crate::cli::{Command, Global, Invocation, variable};
+use crate::cli::{Command, Global, Invocation};
 use crate::exit::{Failure, Result};
 use crate::go;
 use crate::print::{Format, Printer, Report};
@@ -24,11 +24,19 @@ pub struct Context {
     last_client: Mutex<Option<Client>>,
 }
 
+/// The calls that a connection is for.
+#[derive(Clone, Copy)]
+pub enum Purpose {
+    Any,
+    /// At first only the status, the members and the overview.
+    Status,
+}
+
 impl Context {
     pub async fn new(invocation: Invocation) -> Result<(Context, Command)> {
         let global = &invocation.global;
         if global.debug {
-            show_flags(global);
+            crate::debug::show_flags(global);
         }
         for flag in ["cert", "key", "cacert"] {
             let value = match flag {
@@ -70,8 +78,20 @@ impl Context {
 
     /// Connects to one of the endpoints. Each call has the command's timeout.
     pub async fn client(&self) -> Result<Client> {
-        let connected = self.connect(self.valid_endpoints()).await?;
-        connected.map_err(|endpoints| {
+        self.client_of_any(Purpose::Any).await
+    }
+
+    /// Like [`Context::client`], with a login that needs no quorum. See [`Client::connect_for_status`].
+    pub async fn status_client(&self) -> Result<Client> {
+        self.client_of_any(Purpose::Status).await
+    }
+
+    async fn client_of_any(&self, purpose: Purpose) -> Result<Client> {
+        let connected = self.connect(self.valid_endpoints(), purpose).await;
+        connected.map_err(|error| {
+            let client::Error::Unreachable(endpoints) = error else {
+                return connect_failure(error);
+            };
             let hint = self.hint(&endpoints);
             let error = client::Error::Unreachable(endpoints);
             let message = format!("{error}\n{hint}");
@@ -105,10 +125,19 @@ impl Context {
             .clone()
     }
 
-    /// Connects to one endpoint. If it cannot be reached, returns the reason for a report about all endpoints.
-    pub async fn client_at(&self, endpoint: &str) -> Result<Result<Client, client::Error>> {
-        let connected = self.connect(vec![endpoint.to_owned()]).await?;
-        Ok(connected.map_err(client::Error::Unreachable))
+    /// Makes a client the one whose write an error describes.
+    pub fn set_last_client(&self, client: &Client) {
+        *self.last_client.lock().unwrap_or_else(PoisonError::into_inner) = Some(client.clone());
+    }
+
+    /// Connects to one endpoint. The inner error concerns only this endpoint, and is for a report about all of them.
+    pub async fn client_at(&self, endpoint: &str, purpose: Purpose) -> Result<Result<Client, client::Error>> {
+        match self.connect(vec![endpoint.to_owned()], purpose).await {
+            Err(error) if !error.is_transient() && !error.is(model::Rejection::NotSupportedForLearner) => {
+                Err(connect_failure(error))
+            }
+            connected => Ok(connected),
+        }
     }
 
     /// Connects to one of the endpoints. Calls have no timeout.
@@ -121,20 +150,18 @@ impl Context {
         tokio::time::timeout(self.timeout, client::metrics(endpoint, &self.options)).await?
     }
 
-    async fn connect(&self, endpoints: Vec<String>) -> Result<Result<Client, Vec<Unreachable>>> {
+    async fn connect(&self, endpoints: Vec<String>, purpose: Purpose) -> client::Result<Client> {
         let options = Options {
             endpoints,
             ..self.options.clone()
         };
-        match Client::connect(options).await {
-            Ok(client) => {
-                let client = client.with_timeout(Some(self.timeout));
-                *self.last_client.lock().unwrap_or_else(PoisonError::into_inner) = Some(client.clone());
-                Ok(Ok(client))
-            }
-            Err(client::Error::Unreachable(endpoints)) => Ok(Err(endpoints)),
-            Err(error) => Err(connect_failure(error)),
-        }
+        let client = match purpose {
+            Purpose::Any => Client::connect(options).await?,
+            Purpose::Status => Client::connect_for_status(options).await?,
+        };
+        let client = client.with_timeout(Some(self.timeout));
+        self.set_last_client(&client);
+        Ok(client)
     }
 
     /// Connects to another cluster with changed options. Calls have no timeout.
@@ -168,8 +195,15 @@ impl Context {
         if !cluster {
             return Ok(self.endpoints.clone());
         }
-        let request = MemberListRequest { linearizable: true };
-        let members = self.client().await?.member_list(request).await.map_err(|error| {
+        let client = self.status_client().await?;
+        let list = |linearizable| client.member_list(MemberListRequest { linearizable });
+        let members = match list(true).await {
+            Err(error) if error.is_transient() => list(false).await.map_err(|_| error).inspect(|_| {
+                eprintln!("Warning: no quorum confirms the list of members, so it may be outdated.");
+            }),
+            members => members,
+        };
+        let members = members.map_err(|error| {
             Failure::error(format!(
                 "failed to fetch endpoints from etcd cluster member list: {error}"
             ))
@@ -193,7 +227,7 @@ impl Context {
 
     /// Prints a response.
     pub fn print(&self, report: Report) -> Result {
-        write_out(&self.printer.render(&report)?)
+        write_out(&self.printer.render_for_stdout(&report)?)
     }
 }
 
@@ -233,7 +267,7 @@ fn connect_failure(error: client::Error) -> Failure {
 pub fn reason(error: &client::Error) -> String {
     match error {
         client::Error::Unreachable(endpoints) if endpoints.len() == 1 => endpoints[0].reason.clone(),
-        error => error.to_string(),
+        error => crate::advice::without_transport_errors(&error.to_string()),
     }
 }
 
@@ -357,39 +391,6 @@ fn terminal_width() -> Option<usize> {
     let size = rustix::termios::tcgetwinsize(std::io::stdout()).ok()?;
     // Terminals of tests and tools have no size.
     (size.ws_col > 0).then(|| WIDTH_MAX.min(size.ws_col.into()))
-}
-
-fn show_flags(global: &Global) {
-    let mut flags = vec![
-        ("endpoints", format!("[{}]", global.endpoints.join(","))),
-        ("write-out", global.write_out.clone()),
-        ("hex", global.hex.to_string()),
-        ("dial-timeout", go::format_duration(global.dial_timeout)),
-        ("command-timeout", go::format_duration(global.command_timeout)),
-        ("keepalive-time", go::format_duration(global.keepalive_time)),
-        ("keepalive-timeout", go::format_duration(global.keepalive_timeout)),
-        ("max-request-bytes", global.max_request_bytes.to_string()),
-        ("max-recv-bytes", global.max_recv_bytes.to_string()),
-        ("insecure-transport", global.insecure_transport.to_string()),
-        ("insecure-discovery", global.insecure_discovery.to_string()),
-        (
-            "insecure-skip-tls-verify",
-            global.insecure_skip_tls_verify.to_string(),
-        ),
-        ("cert", global.cert.clone()),
-        ("key", global.key.clone()),
-        ("cacert", global.cacert.clone()),
-        ("auth-jwt-token", global.auth_jwt_token.clone()),
-        ("user", global.user.clone()),
-        ("password", global.password.clone()),
-        ("discovery-srv", global.discovery_srv.clone()),
-        ("discovery-srv-name", global.discovery_srv_name.clone()),
-        ("debug", global.debug.to_string()),
-    ];
-    flags.sort();
-    for (flag, value) in flags {
-        eprintln!("{}={value}", variable(flag));
-    }
 }
 
 /// Returns the revision in a header.

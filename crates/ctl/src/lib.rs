@@ -8,6 +8,7 @@ mod cli;
 mod command;
 pub mod completion;
 mod context;
+mod debug;
 mod exit;
 pub mod go;
 pub mod grammar;

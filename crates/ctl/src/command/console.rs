@@ -13,7 +13,7 @@ pub fn failure(error: client::Error) -> Failure {
             "the server does not have this service. It needs Quorate with --enable-console; etcd does not have it",
         );
     }
-    let text = error.to_string();
+    let text = crate::advice::without_transport_errors(&error.to_string());
     // The codes of gRPC do not help users.
     match text.split_once(" desc = ") {
         Some((_, reason)) => Failure::error(reason),

@@ -1,6 +1,6 @@
 //! `defrag`
 
-use crate::context::{Context, print_line, reason};
+use crate::context::{Context, Purpose, print_line, reason};
 use crate::exit::{Failure, Result};
 use crate::go::format_duration;
 use crate::manual::Page;
@@ -38,7 +38,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             format!("Defragmenting {endpoint} ({number} of {all}): {seconds} s")
         };
         let begin = Instant::now();
-        let result = match context.client_at(endpoint).await? {
+        let result = match context.client_at(endpoint, Purpose::Any).await? {
             Ok(client) => progress::during(client.defragment(DefragmentRequest {}), line).await,
             Err(error) => Err(error),
         };

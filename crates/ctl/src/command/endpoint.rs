@@ -2,13 +2,14 @@
 
 use super::alarm;
 use crate::advice;
-use crate::context::{Context, reason};
+use crate::context::{Context, Purpose, reason};
 use crate::exit::{Failure, Result};
 use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::{Format, Health, Report};
 use clap::{Args, Subcommand};
-use client::pb::etcdserverpb::{AlarmType, HashKvRequest, RangeRequest, StatusRequest};
+use client::Client;
+use client::pb::etcdserverpb::{AlarmType, HashKvRequest, RangeRequest, StatusRequest, StatusResponse};
 use tokio::time::Instant;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[
@@ -117,7 +118,7 @@ async fn check(context: &Context, endpoint: String) -> Health {
         took: None,
         error,
     };
-    let client = match context.client_at(&endpoint).await {
+    let client = match context.client_at(&endpoint, Purpose::Any).await {
         Ok(Ok(client)) => client,
         Ok(Err(error)) => return unhealthy(reason(&error)),
         Err(failure) => return unhealthy(failure.message.unwrap_or_default()),
@@ -153,16 +154,29 @@ async fn check(context: &Context, endpoint: String) -> Health {
     }
 }
 
+/// Returns the status of one endpoint, and the connection to it. The inner error concerns only this endpoint.
+pub async fn status_at(
+    context: &Context,
+    endpoint: &str,
+) -> Result<client::Result<(Client, StatusResponse)>> {
+    Ok(match context.client_at(endpoint, Purpose::Status).await? {
+        Ok(client) => client
+            .status(StatusRequest {})
+            .await
+            .map(|status| (client, status)),
+        Err(error) => Err(error),
+    })
+}
+
 async fn status(context: &Context, endpoints: Vec<String>) -> Result {
     let mut found = Vec::new();
     let mut failed = false;
-    for endpoint in endpoints {
-        let status = match context.client_at(&endpoint).await? {
-            Ok(client) => client.status(StatusRequest {}).await,
-            Err(error) => Err(error),
-        };
+    // At once, so that the time limits of members that hang do not add up.
+    let asked = endpoints.iter().map(|endpoint| status_at(context, endpoint));
+    let statuses = futures::future::try_join_all(asked).await?;
+    for (endpoint, status) in endpoints.into_iter().zip(statuses) {
         match status {
-            Ok(status) => found.push((endpoint, status)),
+            Ok((_, status)) => found.push((endpoint, status)),
             Err(error) => {
                 eprintln!(
                     "Failed to get the status of endpoint {endpoint} ({})",
@@ -186,7 +200,7 @@ async fn hash_kv(context: &Context, endpoints: Vec<String>, revision: i64) -> Re
     let mut found = Vec::new();
     let mut failure = Ok(());
     for endpoint in endpoints {
-        let hash = match context.client_at(&endpoint).await? {
+        let hash = match context.client_at(&endpoint, Purpose::Any).await? {
             Ok(client) => client.hash_kv(HashKvRequest { revision }).await,
             Err(error) => Err(error),
         };

@@ -42,12 +42,17 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         samples_after_ms: i64::MAX,
         ..Default::default()
     };
-    let overview = context.client().await?.overview(request).await;
+    let overview = context.status_client().await?.overview(request).await;
     let overview = overview.map_err(console::failure)?;
     if overview.time_ms == 0 {
         return Err(Failure::error(
             "this member does not record events. It needs a newer version of Quorate",
         ));
+    }
+    if overview.leader == 0 {
+        eprintln!(
+            "Warning: this member has no leader, and may have missed events. 'quoratectl top' shows what to do."
+        );
     }
     let since = flags.since.map_or(i64::MAX, |since| since.as_millis() as i64);
     let mut shown = OverviewResponse {

@@ -114,7 +114,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             let request = MemberListRequest {
                 linearizable: !is_serializable(&consistency)?,
             };
-            let response = context.client().await?.member_list(request).await?;
+            let response = context.status_client().await?.member_list(request).await?;
             context.print(Report::MemberList(&response))
         }
         Command::Promote { args } => {

@@ -3,11 +3,11 @@
 use super::{console, none};
 use crate::context::{Context, write_out};
 use crate::exit::{Failure, Result};
-use crate::go;
 use crate::manual::Page;
-use crate::print::{Format, console::json, top};
+use crate::print::{Format, age, console::json, top};
+use crate::{advice, go};
 use clap::Args;
-use client::pb::quorate::console::v1::OverviewRequest;
+use client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
 use std::io::IsTerminal;
 use std::time::Duration;
 
@@ -52,25 +52,36 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             "this command supports only the output formats simple and json",
         ));
     }
-    let client = context.client().await?;
-    let mut before = None;
+    let client = context.status_client().await?;
+    // The last response, and when it arrived.
+    let mut before: Option<(OverviewResponse, i64)> = None;
     let mut shown = 0;
     loop {
-        let overview = client.overview(OverviewRequest::default()).await;
-        let overview = overview.map_err(console::failure)?;
+        let overview = match (client.overview(OverviewRequest::default()).await, &before) {
+            (Ok(overview), _) => overview,
+            // A person keeps watching until the cluster returns. A script gets the error.
+            (Err(error), Some((old, loaded_ms))) if is_terminal && count == 0 && format == Format::Simple => {
+                let notice = age::old_overview(*loaded_ms, age::now_ms(), &advice::plain(&error));
+                write_out(format!("{CLEAR}{notice}{}", top::render(old, None)).as_bytes())?;
+                tokio::time::sleep(interval).await;
+                continue;
+            }
+            (Err(error), _) => return Err(console::failure(error)),
+        };
         if format == Format::Json {
             write_out(&json("OverviewResponse", &overview)?)?;
             shown += 1;
         } else if before.is_some() || is_terminal {
             // Without a terminal, the first output waits for the rates.
             let clear = if is_terminal { CLEAR } else { "" };
-            write_out(format!("{clear}{}", top::render(&overview, before.as_ref())).as_bytes())?;
+            let text = top::render(&overview, before.as_ref().map(|(before, _)| before));
+            write_out(format!("{clear}{text}").as_bytes())?;
             shown += 1;
         }
         if count > 0 && shown >= count {
             return Ok(());
         }
-        before = Some(overview);
+        before = Some((overview, age::now_ms()));
         tokio::time::sleep(interval).await;
     }
 }

@@ -155,7 +155,7 @@ async fn follow(
                 if response.events.is_empty() {
                     print_line(format!("progress notify: {}", revision(&response.header)))?;
                 }
-                write_out(&printer.render(&Report::Watch(&response))?)?;
+                write_out(&printer.render_for_stdout(&Report::Watch(&response))?)?;
                 if !command.is_empty() {
                     run_for_events(&command, &response).await?;
                 }

@@ -47,6 +47,20 @@ pub(crate) fn padded(text: &str, width: usize) -> String {
     format!("{text}{}", " ".repeat(width.saturating_sub(columns(text))))
 }
 
+/// Breaks a line at spaces so that it fits into a number of columns. Further parts are indented.
+pub(crate) fn wrapped(line: &str, width: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut current = String::new();
+    for word in line.split_inclusive(' ') {
+        if !current.trim().is_empty() && columns(&current) + columns(word.trim_end()) > width {
+            lines.push(std::mem::replace(&mut current, "    ".into()));
+        }
+        current += word;
+    }
+    lines.push(current);
+    lines
+}
+
 /// Returns a time in UTC, in the form that `--to-time` of a restore accepts.
 pub(crate) fn time(ms: i64) -> String {
     jiff::Timestamp::from_second(ms.div_euclid(1000)).map_or_else(|_| "?".to_owned(), |time| time.to_string())

@@ -1,15 +1,18 @@
 //! Responses as text, in etcdctl's output formats.
 
+pub(crate) mod age;
 pub mod console;
 mod fields;
 mod json;
 mod protobuf;
 mod simple;
 mod table;
+mod terminal;
 pub mod top;
 
 use crate::exit::{Failure, Result};
 use client::pb::etcdserverpb::*;
+use std::io::IsTerminal;
 use std::time::Duration;
 
 /// Output format (`--write-out`).
@@ -95,10 +98,18 @@ pub struct Health {
 }
 
 impl Printer {
+    /// Like [`Printer::render`], but if standard output is a terminal, keys and values that are not text become readable.
+    pub(crate) fn render_for_stdout(&self, report: &Report) -> Result<Vec<u8>> {
+        match self.format {
+            Format::Simple => simple::render(self, report, std::io::stdout().is_terminal()),
+            _ => self.render(report),
+        }
+    }
+
     /// Returns the text for standard output. Fails if the format does not support the response.
     pub fn render(&self, report: &Report) -> Result<Vec<u8>> {
         match self.format {
-            Format::Simple => simple::render(self, report),
+            Format::Simple => simple::render(self, report, false),
             Format::Json => json::render(self, report),
             Format::Fields => fields::render(self, report),
             Format::Protobuf => protobuf::render(report),

@@ -11,9 +11,10 @@ use client::pb::etcdserverpb::{AlarmResponse, AlarmType, AuthRoleGetResponse, Re
 use client::pb::mvccpb::KeyValue;
 use std::io::Write;
 
-pub(super) fn render(printer: &Printer, report: &Report) -> Result<Vec<u8>> {
+pub(super) fn render(printer: &Printer, report: &Report, is_terminal: bool) -> Result<Vec<u8>> {
     let mut out = Out {
         printer,
+        is_terminal,
         bytes: Vec::new(),
     };
     out.report(report)?;
@@ -22,6 +23,7 @@ pub(super) fn render(printer: &Printer, report: &Report) -> Result<Vec<u8>> {
 
 struct Out<'a> {
     printer: &'a Printer,
+    is_terminal: bool,
     bytes: Vec<u8>,
 }
 
@@ -229,10 +231,14 @@ impl Out<'_> {
     }
 
     fn key_value(&mut self, kv: &KeyValue) {
+        let (key, value) = match self.is_terminal && !self.printer.hex {
+            true => (super::terminal::key(&kv.key), super::terminal::value(&kv.value)),
+            false => (kv.key[..].into(), kv.value[..].into()),
+        };
         if !self.printer.value_only {
-            self.text(&kv.key);
+            self.text(&key);
         }
-        self.text(&kv.value);
+        self.text(&value);
     }
 
     fn text(&mut self, text: &[u8]) {

@@ -24,7 +24,7 @@ const TITLES: [&str; 10] = [
 pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> String {
     let leader = now.members.iter().find(|member| member.id == now.leader);
     let mut out = format!(
-        "Version {}, {} members, leader {}, revision {}, {} keys, {} leases\n\n",
+        "Version {}, {} members, leader {}, revision {}, {} keys, {} leases\n",
         now.cluster_version,
         now.members.len(),
         leader.map_or_else(|| "none".to_owned(), name),
@@ -32,6 +32,15 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
         now.keys,
         now.leases,
     );
+    let own = now.header.unwrap_or_default().member_id;
+    if let Some(own) = now
+        .members
+        .iter()
+        .find(|member| member.id == own && now.time_ms != 0)
+    {
+        let _ = writeln!(out, "As {} sees it at {}", name(own), time(now.time_ms));
+    }
+    out.push('\n');
     let mut rows = vec![TITLES.map(str::to_owned).to_vec()];
     for member in &now.members {
         let find = |overview: &OverviewResponse| -> Option<MemberStatus> {
@@ -61,6 +70,7 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
         .members
         .iter()
         .filter(|member| member.status.is_none() && !member.runs_etcd)
+        .filter(|member| !now.problems.iter().any(|problem| problem.member == member.id))
     {
         let _ = writeln!(
             out,
@@ -75,7 +85,10 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
             Severity::Warning => "WARNING",
         };
         let description = printable(problem.description.as_bytes());
-        let _ = writeln!(out, "\n{severity}: {description}\n  {}", problem.advice);
+        let _ = writeln!(out, "\n{severity}: {description}");
+        for line in problem.advice.lines() {
+            let _ = writeln!(out, "  {}", printable(line.as_bytes()));
+        }
     }
     out
 }
@@ -116,6 +129,7 @@ fn row(member: &MemberOverview, leader: u64, before: Option<MemberStatus>) -> Ve
     let state = match member.id == leader {
         true => "leader",
         false if member.is_learner => "learner",
+        false if leader == 0 => "no leader",
         false => "follower",
     };
     let store = match status.db_quota_bytes {

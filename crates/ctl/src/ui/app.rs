@@ -1,9 +1,14 @@
 //! State of the user interface. Gets keys and data as arguments, and returns what must be done.
 
+mod freshness;
+
 use super::screen::{Content, Data, Screen};
+use crate::print::age;
+use crate::print::console::{printable, wrapped};
 use bytes::Bytes;
 use client::kv;
 use client::pb::quorate::console::v1::OverviewResponse;
+use freshness::Age;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 /// Something to do outside of the state.
@@ -40,6 +45,7 @@ struct Page {
     /// Selected row of a table, or first visible line of a text.
     position: usize,
     data: Option<Data>,
+    age: Age,
 }
 
 /// Line at the bottom that the user edits.
@@ -65,6 +71,11 @@ pub struct App {
     can_write: bool,
     /// Number of lines between the titles and the last line.
     height: usize,
+    /// Number of columns.
+    width: usize,
+    overview_age: Age,
+    /// Time of day in milliseconds; 0 until it is set.
+    now_ms: i64,
 }
 
 impl App {
@@ -77,6 +88,9 @@ impl App {
             message: None,
             can_write,
             height: 1,
+            width: usize::MAX,
+            overview_age: Age::default(),
+            now_ms: 0,
         }
     }
 
@@ -98,7 +112,35 @@ impl App {
     /// Returns the text of the visible screen, and its position.
     pub fn content(&self) -> (Content, usize) {
         let page = self.page();
-        (page.screen.content(page.data.as_ref()), page.position)
+        (self.content_of(page), page.position)
+    }
+
+    fn content_of(&self, page: &Page) -> Content {
+        let lines = match (page.screen.content(page.data.as_ref()), &page.age.failure) {
+            (_, Some(failure)) if page.data.is_none() => {
+                vec![format!("Not loaded: {}", printable(failure.as_bytes()))]
+            }
+            (Content::Text(lines), _) if page.screen == Screen::Overview && self.outage().is_some() => {
+                let reason = self.overview_age.failure.as_deref().unwrap_or("no response yet");
+                let notice = age::old_overview(self.overview_age.loaded_ms, self.now_ms, reason);
+                notice.lines().map(str::to_owned).chain(lines).collect()
+            }
+            (Content::Text(lines), _) if matches!(page.screen, Screen::Overview | Screen::Events) => lines,
+            (content, _) => return content,
+        };
+        Content::Text(lines.iter().flat_map(|line| wrapped(line, self.width)).collect())
+    }
+
+    /// Returns the last row or line of a page.
+    fn end_of(&self, page: &Page) -> usize {
+        match self.content_of(page) {
+            Content::Table(_, rows) => rows.len().saturating_sub(1),
+            Content::Text(lines) => lines.len().saturating_sub(1),
+        }
+    }
+
+    pub(super) fn set_width(&mut self, width: usize) {
+        self.width = width;
     }
 
     /// Returns what the visible screen leaves out.
@@ -128,11 +170,29 @@ impl App {
                 Data::Overview(now, before)
             }
             Ok(data) => data,
-            Err(error) => return self.message = Some(error),
+            // Not in `message`, where it would replace the outcome of a change.
+            Err(error) => {
+                let pages = self.pages.iter_mut().filter(|page| page.screen == *screen);
+                let overview = (*screen == Screen::Overview).then_some(&mut self.overview_age);
+                for age in pages.map(|page| &mut page.age).chain(overview) {
+                    age.failure = Some(error.clone());
+                }
+                return;
+            }
         };
-        for page in self.pages.iter_mut().filter(|page| page.screen == *screen) {
-            page.data = Some(data.clone());
-            page.position = page.position.min(page.len().saturating_sub(1));
+        let age = Age {
+            loaded_ms: self.now_ms,
+            failure: None,
+            is_unconfirmed: self.has_no_leader(),
+        };
+        if *screen == Screen::Overview {
+            self.overview_age = age.clone();
+        }
+        for index in 0..self.pages.len() {
+            if self.pages[index].screen == *screen {
+                (self.pages[index].data, self.pages[index].age) = (Some(data.clone()), age.clone());
+                self.pages[index].position = self.pages[index].position.min(self.end_of(&self.pages[index]));
+            }
         }
     }
 
@@ -165,7 +225,7 @@ impl App {
 
     fn navigate(&mut self, key: KeyEvent) -> Vec<Effect> {
         let is_control = key.modifiers.contains(KeyModifiers::CONTROL);
-        let (height, end) = (self.height, self.page().len().saturating_sub(1));
+        let (height, end) = (self.height, self.end_of(self.page()));
         let position = self.page().position;
         let position = match key.code {
             KeyCode::Char('d') if is_control => return self.delete(),
@@ -261,7 +321,7 @@ impl App {
 
     fn delete(&mut self) -> Vec<Effect> {
         if let Some((version, _)) = self.shown_version() {
-            let question = format!("Delete {}? (y/n)", crate::print::console::printable(&version.key));
+            let question = format!("Delete {}? (y/n)", printable(&version.key));
             self.input = Input::Confirm(question, Change::Delete(version));
         }
         Vec::new()
@@ -308,14 +368,7 @@ impl Page {
             screen,
             position: 0,
             data: None,
-        }
-    }
-
-    /// Returns the number of rows or lines.
-    fn len(&self) -> usize {
-        match self.screen.content(self.data.as_ref()) {
-            Content::Table(_, rows) => rows.len(),
-            Content::Text(lines) => lines.len(),
+            age: Age::default(),
         }
     }
 }

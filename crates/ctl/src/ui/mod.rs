@@ -10,6 +10,7 @@ use crate::command::none;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
+use crate::print::age::now_ms;
 use app::{App, Effect};
 use bytes::Bytes;
 use clap::Args;
@@ -62,12 +63,13 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             "ui command needs a terminal. Use top, tree and search in scripts",
         ));
     }
-    let client = context.client().await?;
+    let client = context.status_client().await?;
     let separator = Bytes::from(flags.separator);
     // Fails with an explanation if the server does not have the service.
-    let overview = request::load(&client, &Screen::Overview, &separator).await;
+    let overview = request::load(&client, &Screen::Overview, &separator, false).await;
     let overview = overview.map_err(Failure::error)?;
     let mut app = App::new(flags.write);
+    app.set_time(now_ms());
     app.loaded(&Screen::Overview, Ok(overview));
     let terminal = ratatui::try_init().map_err(Failure::io)?;
     let result = serve(terminal, &client, app, &separator).await;
@@ -81,12 +83,19 @@ async fn serve(mut terminal: DefaultTerminal, client: &Client, mut app: App, sep
     let keys = sender.clone();
     std::thread::spawn(move || read_terminal(&keys, &resumed));
     let mut interval = tokio::time::interval(REFRESH);
+    // Requests that hang must not pile up, and their late errors must not follow newer data.
+    let mut loading: Vec<Screen> = Vec::new();
     loop {
+        app.set_time(now_ms());
         terminal
             .draw(|frame| view::draw(&mut app, frame))
             .map_err(Failure::io)?;
         let effects = tokio::select! {
-            _ = interval.tick() => app.refresh(),
+            _ = interval.tick() => {
+                let mut effects = app.refresh();
+                effects.retain(|effect| !matches!(effect, Effect::Load(screen) if loading.contains(screen)));
+                effects
+            }
             message = messages.recv() => match message {
                 Some(Message::Terminal(Event::Key(key))) if key.is_press() => {
                     let effects = app.press(key);
@@ -106,6 +115,8 @@ async fn serve(mut terminal: DefaultTerminal, client: &Client, mut app: App, sep
                     Vec::new()
                 }
                 Some(Message::Loaded(screen, data)) => {
+                    loading.retain(|other| *other != screen);
+                    app.set_time(now_ms());
                     app.loaded(&screen, data);
                     Vec::new()
                 }
@@ -118,9 +129,10 @@ async fn serve(mut terminal: DefaultTerminal, client: &Client, mut app: App, sep
             // Sending fails only when the program ends.
             match effect {
                 Effect::Load(screen) => {
-                    let separator = separator.clone();
+                    let (separator, is_local) = (separator.clone(), app.has_no_leader());
+                    loading.push(screen.clone());
                     _ = tokio::spawn(async move {
-                        let data = request::load(&client, &screen, &separator).await;
+                        let data = request::load(&client, &screen, &separator, is_local).await;
                         let _ = sender.send(Message::Loaded(screen, data));
                     })
                 }

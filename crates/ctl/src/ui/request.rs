@@ -2,10 +2,10 @@
 
 use super::app::{Change, Version};
 use super::screen::{Data, Screen};
+use crate::advice::plain;
 use crate::command::console::failure;
 use crate::command::tree;
 use bytes::Bytes;
-use client::Client;
 use client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use client::pb::etcdserverpb::request_op::Request as Op;
 use client::pb::etcdserverpb::{
@@ -13,6 +13,7 @@ use client::pb::etcdserverpb::{
     TxnRequest,
 };
 use client::pb::quorate::console::v1::*;
+use client::{Client, Outcome};
 use futures::{StreamExt, TryStreamExt};
 
 /// Number of rows that a screen loads.
@@ -22,8 +23,13 @@ const LEASES_MAX: usize = 500;
 /// Number of changes that a key shows.
 const CHANGES_MAX: i64 = 50;
 
-/// Loads the data of a screen.
-pub async fn load(client: &Client, screen: &Screen, separator: &Bytes) -> Result<Data, String> {
+/// Loads the data of a screen. With `serializable`, keys are those of the member, which works without a leader.
+pub async fn load(
+    client: &Client,
+    screen: &Screen,
+    separator: &Bytes,
+    serializable: bool,
+) -> Result<Data, String> {
     let result = match screen {
         Screen::Overview | Screen::Help => {
             let overview = client.overview(OverviewRequest::default()).await;
@@ -35,15 +41,17 @@ pub async fn load(client: &Client, screen: &Screen, separator: &Bytes) -> Result
                 separator: separator.clone(),
                 limit: ROWS_MAX,
                 with_bytes: true,
+                serializable,
                 ..Default::default()
             };
             tree::read_level(client, request).await.map(Data::Keys)
         }
-        Screen::Key(key) => load_key(client, key).await,
+        Screen::Key(key) => load_key(client, key, serializable).await,
         Screen::Search { text, prefix } => {
             let request = SearchRequest {
                 prefix: prefix.clone(),
                 query: text.clone(),
+                serializable,
                 limit: ROWS_MAX,
                 ..Default::default()
             };
@@ -52,6 +60,7 @@ pub async fn load(client: &Client, screen: &Screen, separator: &Bytes) -> Result
         Screen::Locks => {
             let request = LocksRequest {
                 limit: LEASES_MAX as i64,
+                serializable,
                 ..Default::default()
             };
             client.locks(request).await.map(Data::Locks)
@@ -77,7 +86,10 @@ pub async fn load(client: &Client, screen: &Screen, separator: &Bytes) -> Result
             client.slow_requests(request).await.map(Data::Requests)
         }
     };
-    result.map_err(|error| failure(error).message.unwrap_or_default())
+    result.map_err(|error| match error.is_unimplemented() {
+        true => failure(error).message.unwrap_or_default(),
+        false => plain(&error),
+    })
 }
 
 /// Loads the leases that expire first.
@@ -98,8 +110,9 @@ async fn leases(client: &Client) -> client::Result<Data> {
     Ok(Data::Leases(leases, all.len() > LEASES_MAX))
 }
 
-async fn load_key(client: &Client, key: &Bytes) -> client::Result<Data> {
+async fn load_key(client: &Client, key: &Bytes, serializable: bool) -> client::Result<Data> {
     let request = ValueRequest {
+        serializable,
         key: key.clone(),
         ..Default::default()
     };
@@ -108,6 +121,7 @@ async fn load_key(client: &Client, key: &Bytes) -> client::Result<Data> {
         key: key.clone(),
         limit: CHANGES_MAX,
         decode: true,
+        serializable,
         ..Default::default()
     };
     let mut responses = client.history(request).await?;
@@ -169,9 +183,17 @@ pub async fn change(client: &Client, change: Change) -> Result<(), String> {
         success: vec![RequestOp { request: Some(op) }],
         failure: Vec::new(),
     };
+    let client = client.with_own_outcome();
     match client.txn(request).await {
         Ok(response) if response.succeeded => Ok(()),
-        Ok(_) => Err("Nothing was written: the key was changed by others. It has been loaded again.".into()),
-        Err(error) => Err(error.to_string()),
+        Ok(_) => Err("Nothing was written: the key was changed by others. Look at its new value.".into()),
+        Err(error) => match client.last_write() {
+            Some(Outcome::Applied) => Ok(()),
+            Some(Outcome::Unknown) => Err(format!(
+                "Outcome unknown: it may have been written, or may still be ({}). Check with r.",
+                plain(&error)
+            )),
+            Some(Outcome::NotApplied) | None => Err(format!("Nothing was written: {}.", plain(&error))),
+        },
     }
 }

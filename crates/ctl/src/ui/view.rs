@@ -2,6 +2,7 @@
 
 use super::app::{App, Input};
 use super::screen::{Content, Screen};
+use crate::print::age::period;
 use crate::print::console::{columns, padded, printable};
 use client::pb::quorate::console::v1::problem::Severity;
 use ratatui::Frame;
@@ -28,8 +29,12 @@ pub fn draw(app: &mut App, frame: &mut Frame) {
         top,
     );
     let notice = app.notice().map(|notice| format!("  ({notice})"));
+    let (age, is_old) = app.age().unwrap_or_default();
+    let age = if age.is_empty() { age } else { format!("  {age}") };
+    app.set_width(width);
     let spans = [
         Span::styled(app.screen().title(), bold),
+        Span::styled(age, if is_old { Color::Red } else { Color::Reset }),
         Span::styled(notice.unwrap_or_default(), Color::Yellow),
     ];
     frame.render_widget(Line::from_iter(spans), title);
@@ -86,6 +91,9 @@ fn health(app: &App) -> Color {
     let Some(overview) = &app.overview else {
         return Color::Reset;
     };
+    if app.outage().is_some() {
+        return Color::Magenta;
+    }
     match overview.problems.first().map(|problem| problem.severity()) {
         None => Color::Green,
         Some(Severity::Warning) => Color::Yellow,
@@ -100,7 +108,7 @@ fn colour(screen: &Screen, is_history: bool, line: &str) -> Color {
         _ if is_history && begins("  +") => Color::Green,
         _ if is_history && begins("  -") => Color::Red,
         _ if is_history && !begins(" ") => Color::Cyan,
-        Screen::Overview if begins("CRITICAL") => Color::Red,
+        Screen::Overview if begins("CRITICAL") || begins("UNKNOWN") || begins("OLD") => Color::Red,
         Screen::Overview if begins("WARNING") => Color::Yellow,
         Screen::Overview if begins("MEMBER ") => Color::Cyan,
         Screen::Events if line.split_whitespace().nth(1) == Some("WARN") => Color::Yellow,
@@ -113,6 +121,12 @@ fn state(app: &App) -> String {
     let Some(overview) = &app.overview else {
         return " Connecting…".into();
     };
+    if let Some(age) = app.outage() {
+        return format!(
+            " STATE UNKNOWN   no response for {}   all data is old",
+            period(age)
+        );
+    }
     let leader = overview
         .members
         .iter()

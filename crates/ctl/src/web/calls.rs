@@ -34,10 +34,22 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
         }};
     }
     Ok(match path {
+        "auth/role/add" => unary!(role_add),
+        "auth/role/delete" => unary!(role_delete),
         "auth/role/get" => unary!(role_get),
+        "auth/role/grant" => unary!(role_grant_permission),
         "auth/role/list" => unary!(role_list),
+        "auth/role/revoke" => unary!(role_revoke_permission),
+        "auth/user/add" => unary!(user_add),
+        "auth/user/changepw" => unary!(user_change_password),
+        "auth/user/delete" => unary!(user_delete),
         "auth/user/get" => unary!(user_get),
+        "auth/user/grant" => unary!(user_grant_role),
         "auth/user/list" => unary!(user_list),
+        "auth/user/revoke" => unary!(user_revoke_role),
+        "cluster/member/add" => unary!(member_add),
+        "cluster/member/promote" => unary!(member_promote),
+        "cluster/member/remove" => unary!(member_remove),
         "console/diff" => stream!(diff),
         "console/history" => stream!(history),
         "console/locks" => unary!(locks),

@@ -34,14 +34,13 @@ impl CallError {
 
 impl From<client::Error> for CallError {
     fn from(error: client::Error) -> CallError {
-        match error {
-            client::Error::Rejected { code, message } => {
-                CallError::new(code as i32, crate::advice::without_transport_errors(&message))
-            }
-            client::Error::Timeout => CallError::new(DEADLINE_EXCEEDED, error),
-            client::Error::Unreachable(_) => CallError::new(UNAVAILABLE, error),
-            error => CallError::new(INTERNAL, error),
-        }
+        let code = match &error {
+            client::Error::Rejected { code, .. } => *code as i32,
+            client::Error::Timeout => DEADLINE_EXCEEDED,
+            client::Error::Unreachable(_) => UNAVAILABLE,
+            _ => INTERNAL,
+        };
+        CallError::new(code, crate::advice::plain(&error))
     }
 }
 

@@ -62,7 +62,7 @@ pub struct Flags {
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
     none(&flags.args, "console command accepts no arguments")?;
-    let client = context.client().await?;
+    let client = context.status_client().await?;
     // Wrong credentials and wrong ports get their explanation here, and not in the browser.
     let request = OverviewRequest {
         local: true,

@@ -9,7 +9,7 @@ use crate::exit::Result;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use client::Client;
+use client::{Client, Outcome};
 use futures::StreamExt;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::combinators::UnsyncBoxBody;
@@ -80,20 +80,37 @@ impl Server {
                 None => not_found(),
             },
             (&Method::GET, Some(("v3", "watch"))) => self.upgrade(request),
-            (&Method::POST, Some(("v3", method))) => match self.call(method, request).await {
-                Ok(Reply::Whole(json)) => whole(StatusCode::OK, JSON, json),
-                Ok(Reply::Lines(lines)) => {
-                    let frames = lines.map(|line| Ok(Frame::data(Bytes::from(line))));
-                    response(StatusCode::OK, JSON, StreamBody::new(frames).boxed_unsync())
-                }
-                // The pages read the code in the body.
-                Err(error) => whole(StatusCode::BAD_GATEWAY, JSON, error.to_json()),
-            },
+            (&Method::POST, Some(("v3", method))) => self.respond(method, request).await,
             _ => not_found(),
         }
     }
 
-    async fn call(&self, method: &str, request: Request<Incoming>) -> Result<Reply, CallError> {
+    async fn respond(&self, method: &str, request: Request<Incoming>) -> Response<Body> {
+        let client = self.client.with_own_outcome();
+        match self.call(&client, method, request).await {
+            Ok(Reply::Whole(json)) => whole(StatusCode::OK, JSON, json),
+            Ok(Reply::Lines(lines)) => {
+                let frames = lines.map(|line| Ok(Frame::data(Bytes::from(line))));
+                response(StatusCode::OK, JSON, StreamBody::new(frames).boxed_unsync())
+            }
+            Err(error) => {
+                // The pages read the code in the body, and the outcome of a write in the header that members send.
+                let mut response = whole(StatusCode::BAD_GATEWAY, JSON, error.to_json());
+                let outcome = client.last_write().unwrap_or(Outcome::NotApplied);
+                response
+                    .headers_mut()
+                    .insert(Outcome::HEADER, HeaderValue::from_static(outcome.name()));
+                response
+            }
+        }
+    }
+
+    async fn call(
+        &self,
+        client: &Client,
+        method: &str,
+        request: Request<Incoming>,
+    ) -> Result<Reply, CallError> {
         let body = Limited::new(request.into_body(), REQUEST_BYTES_MAX)
             .collect()
             .await;
@@ -101,7 +118,7 @@ impl Server {
         let body = body.to_bytes();
         match (&self.plain, method.strip_prefix("console/")) {
             (Some(plain), Some(method)) => plain.call(&self.codec, method, &body).await,
-            _ => call(&self.client, &self.codec, method, &body).await,
+            _ => call(client, &self.codec, method, &body).await,
         }
     }
 

@@ -230,3 +230,61 @@ fn leases_lead_to_their_keys() {
         [Effect::Load(Screen::Key("session".into()))]
     );
 }
+
+/// Fault: the screen keeps saying "no problems" while no member responds, or an error hides the outcome of a change.
+#[test]
+fn data_that_cannot_be_refreshed_is_old() {
+    let text = |app: &mut App| {
+        let mut out = String::new();
+        draw(app, "", &mut out);
+        out
+    };
+    let healthy = || {
+        let overview = OverviewResponse {
+            problems: Vec::new(),
+            ..overview()
+        };
+        Ok(Data::Overview(Box::new(overview), None))
+    };
+    let mut app = App::new(true);
+    app.set_time(1000);
+    app.loaded(&Screen::Overview, healthy());
+    app.set_time(3000);
+    let shown = text(&mut app);
+    assert!(
+        shown.contains("no problems") && shown.contains("Overview  loaded 2 s ago"),
+        "{shown}"
+    );
+    // A request that hangs has no error yet.
+    app.set_time(31_000);
+    let shown = text(&mut app);
+    assert!(
+        shown.contains("STATE UNKNOWN   no response for 30 s") && !shown.contains("no problems"),
+        "{shown}"
+    );
+    assert!(
+        shown.contains("restore yet.") && shown.contains("docs/emergency.md#no-member-responds"),
+        "{shown}"
+    );
+    app.loaded(&Screen::Overview, healthy());
+    assert!(text(&mut app).contains("no problems"));
+
+    press(&mut app, ":keys\n");
+    let screen = Screen::Keys(Default::default());
+    app.loaded(&screen, Err("connection refused".into()));
+    assert!(text(&mut app).contains("Not loaded: connection refused"));
+    app.loaded(&screen, Ok(keys()));
+    app.changed(Err("Outcome unknown".into()));
+    for screen in [screen, Screen::Overview] {
+        app.loaded(&screen, Err("connection refused".into()));
+    }
+    let shown = text(&mut app);
+    for part in [
+        "STATE UNKNOWN",
+        "Keys  OLD, loaded 0 s ago: connection refused",
+        "app/00",
+        "Outcome unknown",
+    ] {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
+}

@@ -3,7 +3,7 @@
 mod check;
 mod status;
 
-use crate::context::{Context, reason};
+use crate::context::{Context, Purpose, reason};
 use crate::exit::Result;
 use crate::manual::Page;
 use clap::Subcommand;
@@ -76,7 +76,7 @@ async fn observe(context: &Context) -> Result<ClusterState> {
             cluster.programs.push(None);
             continue;
         };
-        let status = match context.client_at(endpoint).await? {
+        let status = match context.client_at(endpoint, Purpose::Any).await? {
             Ok(client) => {
                 let status = client.status_and_program().await;
                 clients.push(client);

@@ -193,3 +193,48 @@ async fn a_failed_write_tells_its_outcome() {
     let (success, text) = ctl.run(&["put", "a", "1"], "");
     assert!(!success && text.contains("The write was not applied"), "{text}");
 }
+
+/// Fault: one endpoint that hangs ends a command, or a user with a password cannot examine a cluster without a quorum.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_is_diagnosed_with_a_password() {
+    const ROOT: &str = "--user=root:word";
+    let mut cluster = Setup::default().flag("--bcrypt-cost=4").start(3).await;
+    let leader = cluster.leader().await;
+    let (frozen, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let target = format!("{:x}", cluster.member_id(other).await);
+    let endpoints = [frozen, leader, other].map(|member| cluster.members[member].endpoint());
+    let ctl = quoratectl(&endpoints);
+    for command in ["user add root:word", "user grant-role root root", "auth enable"] {
+        ctl.ok(&command.split(' ').collect::<Vec<_>>());
+    }
+    let prints = async |command: &str, part: &str| {
+        let args: Vec<&str> = [ROOT].into_iter().chain(command.split(' ')).collect();
+        eventually(TIMEOUT, async || {
+            let (_, text) = ctl.run(&args, "");
+            ensure!(text.contains(part), "no {part:?} in {text}");
+            Ok(text)
+        })
+        .await
+    };
+    cluster.members[frozen].pause();
+    prints("endpoint status", &format!("{}, {target}", endpoints[2])).await;
+    prints(&format!("move-leader {target}"), "Leadership transferred").await;
+
+    cluster.members[frozen].kill();
+    cluster.members[leader].kill();
+    let top = prints("top --interval=100ms", "There is no leader: 1 of 3").await;
+    assert!(
+        top.contains("docs/emergency.md#no-quorum") && !top.contains("member remove"),
+        "{top}"
+    );
+    let lost = format!("m{leader}  Does not respond: there is no connection to it.");
+    prints("events", &lost).await;
+    prints(
+        "endpoint status --cluster",
+        &format!("{}, {target}", endpoints[2]),
+    )
+    .await;
+    prints("get --consistency=s key", "Error: etcdserver: no leader").await;
+    let (success, text) = ctl.run(&["--user=root:wrong", "top"], "");
+    assert!(!success && text.contains("authentication failed"), "{text}");
+}
