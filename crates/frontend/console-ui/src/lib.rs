@@ -44,12 +44,15 @@ macro_rules! files {
 }
 
 files! {
+    "accounts.js",
+    "age.js",
     "api.js",
     "bytes.js",
     "changes.js",
     "chart.js",
     "clock.js",
     "cluster.js",
+    "confirm.js",
     "connection.js",
     "dom.js",
     "edit.js",
@@ -63,6 +66,9 @@ files! {
     "lineends.js",
     "login.js",
     "main.js",
+    "members.js",
+    "outage.js",
+    "outcome.js",
     "pages/access.js",
     "pages/events.js",
     "pages/key.js",
@@ -73,6 +79,7 @@ files! {
     "pages/prefix.js",
     "pages/requests.js",
     "permissions.js",
+    "quorum.js",
     "resource.js",
     "search.js",
     "session.js",

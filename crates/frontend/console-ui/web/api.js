@@ -1,6 +1,6 @@
 // Requests to the member that served this page, through its JSON API.
 
-import { Failure } from './failure.js';
+import { Code, Failure } from './failure.js';
 import * as connection from './connection.js';
 import * as session from './session.js';
 
@@ -21,10 +21,13 @@ export function setLocal(value) {
 
 /** Sends a request that can be repeated. Waits, and repeats it, while the member is unavailable or needs a login. */
 export async function read(path, body, signal) {
-  return repeat(() => once(path, body, signal), signal);
+  return repeat(path, () => once(path, body, signal), signal);
 }
 
-/** Sends a change, once: it might have been executed although the response was lost. */
+/**
+ * Sends a change, once: it might have been executed although the response was lost. A failure has the `outcome`
+ * `not-applied`, `applied` or `unknown`, or none if nothing was sent.
+ */
 export async function write(path, body) {
   for (;;) {
     const { token } = session.state;
@@ -32,8 +35,10 @@ export async function write(path, body) {
       return await once(path, body);
     } catch (failure) {
       // A request without a valid token was not executed.
+      failure.outcome ??= failure.needsLogin || failure.blamesRequest ? 'not-applied' : 'unknown';
+      if (failure.isTemporary) dispatchEvent(new Event('outage'));
       if (!failure.needsLogin) throw failure;
-      await session.login(failure, token);
+      await login(path, failure, token);
     }
   }
 }
@@ -43,7 +48,7 @@ export async function write(path, body) {
  * but only until the first response: the caller continues an interrupted stream with its cursor.
  */
 export async function stream(path, body, signal, receive) {
-  const response = await repeat(() => send(path, body, signal), signal);
+  const response = await repeat(path, () => send(path, body, signal), signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (;;) {
@@ -66,7 +71,16 @@ export async function stream(path, body, signal, receive) {
   }
 }
 
-async function repeat(attempt, signal) {
+function login(path, failure, token) {
+  if (isLocal && session.hasStatusToken() && path !== 'console/overview') {
+    const reason = 'a login without a quorum shows only the overview and the events';
+    return Promise.reject(new Failure(Code.failedPrecondition, reason));
+  }
+  return session.login(failure, token);
+}
+
+/** Reports each failure that it waits for as an event `obstacle` of the signal. */
+async function repeat(path, attempt, signal) {
   for (;;) {
     signal?.throwIfAborted();
     const { token } = session.state;
@@ -76,7 +90,9 @@ async function repeat(attempt, signal) {
       return result;
     } catch (failure) {
       if (signal?.aborted || !(failure instanceof Failure)) throw failure;
-      if (failure.needsLogin) await session.login(failure, token);
+      signal?.dispatchEvent(new CustomEvent('obstacle', { detail: failure }));
+      if (failure.isTemporary) dispatchEvent(new Event('outage'));
+      if (failure.needsLogin) await login(path, failure, token);
       else if (failure.code === null) await connection.lost(failure);
       else if (failure.isTemporary) await connection.unavailable(failure);
       else throw failure;
@@ -97,6 +113,7 @@ export async function once(path, body, signal) {
 async function send(path, body, signal) {
   const headers = { 'Content-Type': 'application/json' };
   if (session.state.token) headers.Authorization = session.state.token;
+  if (path === 'auth/authenticate') headers['Grpc-Metadata-Quorate-Status-Login'] = 'true';
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), TIMEOUT_MS);
   let response;
@@ -115,7 +132,9 @@ async function send(path, body, signal) {
     clearTimeout(timer);
   }
   if (response.ok) return response;
-  throw failureOf(response.status, await response.text().catch(() => ''));
+  const failure = failureOf(response.status, await response.text().catch(() => ''));
+  failure.outcome = response.headers.get('quorate-outcome') ?? undefined;
+  throw failure;
 }
 
 function failureOf(status, text) {

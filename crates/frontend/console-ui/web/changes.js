@@ -1,6 +1,7 @@
 // Lists of changes: the history of keys, and the differences between two revisions. The values of a change are loaded
 // when it is opened, because they can be large.
 
+import { ageView } from './age.js';
 import * as api from './api.js';
 import { h, redraw } from './dom.js';
 import { count, duration, time } from './format.js';
@@ -21,6 +22,7 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
   /** Approximate times, by revision. */
   const times = new Map();
   let cursor;
+  let loadedAt = 0;
   let failure = null;
   let isLoading = false;
   let compacted = '0';
@@ -37,6 +39,7 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
       let next = '';
       const body = { ...request, limit: PART, keys_only: true, cursor };
       await api.stream(path, body, controller.signal, (response) => {
+        loadedAt ||= Date.now();
         changes.push(...(response.changes ?? []));
         for (const known of response.times ?? []) times.set(known.revision, known);
         next = response.cursor ?? '';
@@ -129,6 +132,7 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
             `Older changes may be missing: revisions before ${count(compacted)} were compacted.`,
           ),
         isRestricted && h('p', { class: 'muted small' }, 'Keys that you may not read are left out.'),
+        ageView(loadedAt),
       ];
     },
   };

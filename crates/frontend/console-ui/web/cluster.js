@@ -1,10 +1,14 @@
 // State of the cluster, requested in intervals, and the request rates computed from it.
 
 import * as api from './api.js';
+import { redraw } from './dom.js';
 import { resource } from './resource.js';
 
 const FAST_MS = 2000;
 const SLOW_MS = 10_000;
+/** Time for a response, after which the overview counts as old although its request has not failed yet. */
+const RESPONSE_MS = 5000;
+const RESUME_MS = 1500;
 const LIVE_MS = 5 * 60_000;
 const KEPT_MS = 60 * 60_000;
 const WRITES = new Set(['Put', 'DeleteRange', 'Txn', 'Compaction', 'LeaseGrant', 'LeaseRevoke']);
@@ -15,6 +19,9 @@ export const overview = resource(async (signal) => {
   const request = { with_timeline: interval === FAST_MS, samples_after_ms: String(recorded.at(-1)?.time ?? 0) };
   const response = await api.read('console/overview', request, signal);
   record(response);
+  oldAt = Date.now() + interval + RESPONSE_MS;
+  clearTimeout(oldTimer);
+  oldTimer = setTimeout(redraw, interval + RESPONSE_MS + 50);
   if (request.with_timeline) keepTimeline(response);
   return response;
 });
@@ -60,10 +67,23 @@ let previous = new Map();
 let recordedAt = 0;
 let timer = null;
 let interval = SLOW_MS;
+let oldAt = Infinity;
+let oldTimer = null;
 
 /** Starts the requests. They pause while the page is hidden. */
 export function start() {
-  document.addEventListener('visibilitychange', () => (document.hidden ? clearTimeout(timer) : poll()));
+  // Another request has failed, so the verdict must not wait for its interval.
+  addEventListener('outage', () => {
+    if (overview.isLoading || document.hidden || Date.now() - overview.loadedAt < FAST_MS) return;
+    poll();
+  });
+  document.addEventListener('visibilitychange', () => {
+    if (document.hidden) return clearTimeout(timer);
+    // The pause is not an outage. The page shows the time of its data until the response arrives.
+    if (!overview.isLoading) oldAt = Math.max(oldAt, Date.now() + RESUME_MS);
+    setTimeout(redraw, RESUME_MS + 50);
+    poll();
+  });
   poll();
 }
 
@@ -81,6 +101,27 @@ async function poll() {
   await overview.reload();
   clearTimeout(timer);
   if (!document.hidden) timer = setTimeout(poll, Math.max(500, interval - (performance.now() - started)));
+}
+
+/** Requests the overview now. */
+export function refresh() {
+  poll();
+}
+
+/** Returns why the overview could not be refreshed, or `null` if it is up to date. Without it, nothing is known. */
+export function obstacle() {
+  const late = Date.now() > oldAt ? new Error('the request is overdue') : null;
+  return overview.failure ?? overview.obstacle ?? late;
+}
+
+/** Returns the members of the latest overview. */
+export function members() {
+  return overview.data?.members ?? [];
+}
+
+/** Returns the ID of the leader in the latest overview. */
+export function leader() {
+  return overview.data?.leader;
 }
 
 /** Returns whether the cluster has no leader, and so accepts no writes. */

@@ -49,7 +49,8 @@ export async function removeClaim(key, createRevision) {
 
 /**
  * Carries out many changes `{ key, revision, value }`; without value, the key is deleted. Leaves out keys that do not
- * have the revision any more. Calls `progress(done, skipped)` after each transaction.
+ * have the revision any more. Calls `progress(done, skipped)` after each transaction. A failure has the `keys` of its
+ * transaction.
  */
 export async function changeAll(changes, progress) {
   let done = 0;
@@ -57,10 +58,13 @@ export async function changeAll(changes, progress) {
   for (const batch of batches(changes)) {
     let rest = batch;
     while (rest.length > 0) {
-      const response = await api.write('kv/txn', {
+      const request = {
         compare: rest.map(({ key, revision }) => unchanged(key, revision)),
         success: rest.map(operation),
         failure: rest.map(({ key }) => ({ request_range: { key, keys_only: true } })),
+      };
+      const response = await api.write('kv/txn', request).catch((failure) => {
+        throw Object.assign(failure, { keys: rest.length });
       });
       if (response.succeeded) {
         done += rest.length;

@@ -7,6 +7,7 @@ export const Code = {
   notFound: 5,
   permissionDenied: 7,
   resourceExhausted: 8,
+  failedPrecondition: 9,
   outOfRange: 11,
   unimplemented: 12,
   unavailable: 14,
@@ -34,6 +35,11 @@ export class Failure extends Error {
     );
   }
 
+  /** Whether the request was rejected before it could change anything. */
+  get blamesRequest() {
+    return [Code.invalidArgument, Code.permissionDenied, Code.unimplemented].includes(this.code);
+  }
+
   get isCompacted() {
     return /has been compacted/.test(this.message);
   }
@@ -51,6 +57,10 @@ export function explain(failure) {
   }
   if (failure.needsLogin) {
     return { title: 'Log in to see this', text: 'The cluster accepts requests of known users only.', detail };
+  }
+  if (/login without a quorum/.test(detail)) {
+    const text = 'One member has checked your password alone. When the quorum is back, log in again to see this.';
+    return { title: 'This needs a quorum', text, detail };
   }
   if (failure.code === Code.permissionDenied) {
     const text = 'None of your roles permits this. The page “Access” shows your permissions, and root can grant more.';

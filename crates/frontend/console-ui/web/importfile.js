@@ -1,11 +1,12 @@
 // Reads the file of an import, and rejects what would write other data than the user means.
 
-import { decode, fromBase64, toBase64 } from './bytes.js';
+import { decode, encode, fromBase64, toBase64 } from './bytes.js';
 import { count } from './format.js';
-import { jsonError, place } from './jsoncheck.js';
+import { jsonError, objectMembers, place } from './jsoncheck.js';
 
 const KEYS_MAX = 100_000;
-const FORMAT = 'The file must have the format of an export, or of "quoratectl get --prefix -w json".';
+const FORMAT =
+  'The file must be an object such as {"name": "value"}, an export, or the output of "quoratectl get --prefix -w json".';
 
 /** @typedef {{ key: string, value: string }} Entry Both are in base64. */
 
@@ -16,19 +17,33 @@ const FORMAT = 'The file must have the format of an export, or of "quoratectl ge
  */
 export function fileText(bytes) {
   const mark = (bytes[0] << 8) | bytes[1];
-  return new TextDecoder({ 0xfffe: 'utf-16le', 0xfeff: 'utf-16be' }[mark] ?? 'utf-8').decode(bytes);
+  const encoding = { 0xfffe: 'utf-16le', 0xfeff: 'utf-16be' }[mark] ?? 'utf-8';
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    throw new Error(`The file is not valid ${encoding.toUpperCase()}. Save it as UTF-8.`);
+  }
 }
 
 /**
  * Returns the keys and values of a file. Throws an error that names the position of the first fault.
  * @param {string} text
+ * @param {string} prefix In base64. It precedes the names in plain JSON, while an export has whole keys.
  * @returns {Entry[]}
  */
-export function parseImport(text) {
+export function parseImport(text, prefix = '') {
   const syntax = jsonError(text);
   if (syntax) throw new Error(`This is not JSON: ${syntax}. ${FORMAT}`);
-  const kvs = JSON.parse(text)?.kvs;
-  if (!Array.isArray(kvs)) throw new Error(`The list "kvs" is missing. ${FORMAT}`);
+  const file = JSON.parse(text);
+  if (typeof file !== 'object' || file === null || Array.isArray(file)) {
+    throw new Error(`This JSON is not an object. ${FORMAT}`);
+  }
+  const { kvs } = file;
+  if (!Array.isArray(kvs)) {
+    // The tools leave out an empty list.
+    if (file.header?.revision !== undefined) throw new Error(`The list "kvs" is missing. ${FORMAT}`);
+    return parsePlain(text, prefix);
+  }
   if (kvs.length > KEYS_MAX) throw new Error(`The file has more than ${count(KEYS_MAX)} keys.`);
   /** @type {Map<string, number>} */
   const numbers = new Map();
@@ -51,6 +66,29 @@ export function parseImport(text) {
     );
   }
   return entries;
+}
+
+/**
+ * Returns a key for each member of an object. A string is stored without its quotes, and other values as they are written.
+ * @param {string} text
+ * @param {string} prefix
+ * @returns {Entry[]}
+ */
+function parsePlain(text, prefix) {
+  const members = objectMembers(text);
+  if (members.length > KEYS_MAX) throw new Error(`The file has more than ${count(KEYS_MAX)} keys.`);
+  const names = new Set();
+  return members.map(({ name, offset, source }) => {
+    const value = source.startsWith('"') ? JSON.parse(source) : source.replaceAll('\r\n', '\n');
+    const fault =
+      (names.has(name) && 'occurs twice') ||
+      (name === '' && prefix === '' && 'is empty') ||
+      // An encoder would replace it.
+      (/\p{Cs}/u.test(`${name} ${value}`) && 'or its value has half of a surrogate pair');
+    if (fault) throw new Error(`The name ${JSON.stringify(name.slice(0, 60))} (${place(text, offset)}) ${fault}.`);
+    names.add(name);
+    return { key: btoa(atob(prefix) + atob(encode(name))), value: encode(value) };
+  });
 }
 
 /**

@@ -7,8 +7,11 @@ import { dialog, field } from './ui.js';
 export function loginDialog() {
   const { request, error, isBusy, user } = session.state;
   const isExpired = /invalid auth token|old/.test(request.message) && user;
+  const again = session.hasStatusToken()
+    ? 'No quorum has confirmed your login. Log in again to continue.'
+    : 'Your login has expired, or users and roles have changed. After the login, the page continues where it was.';
   const reason = isExpired
-    ? 'Your login has expired, or users and roles have changed. After the login, the page continues where it was.'
+    ? again
     : 'Use the name and password of a user of this cluster. You will see what this user may read.';
   const submit = (event) => {
     event.preventDefault();

@@ -1,10 +1,13 @@
 // Entry point: the frame around the pages, their addresses, and the keys that work everywhere.
 
-import { redrawInASecond } from './clock.js';
 import * as cluster from './cluster.js';
+import { confirmationView } from './confirm.js';
 import * as connection from './connection.js';
 import { h, mount, redraw } from './dom.js';
+import { time } from './format.js';
 import { loginDialog } from './login.js';
+import { outageNotice } from './outage.js';
+import { unknownOutcomes } from './outcome.js';
 import { accessPage } from './pages/access.js';
 import { eventsPage } from './pages/events.js';
 import { keysPage } from './pages/keys.js';
@@ -78,8 +81,13 @@ function navigation() {
   );
 }
 
+function isOld() {
+  return Boolean(connection.state.failure ?? cluster.obstacle());
+}
+
 function health() {
   const { data } = cluster.overview;
+  if (isOld()) return badge('Unknown', 'warning');
   if (!data) return null;
   const problems = data.problems ?? [];
   const isCritical = problems.some((problem) => problem.severity === 'CRITICAL');
@@ -104,6 +112,7 @@ function logo() {
 function header() {
   const { user, isEditing } = session.state;
   const member = cluster.ownMember();
+  const { loadedAt } = cluster.overview;
   const needsUser = cluster.overview.data?.auth_enabled;
   return h(
     'header',
@@ -116,6 +125,7 @@ function header() {
       member && h('span', { class: 'muted member' }, member.name),
     ),
     health(),
+    loadedAt > 0 && h('span', { class: 'muted small desktop' }, `as of ${time(loadedAt)}`),
     h('span', { class: 'space' }),
     h(
       'label',
@@ -155,46 +165,6 @@ function toggleHelp() {
   redraw();
 }
 
-/** Explains why nothing changes while the member does not respond, and offers the others. */
-function connectionNotice() {
-  const { failure, retryAt, unavailable, unavailableUntil } = connection.state;
-  if (!failure && cluster.hasNoLeader() && current !== 'overview') {
-    return h(
-      'div',
-      { class: 'connection', role: 'status' },
-      h('strong', {}, 'The cluster has no leader'),
-      `: you see the state of ${cluster.ownMember()?.name}, which may be outdated. Changes are not possible.`,
-    );
-  }
-  if (!failure && Date.now() < unavailableUntil) {
-    redrawInASecond();
-    return h(
-      'div',
-      { class: 'connection', role: 'status' },
-      h('strong', {}, 'The cluster cannot execute a request now'),
-      `: ${unavailable.message}. The page tries again.`,
-    );
-  }
-  if (!failure) return null;
-  const seconds = Math.max(0, Math.ceil((retryAt - Date.now()) / 1000));
-  redrawInASecond();
-  const own = session.isFixed ? { name: 'quoratectl' } : cluster.ownMember();
-  const others = session.isFixed ? [] : (cluster.overview.data?.members ?? []).filter((member) => member !== own);
-  const links = others.map((member) => {
-    const url = member.client_urls?.find((url) => /^https?:\/\//.test(url));
-    return url && [' ', h('a', { href: `${url}/console/${location.hash}` }, member.name)];
-  });
-  return h(
-    'div',
-    { class: 'connection', role: 'alert' },
-    h('strong', {}, `${own?.name ?? 'The member'} does not respond`),
-    `: ${failure.message}. `,
-    h('span', { 'aria-hidden': 'true' }, seconds > 0 ? `Next attempt in ${seconds} s. ` : 'Trying again… '),
-    button('Try now', connection.retry, { class: 'quiet' }),
-    links.some(Boolean) && h('span', {}, ' Other members:', links),
-  );
-}
-
 function app() {
   return h(
     'div',
@@ -205,9 +175,11 @@ function app() {
     h(
       'main',
       { id: 'main', tabindex: -1, 'aria-label': PAGES[current].title },
-      connectionNotice(),
-      h('div', { class: `page page-${current}`, key: current }, PAGES[current].page.view()),
+      outageNotice(current === 'overview'),
+      h('div', {}, unknownOutcomes()),
+      h('div', { class: `page page-${current}${isOld() && !cluster.overview.failure ? ' old' : ''}`, key: current }, PAGES[current].page.view()),
     ),
+    confirmationView(),
     session.state.request && loginDialog(),
     isHelpOpen && shortcutsDialog(toggleHelp),
     messageView(),

@@ -4,7 +4,7 @@ import { redraw } from './dom.js';
 
 /**
  * Returns a resource. `load(signal)` returns a promise. `reload` keeps the old data until the new arrives, and cancels
- * a running request.
+ * a running request. `loadedAt` is the time of the data, and `obstacle` the failure that a running request waits for.
  */
 export function resource(load) {
   let controller = null;
@@ -12,22 +12,30 @@ export function resource(load) {
     data: undefined,
     failure: null,
     isLoading: false,
+    loadedAt: 0,
+    obstacle: null,
     async reload() {
       controller?.abort();
       const own = new AbortController();
       controller = own;
+      own.signal.addEventListener('obstacle', ({ detail }) => {
+        self.obstacle = detail;
+        redraw();
+      });
       self.isLoading = true;
       redraw();
       try {
         const data = await load(own.signal);
         if (controller !== own) return;
         self.data = data;
+        self.loadedAt = Date.now();
         self.failure = null;
       } catch (failure) {
         if (controller !== own || own.signal.aborted) return;
         self.failure = failure;
       }
       self.isLoading = false;
+      self.obstacle = null;
       redraw();
     },
     close() {

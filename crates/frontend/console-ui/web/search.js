@@ -1,5 +1,6 @@
 // Search for text in keys and values. The server searches, and sends matches while it does.
 
+import { ageView } from './age.js';
 import * as api from './api.js';
 import { h, redraw } from './dom.js';
 import { count, plural } from './format.js';
@@ -14,6 +15,7 @@ export function search(request) {
   const controller = new AbortController();
   const matches = [];
   let cursor;
+  let loadedAt = 0;
   let isRunning = false;
   let failure = null;
   let isRestricted = false;
@@ -29,6 +31,7 @@ export function search(request) {
     try {
       let next = '';
       await api.stream('console/search', { ...request, limit: LIMIT, cursor }, controller.signal, (response) => {
+        loadedAt ||= Date.now();
         matches.push(...(response.matches ?? []));
         next = response.cursor ?? '';
         // An interrupted stream continues here.
@@ -91,6 +94,7 @@ export function search(request) {
         h('ul', {}, matches.map(match)),
         !isRunning && cursor && button('Continue the search', more),
         isRestricted && h('p', { class: 'muted small' }, 'Keys that you may not read were not searched.'),
+        ageView(loadedAt),
       ),
   };
 }

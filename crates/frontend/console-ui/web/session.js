@@ -16,6 +16,11 @@ if (isFixed) state.user = decode(document.body.dataset.login) || null;
 
 let waiting = [];
 
+/** Returns whether a member without a quorum has issued the token, which then serves only for the overview. */
+export function hasStatusToken() {
+  return Boolean(state.token?.startsWith('status-'));
+}
+
 /**
  * Opens the login form, and resolves after the login. `token` is the one that was rejected: if there is a newer one,
  * resolves at once.

@@ -80,11 +80,14 @@ export function deletion(prefix, close) {
   });
 }
 
-/** Returns the dialog that writes the keys of a file. */
-export function importing(file, close) {
+/** Returns the dialog that writes the keys of a file. The names in plain JSON follow the prefix. */
+export function importing(file, prefix, close) {
   return preview({
     title: 'Import these keys?',
-    prepare: async (signal) => compare(parseImport(fileText(new Uint8Array(await file.arrayBuffer()))), signal),
+    prepare: async (signal) => {
+      const text = fileText(new Uint8Array(await file.arrayBuffer()));
+      return compare(parseImport(text, prefix), signal);
+    },
     action: (changes) => `Write ${plural(changes.length, 'key')}`,
     close,
   });
@@ -125,6 +128,7 @@ function preview({ title, prepare, action, isDangerous, close }) {
 
   async function run() {
     isRunning = true;
+    result = { done: 0, skipped: 0 };
     redraw();
     try {
       await changeAll(changes, (done, skipped) => {
@@ -184,10 +188,17 @@ function preview({ title, prepare, action, isDangerous, close }) {
 
   function outcome() {
     const { done, skipped } = result;
+    const failed = failure?.keys ?? 0;
+    const unknown = failure?.outcome === 'unknown' ? failed : 0;
+    const made = done + (failure?.outcome === 'applied' ? failed : 0);
+    const rest = changes.length - made - unknown - skipped;
     return h(
       'div',
-      { class: 'notice good', role: 'status' },
-      h('p', {}, isRunning ? `${count(done)} of ${count(changes.length)} done…` : `Done: ${plural(done, 'key')}.`),
+      { class: `notice ${failure ? 'critical' : 'good'}`, role: 'status' },
+      failure && h('p', { class: 'notice-title' }, `Stopped: ${failure.message}.`),
+      h('p', {}, isRunning ? `${count(done)} of ${count(changes.length)} done…` : `Done: ${plural(made, 'key')}.`),
+      unknown > 0 && h('p', {}, `The outcome is unknown for ${plural(unknown, 'key')}. A new preview shows what is left.`),
+      failure && rest > 0 && h('p', {}, `Not done: ${plural(rest, 'key')}.`),
       skipped > 0 && h('p', {}, `Left out, because they were changed after the preview: ${plural(skipped, 'key')}.`),
     );
   }
@@ -198,6 +209,7 @@ function preview({ title, prepare, action, isDangerous, close }) {
         title,
         end,
         failure &&
+          !result &&
           (failure.code === undefined
             ? h('p', { class: 'notice critical', role: 'alert' }, failure.message)
             : failureView(failure)),
@@ -210,10 +222,7 @@ function preview({ title, prepare, action, isDangerous, close }) {
           changes?.length > 0 &&
             !result &&
             !failure &&
-            button(isRunning ? 'Running…' : action(changes), run, {
-              class: isDangerous ? 'danger primary' : 'primary',
-              disabled: isRunning,
-            }),
+            button(action(changes), run, { class: isDangerous ? 'danger primary' : 'primary' }),
           button(result || failure ? 'Close' : 'Cancel', end, { disabled: isRunning }),
         ),
       ),

@@ -56,6 +56,7 @@ export function keyTree(select) {
       node.total = response.keys ?? '0';
       node.isRestricted = response.restricted;
       node.isLoaded = true;
+      if (!cursor) node.loadedAt = Date.now();
     } catch (failure) {
       node.isLoading = false;
       if (signal?.aborted) return;

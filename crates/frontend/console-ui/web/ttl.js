@@ -54,7 +54,7 @@ export function remaining(lease) {
 export function countdown(id) {
   const lease = leaseTimes(id);
   const left = remaining(lease);
-  if (left === null) return h('span', { class: 'muted' }, '…');
+  if (left === null) return h('span', { class: 'muted' }, lease.at ? 'unknown' : '…');
   if (left < 0) return h('span', { class: 'muted' }, 'expired');
   return h(
     'span',

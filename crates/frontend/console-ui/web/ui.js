@@ -1,5 +1,6 @@
 // Parts that several pages use.
 
+import { ageView } from './age.js';
 import { h, redraw } from './dom.js';
 import { visibleParts, plain, toAddress } from './bytes.js';
 import { explain } from './failure.js';
@@ -119,11 +120,15 @@ export function failureView(failure, retry) {
   );
 }
 
-/** Shows the data of a resource with `view`. While it is reloaded, the old data stays. */
+/** Shows the data of a resource with `view`, and its age. While it is reloaded, the old data stays. */
 export function loaded(source, view) {
   if (source.failure) return failureView(source.failure, source.reload);
-  if (source.data === undefined) return h('div', { class: 'loading', role: 'status' }, 'Loading…');
-  return view(source.data);
+  if (source.data === undefined) {
+    const text = source.obstacle ? `Waiting: ${source.obstacle.message}.` : 'Loading…';
+    return h('div', { class: 'loading', role: 'status' }, text);
+  }
+  const age = ageView(source.loadedAt, source.obstacle);
+  return [source.obstacle && age, view(source.data), !source.obstacle && age];
 }
 
 // ---- Form and layout ----

@@ -1,13 +1,15 @@
 // Users, roles, and the question "may this user do this, and why?".
 
+import * as accounts from '../accounts.js';
 import * as api from '../api.js';
 import { encode, fromBase64, prefixEnd } from '../bytes.js';
 import * as cluster from '../cluster.js';
+import { confirmChange } from '../confirm.js';
 import { h, redraw } from '../dom.js';
 import { ACTIONS, decide } from '../permissions.js';
 import { resource } from '../resource.js';
 import * as session from '../session.js';
-import { badge, bytesText, button, empty, field, loaded, table } from '../ui.js';
+import { badge, bytesText, button, empty, field, iconButton, loaded, table } from '../ui.js';
 
 const TYPES = { READ: 'read', WRITE: 'write', READWRITE: 'read and write' };
 
@@ -70,27 +72,58 @@ export const accessPage = {
   ],
 };
 
+/** Returns a button that opens the dialog of a change, while editing is on. `name` is for screen readers. */
+function changeButton(label, name, change, kind) {
+  const open = () => confirmChange(change(), access.reload);
+  if (!session.state.isEditing) return null;
+  return label ? button(label, open, { class: kind, 'aria-label': name }) : iconButton('close', name, open);
+}
+
+function changeColumn(buttons) {
+  return session.state.isEditing ? [{ title: 'Change', cell: (row) => h('div', { class: 'row-actions' }, buttons(row)) }] : [];
+}
+
 function view({ users, roles }) {
-  if (users.length === 0 && roles.length === 0) {
-    return empty('No users or roles', 'Add the first with ', h('code', {}, 'quoratectl user add root'), '.');
+  if (users.length === 0 && roles.length === 0 && !session.state.isEditing) {
+    return empty('No users or roles', 'Switch on editing, or run ', h('code', {}, 'quoratectl user add root'), '.');
   }
+  const names = roles.map(({ name }) => name);
+  const userButtons = (user) => [
+    changeButton('Grant…', `Grant a role to ${user.name}`, () => accounts.grantRole(user, names)),
+    changeButton('Password…', `Password of ${user.name}`, () => accounts.changePassword(user.name)),
+    changeButton('Delete…', `Delete the user ${user.name}`, () => accounts.deleteUser(user.name), 'danger'),
+  ];
+  const roleButtons = ({ name }) => [
+    name !== 'root' && changeButton('Permit…', `Permit more to ${name}`, () => accounts.grantPermission(name, users)),
+    changeButton('Delete…', `Delete the role ${name}`, () => accounts.deleteRole(name, users), 'danger'),
+  ];
+  const granted = (user, role) => [
+    h(
+      'span',
+      { class: 'granted' },
+      badge(role),
+      changeButton(null, `Revoke ${role} from ${user}`, () => accounts.revokeRole(user, role)),
+    ),
+    ' ',
+  ];
   return [
     users.length > 0 && asking(users, roles),
     h(
       'div',
-      { class: 'columns' },
+      { class: session.state.isEditing ? 'columns single' : 'columns' },
       h(
         'section',
         { class: 'card' },
-        h('h2', {}, 'Users'),
+        h('div', { class: 'page-head' }, h('h2', {}, 'Users'), changeButton('Add a user…', null, accounts.addUser)),
         table(
           'Users',
           [
             { title: 'User', cell: ({ name }) => h('strong', {}, name) },
             {
               title: 'Roles',
-              cell: ({ roles: own }) => (own.length > 0 ? own.map((name) => [badge(name), ' ']) : '–'),
+              cell: ({ name, roles: own }) => (own.length > 0 ? own.map((role) => granted(name, role)) : '–'),
             },
+            ...changeColumn(userButtons),
           ],
           users,
         ),
@@ -98,12 +131,13 @@ function view({ users, roles }) {
       h(
         'section',
         { class: 'card' },
-        h('h2', {}, 'Roles'),
+        h('div', { class: 'page-head' }, h('h2', {}, 'Roles'), changeButton('Add a role…', null, accounts.addRole)),
         table(
           'Roles',
           [
             { title: 'Role', cell: ({ name }) => h('strong', {}, name) },
-            { title: 'Permissions', cell: permissions },
+            { title: 'Permissions', cell: (role) => permissions(role, users) },
+            ...changeColumn(roleButtons),
           ],
           roles,
         ),
@@ -112,13 +146,17 @@ function view({ users, roles }) {
   ];
 }
 
-function permissions({ name, permissions: list }) {
+function permissions({ name, permissions: list }, users) {
   if (name === 'root') return 'everything';
   if (list.length === 0) return '–';
   return h(
     'ul',
     { class: 'plain' },
-    list.map((permission) => h('li', {}, permissionText(permission))),
+    list.map((permission) => {
+      const revoke = () => accounts.revokePermission(name, permission, () => permissionText(permission), users);
+      const revokeButton = changeButton(null, `Revoke this permission from ${name}`, revoke);
+      return h('li', {}, h('span', { class: 'granted' }, h('span', {}, permissionText(permission)), revokeButton));
+    }),
   );
 }
 

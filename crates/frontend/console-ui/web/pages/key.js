@@ -8,6 +8,7 @@ import * as edit from '../edit.js';
 import { textEditor } from '../editor.js';
 import { bytes, count } from '../format.js';
 import { diffView } from '../linediff.js';
+import { outcomeText, reportFailure } from '../outcome.js';
 import { resource } from '../resource.js';
 import * as session from '../session.js';
 import { countdown, leaseLink } from '../ttl.js';
@@ -35,9 +36,10 @@ export function keyPanel(key, onChanged) {
   let changedAt = 0;
   let endWatch = null;
   let watchFailure = null;
-  /** The edited text with the revision that it is based on: `{ editor, revision, isBusy, conflict }`. */
+  /** The edited text with the revision that it is based on: `{ editor, revision, isBusy, conflict, error }`. */
   let draft = null;
   let isDeleting = false;
+  let isClosed = false;
   let valueNode = null;
   /** Whether the focus returns to the button that opened the editor. */
   let hasEdited = false;
@@ -78,22 +80,35 @@ export function keyPanel(key, onChanged) {
       announce('Not saved: the value was JSON, and the text is not.', true);
       return;
     }
-    draft.isBusy = true;
+    const saved = draft;
+    const text = encode(saved.editor.text());
+    saved.isBusy = true;
     redraw();
     try {
-      const revision = await edit.put(key, encode(draft.editor.text()), draft.revision);
-      if (revision) {
-        draft = null;
-        announce(`Saved as revision ${count(revision)}`);
+      const revision = await edit.put(key, text, saved.revision);
+      const latest = revision ? null : await api.read('console/value', { key });
+      // An earlier attempt with an unknown outcome can be the change that this one conflicts with.
+      if (revision || (latest.kv && (latest.kv.value ?? '') === text)) {
+        if (draft === saved) draft = null;
+        announce(
+          revision
+            ? `Saved as revision ${count(revision)}`
+            : `The key has this text since revision ${count(latest.kv.mod_revision)}`,
+        );
         onChanged();
       } else {
-        const latest = await api.read('console/value', { key });
-        draft.conflict = latest.kv ?? { mod_revision: '0' };
+        saved.conflict = latest.kv ?? { mod_revision: '0' };
+        saved.error = null;
       }
     } catch (failure) {
-      announce(`Not saved: ${failure.message}`, true);
+      // A rejected attempt tells nothing about an earlier one.
+      const earlier = saved.isUnknown && failure.outcome !== 'unknown' ? ' An earlier attempt may have been saved.' : '';
+      saved.isUnknown ||= failure.outcome === 'unknown';
+      saved.error = outcomeText(failure, 'saved') + earlier;
+      if (draft !== saved || isClosed) reportFailure(failure, 'saved', plain(key));
     }
-    if (draft) draft.isBusy = false;
+    saved.isBusy = false;
+    if (isClosed) return;
     await value.reload();
   }
 
@@ -107,7 +122,7 @@ export function keyPanel(key, onChanged) {
       );
       if (isDone) onChanged();
     } catch (failure) {
-      announce(`Not deleted: ${failure.message}`, true);
+      reportFailure(failure, 'deleted', plain(key));
     }
     value.reload();
   }
@@ -122,7 +137,7 @@ export function keyPanel(key, onChanged) {
       );
       onChanged();
     } catch (failure) {
-      announce(`Not restored: ${failure.message}`, true);
+      reportFailure(failure, 'restored', plain(key));
     }
   }
 
@@ -232,6 +247,7 @@ export function keyPanel(key, onChanged) {
           diffView(decode(conflict.value) ?? '(binary)', draft.editor.text()),
           h('div', { class: 'actions' }, button('Save my text anyway', keepMine), button('Discard my text', discard)),
         ),
+      draft.error && h('p', { class: 'notice critical', role: 'alert' }, draft.error),
       draft.editor.view(() => save()),
       h(
         'div',
@@ -266,6 +282,7 @@ export function keyPanel(key, onChanged) {
   return {
     isUnsaved: () => Boolean(draft?.editor.isChanged()),
     close() {
+      isClosed = true;
       value.close();
       history?.close();
       endWatch?.();

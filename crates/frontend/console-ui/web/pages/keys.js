@@ -1,5 +1,6 @@
 // The tree of keys with the selected key or prefix beside it, and the search.
 
+import { ageView } from '../age.js';
 import { fromAddress, toAddress } from '../bytes.js';
 import * as cluster from '../cluster.js';
 import { h, redraw } from '../dom.js';
@@ -96,6 +97,7 @@ function treeView() {
       { class: 'side-foot' },
       h('span', {}, plural(top.total, 'key')),
       top.isRestricted && h('span', { class: 'muted' }, 'Only those that you may read'),
+      ageView(top.loadedAt),
       separatorChoice(),
       button('Refresh', () => tree.reload(), { class: 'quiet' }),
     ),

@@ -72,12 +72,13 @@ const columns = [
   {
     title: 'Granted',
     isNumber: true,
-    cell: ({ ID }) => h('span', { class: 'nowrap' }, duration(leaseTimes(ID).granted)),
+    cell: ({ ID }) => h('span', { class: 'nowrap' }, leaseTimes(ID).remaining === null ? 'unknown' : duration(leaseTimes(ID).granted)),
   },
   {
     title: 'Keys',
     cell: ({ ID }) => {
-      const { keys } = leaseTimes(ID);
+      const { keys, remaining } = leaseTimes(ID);
+      if (remaining === null) return h('span', { class: 'muted' }, 'unknown');
       if (keys.length === 0) return h('span', { class: 'muted' }, 'none');
       const some = selected ? keys.slice(0, 1000) : keys.slice(0, KEYS_SHOWN);
       return h(

@@ -1,9 +1,11 @@
 // Locks and elections, with their holders and waiters.
 
 import * as api from '../api.js';
+import { plain } from '../bytes.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { count } from '../format.js';
+import { reportFailure } from '../outcome.js';
 import { resource } from '../resource.js';
 import * as session from '../session.js';
 import { countdown, leaseLink } from '../ttl.js';
@@ -114,7 +116,7 @@ function releaseDialog() {
       const isDone = await edit.removeClaim(item.key, item.create_revision);
       announce(isDone ? 'Done' : 'Nothing was changed: this claim had already ended.', !isDone);
     } catch (failure) {
-      announce(`Nothing was changed: ${failure.message}`, true);
+      reportFailure(failure, isHolder ? 'released' : 'removed', plain(item.key));
     }
     refresh();
   };

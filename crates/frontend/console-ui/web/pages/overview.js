@@ -4,6 +4,8 @@ import { chart } from '../chart.js';
 import * as cluster from '../cluster.js';
 import { h, redraw } from '../dom.js';
 import { bytes, count, duration, measured, percent } from '../format.js';
+import { membersCard } from '../members.js';
+import * as session from '../session.js';
 import { clientsCard, stateCard } from '../state.js';
 import { badge, button, loaded, meter, table } from '../ui.js';
 import { eventTable } from './events.js';
@@ -54,24 +56,12 @@ function overview(data) {
   const known = (number) => (Number(number) < 0 ? 'unknown' : count(number));
   return [
     h('div', { class: 'page-head' }, h('h1', {}, 'Overview'), hasService && spanChoice()),
-    (data.problems ?? []).length > 0
-      ? h(
-          'section',
-          { 'aria-label': 'Problems', class: 'problems' },
-          data.problems.map((item) => problem(item, members)),
-        )
-      : h(
-          'p',
-          { class: 'notice good' },
-          members.length === 1
-            ? 'The member is healthy, and there are no alarms.'
-            : `All ${members.length} members are healthy, and there are no alarms.`,
-        ),
+    verdict(data.problems ?? [], members),
     h(
       'dl',
       { class: 'figures card' },
       figure('Leader', leader?.name ?? 'none'),
-      figure('Voters running', `${running.length} of ${voters.length}`, voters.some((member) => member.runs_etcd) && 'etcd not counted'),
+      figure('Voters responding', `${running.length} of ${voters.length}`, voters.some((member) => member.runs_etcd) && 'etcd not counted'),
       figure('Keys', known(data.keys)),
       figure('Revision', count(data.header?.revision)),
       figure('Leases', known(data.leases)),
@@ -91,6 +81,7 @@ function overview(data) {
       h('h2', {}, 'Members'),
       table('Members', columns(data).slice(0, hasService ? undefined : BASIC_COLUMNS), members, (member) => member.id),
     ),
+    session.state.isEditing && membersCard(members),
     hasService && [
       h('div', { class: 'columns' }, stateCard(members, Number(data.time_ms)), clientsCard(members, data.auth_enabled)),
       h(
@@ -103,6 +94,20 @@ function overview(data) {
       h('p', {}, h('a', { href: '#/keys/', onclick: beginWithSpace }, 'Which prefixes take the space?')),
     ],
   ];
+}
+
+function verdict(problems, members) {
+  const isOld = Boolean(cluster.obstacle());
+  if (problems.length > 0) {
+    return h(
+      'section',
+      { 'aria-label': 'Problems', class: 'problems' },
+      isOld && h('p', { class: 'muted' }, 'The last known problems:'),
+      problems.map((item) => problem(item, members)),
+    );
+  }
+  const subject = members.length === 1 ? 'The member is' : `All ${members.length} members are`;
+  return !isOld && h('p', { class: 'notice good' }, `${subject} healthy, and there are no alarms.`);
 }
 
 function spanChoice() {
@@ -128,7 +133,7 @@ function problem({ severity, member, description, advice }, members) {
     'div',
     { class: `notice ${isCritical ? 'critical' : 'warning'}` },
     h('p', { class: 'notice-title' }, !isNamed && badge(name), !isNamed && ' ', description),
-    advice && h('p', { class: 'advice' }, withCode(advice)),
+    advice?.split('\n').map((line) => h('p', { class: 'advice' }, withCode(line))),
   );
 }
 
@@ -151,6 +156,7 @@ function columns(data) {
         ' ',
         member.id === data.leader && badge('Leader', 'accent'),
         member.is_learner && badge('Learner'),
+        member.status && member.error && badge('Fault', 'critical'),
         !member.status && (member.runs_etcd ? badge('Runs etcd') : badge('No response', 'critical')),
       ],
     },

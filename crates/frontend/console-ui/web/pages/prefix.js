@@ -5,6 +5,7 @@ import { changeList } from '../changes.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { bytes, count, plural } from '../format.js';
+import { outcomeText } from '../outcome.js';
 import * as session from '../session.js';
 import { spaceList } from '../space.js';
 import { deletion, exportKeys, importing } from '../transfer.js';
@@ -108,7 +109,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   function chooseFile(event) {
     const [file] = event.target.files;
     event.target.value = '';
-    if (file) show(importing(file, done));
+    if (file) show(importing(file, prefix, done));
   }
 
   function show(next) {
@@ -244,7 +245,7 @@ function newKey(prefix, close) {
       }
       error = 'This key exists already. Open it to change its value.';
     } catch (failure) {
-      error = failure.message;
+      error = outcomeText(failure, 'created');
     }
     redraw();
   };

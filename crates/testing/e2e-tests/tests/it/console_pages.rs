@@ -26,7 +26,7 @@ const PAGES: [&str; 9] = [
     "events",
 ];
 
-fn address(member: &Member, page: &str) -> String {
+pub fn address(member: &Member, page: &str) -> String {
     format!("{}/console/#/{page}", member.endpoint())
 }
 
@@ -257,7 +257,7 @@ async fn users_see_only_what_they_may_read() {
     tab.wait_for_text("Role config permits: read config/").await;
 }
 
-async fn log_in(tab: &mut Tab, password: &str) {
+pub async fn log_in(tab: &mut Tab, password: &str) {
     tab.fill("input[name=user]", "ada").await;
     tab.fill("input[name=password]", password).await;
     tab.click("dialog button", "Log in").await;
@@ -506,19 +506,46 @@ async fn edits_and_imports_write_only_what_the_user_means() {
             "\u{feff}{\"kvs\":[{\"key\":\"YQ==\",\"value\":\"Yg==\"},\r\n{\"key\":\"Yg==\"}]}",
             "2 new",
         ),
+        (
+            "{\"a\": 1,\n\"a\": 2}",
+            "The name \"a\" (line 2, column 1) occurs twice",
+        ),
+        (r#"{"a": "\ud800"}"#, "half of a surrogate pair"),
+        (r#"{"header": {"revision": 5}}"#, "The list \"kvs\" is missing"),
+        ("[1]", "This JSON is not an object"),
     ] {
-        let script = format!(
-            "(() => {{ const files = new DataTransfer(); files.items.add(new File([{}], 'keys.json')); \
-             const input = document.querySelector('input[type=file]'); input.files = files.files; \
-             input.dispatchEvent(new Event('change')); }})()",
-            json!(file)
-        );
-        tab.eval(&script).await.unwrap();
+        choose_file(&mut tab, file).await;
         tab.wait_for_text(expected).await;
         tab.click("dialog .dialog-head button", "").await;
         tab.wait_for("!document.querySelector('dialog')").await;
     }
+
+    tab.eval("location.hash = '#/keys/app:*'").await.unwrap();
+    tab.wait_for("document.querySelector('.key-title')?.textContent === 'app:'")
+        .await;
+    let plain = r#"{"größe": "a\"}\n", "id": 12345678901234567890, "nested": {"list": [1.0, "]"]}, "__proto__": null}"#;
+    choose_file(&mut tab, &format!("\u{feff}{plain}\r\n")).await;
+    tab.click("dialog button", "Write 4 keys").await;
+    tab.wait_for_text("Done: 4 keys.").await;
+    for (key, expected) in [
+        ("app:größe", "a\"}\n"),
+        ("app:id", "12345678901234567890"),
+        ("app:nested", r#"{"list": [1.0, "]"]}"#),
+        ("app:__proto__", "null"),
+    ] {
+        assert_eq!(value(key).await, expected);
+    }
     assert_eq!(tab.errors, Vec::<String>::new());
+}
+
+async fn choose_file(tab: &mut Tab, text: &str) {
+    let script = format!(
+        "(() => {{ const files = new DataTransfer(); files.items.add(new File([{}], 'keys.json')); \
+         const input = document.querySelector('input[type=file]'); input.files = files.files; \
+         input.dispatchEvent(new Event('change')); }})()",
+        json!(text)
+    );
+    tab.eval(&script).await.unwrap();
 }
 
 /// Fault: without a quorum, failed requests look like traffic with a good latency.
@@ -549,13 +576,13 @@ async fn failed_requests_are_errors_and_not_traffic() {
 }
 
 /// A running `quoratectl console`, which ends when dropped.
-struct LocalConsole {
+pub struct LocalConsole {
     process: Child,
-    url: String,
+    pub url: String,
 }
 
 impl LocalConsole {
-    fn start(endpoints: &[String], flags: &[&str]) -> LocalConsole {
+    pub fn start(endpoints: &[String], flags: &[&str]) -> LocalConsole {
         let mut command = quoratectl(endpoints).command(flags);
         command.args(["console", "--command-timeout=30s", "--dial-timeout=30s"]);
         let mut process = command.stdout(Stdio::piped()).spawn().unwrap();

@@ -10,6 +10,7 @@ mod bursts;
 mod client_limits;
 mod client_memory;
 mod console;
+mod console_operations;
 mod console_pages;
 mod crash_loop;
 mod ctl;

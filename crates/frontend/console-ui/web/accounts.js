@@ -1,0 +1,238 @@
+// Changes of users and roles. Each confirmation says who gains or loses what.
+
+import * as api from './api.js';
+import { encode, prefixEnd } from './bytes.js';
+import * as session from './session.js';
+
+/** @typedef {import('./confirm.js').Change} Change */
+/** @typedef {import('./confirm.js').Values} Values */
+/** @typedef {{ name: string, roles: string[] }} User */
+/** @typedef {{ permType?: string, key?: string, range_end?: string }} Permission */
+
+/**
+ * @param {string} path Follows `auth/`.
+ * @param {object} request
+ */
+async function write(path, request) {
+  await api.write(`auth/${path}`, request);
+}
+
+/** @param {Values} values */
+function mismatch({ password, again }) {
+  return password === again ? undefined : 'The two passwords differ.';
+}
+
+/**
+ * @param {(values: Values) => boolean} [isShown]
+ * @returns {import('./confirm.js').Field[]}
+ */
+function passwordFields(isShown) {
+  return [
+    { name: 'password', label: 'Password', isSecret: true, isShown },
+    { name: 'again', label: 'The password again', isSecret: true, isShown },
+  ];
+}
+
+/** @param {string} name */
+function ownAccount(name) {
+  return name === session.state.user && 'You are logged in as this user.';
+}
+
+/**
+ * Returns the sentence that names the users of a role.
+ * @param {string} role
+ * @param {User[]} users
+ */
+function holders(role, users) {
+  const names = users.filter(({ roles }) => roles.includes(role)).map(({ name }) => name);
+  return names.length === 0 ? 'No user has this role.' : `This affects ${names.join(', ')} at once.`;
+}
+
+/** @returns {Change} */
+export function addUser() {
+  const hasPassword = (/** @type {Values} */ { login }) => login === 'password';
+  return {
+    title: 'Add a user',
+    action: 'Add',
+    done: 'added',
+    fields: [
+      { name: 'name', label: 'Name' },
+      {
+        name: 'login',
+        label: 'Logs in with',
+        options: [
+          ['password', 'a password'],
+          ['certificate', 'a client certificate only'],
+        ],
+      },
+      ...passwordFields(hasPassword),
+    ],
+    effect: (values) => ({
+      lines: ['The user may use no keys until you grant a role.'],
+      refusal: hasPassword(values) ? mismatch(values) : undefined,
+    }),
+    run: (values) => {
+      const login = hasPassword(values) ? { password: values.password } : { options: { no_password: true } };
+      return write('user/add', { name: values.name, ...login });
+    },
+  };
+}
+
+/**
+ * @param {string} name
+ * @returns {Change}
+ */
+export function changePassword(name) {
+  return {
+    title: `Change the password of ${name}`,
+    action: 'Change',
+    done: 'changed',
+    fields: passwordFields(),
+    effect: (values) => ({
+      lines: ['All logins of this user end, and programs with the old password fail.', ownAccount(name)],
+      refusal: mismatch(values),
+    }),
+    run: ({ password }) => write('user/changepw', { name, password }),
+  };
+}
+
+/**
+ * @param {string} name
+ * @returns {Change}
+ */
+export function deleteUser(name) {
+  return {
+    title: `Delete the user ${name}`,
+    action: 'Delete',
+    done: 'deleted',
+    isDangerous: true,
+    effect: () => ({ lines: ['All logins and watches of this user end. No key is deleted.', ownAccount(name)] }),
+    run: () => write('user/delete', { name }),
+  };
+}
+
+/**
+ * @param {User} user
+ * @param {string[]} roles All roles.
+ * @returns {Change}
+ */
+export function grantRole({ name, roles: own }, roles) {
+  // The role root can be granted without having been added.
+  const missing = [...roles.filter((role) => role !== 'root'), 'root'].filter((role) => !own.includes(role));
+  return {
+    title: `Grant a role to ${name}`,
+    action: 'Grant',
+    done: 'granted',
+    fields: [{ name: 'role', label: 'Role', options: missing.map((role) => [role, role]) }],
+    effect: ({ role }) => {
+      if (!role) return { lines: [], refusal: `${name} has all roles already.` };
+      const gain = role === 'root' ? 'may then use all keys, and change users and members' : 'gets its permissions';
+      return { lines: [`${name} ${gain}.`] };
+    },
+    run: ({ role }) => write('user/grant', { user: name, role }),
+  };
+}
+
+/**
+ * @param {string} name
+ * @param {string} role
+ * @returns {Change}
+ */
+export function revokeRole(name, role) {
+  return {
+    title: `Revoke the role ${role} from ${name}`,
+    action: 'Revoke',
+    done: 'revoked',
+    isDangerous: true,
+    effect: () => ({ lines: [`${name} loses the permissions that no other role gives.`, ownAccount(name)] }),
+    run: () => write('user/revoke', { name, role }),
+  };
+}
+
+/** @returns {Change} */
+export function addRole() {
+  return {
+    title: 'Add a role',
+    action: 'Add',
+    done: 'added',
+    fields: [{ name: 'name', label: 'Name' }],
+    effect: ({ name }) => ({
+      lines: [name === 'root' ? 'This role permits everything.' : 'The role permits nothing until you add a permission.'],
+    }),
+    run: ({ name }) => write('role/add', { name }),
+  };
+}
+
+/**
+ * @param {string} role
+ * @param {User[]} users
+ * @returns {Change}
+ */
+export function deleteRole(role, users) {
+  return {
+    title: `Delete the role ${role}`,
+    action: 'Delete',
+    done: 'deleted',
+    isDangerous: true,
+    effect: () => ({ lines: ['Its users lose the permissions that no other role gives.', holders(role, users)] }),
+    run: () => write('role/delete', { role }),
+  };
+}
+
+/**
+ * @param {string} role
+ * @param {User[]} users
+ * @returns {Change}
+ */
+export function grantPermission(role, users) {
+  return {
+    title: `Add a permission to ${role}`,
+    action: 'Add',
+    done: 'added',
+    fields: [
+      {
+        name: 'type',
+        label: 'May',
+        options: [
+          ['READ', 'read'],
+          ['WRITE', 'write'],
+          ['READWRITE', 'read and write'],
+        ],
+      },
+      {
+        name: 'range',
+        label: 'Keys',
+        options: [
+          ['prefix', 'all keys that begin with'],
+          ['key', 'one key'],
+          ['all', 'all keys'],
+        ],
+      },
+      { name: 'key', label: 'Key or prefix', isShown: ({ range }) => range !== 'all' },
+    ],
+    effect: () => ({ lines: ['It replaces a permission of this role for exactly the same keys.', holders(role, users)] }),
+    run: ({ type, range, key: text }) => {
+      const key = encode(range === 'all' ? '\0' : text);
+      const end = { key: '', prefix: prefixEnd(key), all: key }[range];
+      return write('role/grant', { name: role, perm: { permType: type, key, range_end: end } });
+    },
+  };
+}
+
+/**
+ * @param {string} role
+ * @param {Permission} permission
+ * @param {() => unknown} describe Returns the permission in words.
+ * @param {User[]} users
+ * @returns {Change}
+ */
+export function revokePermission(role, { key, range_end: end }, describe, users) {
+  return {
+    title: `Revoke a permission from ${role}`,
+    action: 'Revoke',
+    done: 'revoked',
+    isDangerous: true,
+    effect: () => ({ lines: [describe(), holders(role, users)] }),
+    run: () => write('role/revoke', { role, key, range_end: end }),
+  };
+}
