@@ -36,9 +36,9 @@ impl Tool {
         .await
     }
 
-    async fn fails_with(mut self, part: &str) {
+    async fn fails_with(mut self, code: i32, part: &str) {
         self.prints(part).await;
-        assert_eq!(self.0.wait().unwrap().code(), Some(1));
+        assert_eq!(self.0.wait().unwrap().code(), Some(code));
     }
 }
 
@@ -72,7 +72,7 @@ async fn a_lost_lock_stops_the_command_and_its_children() {
             true => network.stall(true),
             false => drop(ctl.ok(&["del", "--prefix", "job/"])),
         }
-        tool.fails_with("the lock is lost, and the command was stopped")
+        tool.fails_with(1, "the lock is lost, and the command was stopped")
             .await;
         for pid in &numbers[1..] {
             assert!(!Path::new(&format!("/proc/{pid}")).exists(), "{pid} of {text}");
@@ -81,7 +81,7 @@ async fn a_lost_lock_stops_the_command_and_its_children() {
     let leader = Tool::start(&ctl, &["elect", "boss", "candidate"]);
     leader.prints("candidate").await;
     ctl.ok(&["del", "--prefix", "boss/"]);
-    leader.fails_with("the leadership is lost").await;
+    leader.fails_with(1, "the leadership is lost").await;
 }
 
 /// Fault: a command ends or stalls when its member restarts, which also makes its token invalid.
@@ -144,7 +144,7 @@ async fn long_commands_survive_a_restart_and_log_in_again() {
     let key = holder.prints("job/").await;
     ctl.ok(&[ROOT, "del", key.trim()]);
     waiter.prints("acquired").await;
-    holder.fails_with("the lock is lost").await;
+    holder.fails_with(1, "the lock is lost").await;
 }
 
 /// Fault: keys that were deleted while the tool did not run stay unnoticed, or keys are deleted without `--prune`.
@@ -175,8 +175,9 @@ async fn a_mirror_names_or_deletes_stale_keys() {
         .prints("deleted in the destination: 2")
         .await;
     assert_eq!(keys(), "a/2 b/2 c ");
+    // The exit code of etcdctl for flags that contradict each other.
     mirror(&["--no-dest-prefix", "--prune"])
-        .fails_with("would delete original keys")
+        .fails_with(128, "would delete original keys")
         .await;
     assert_eq!(keys(), "a/2 b/2 c ");
 }
