@@ -13,6 +13,7 @@ mod http1;
 pub mod kv;
 mod lease;
 mod link;
+mod member_samples;
 mod mutex;
 mod options;
 mod pool;

@@ -53,7 +53,7 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
         "console/diff" => stream!(diff),
         "console/history" => stream!(history),
         "console/locks" => unary!(locks),
-        "console/overview" => unary!(overview),
+        "console/overview" => overview(client, codec, body).await?,
         "console/search" => stream!(search),
         "console/slow-requests" => unary!(slow_requests),
         "console/tree" => unary!(tree),
@@ -69,4 +69,19 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
             ));
         }
     })
+}
+
+/// Returns the overview, with the fields that its struct does not have.
+async fn overview(client: &Client, codec: &Codec, body: &[u8]) -> Result<Reply, CallError> {
+    /// The overview is more important than these charts.
+    const SAMPLES_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+    let request: client::pb::quorate::console::v1::OverviewRequest = codec.parse(body)?;
+    let mut overview = codec.print(&client.overview(request).await?)?;
+    if request.with_timeline
+        && let samples = client.member_samples(request.samples_after_ms)
+        && let Ok(Ok(samples)) = tokio::time::timeout(SAMPLES_TIMEOUT, samples).await
+    {
+        overview["member_samples"] = codec.print(&samples)?["member_samples"].take();
+    }
+    Ok(Reply::Whole(overview.to_string()))
 }

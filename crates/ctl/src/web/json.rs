@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 pub const INVALID_ARGUMENT: i32 = 3;
 const DEADLINE_EXCEEDED: i32 = 4;
 pub const UNIMPLEMENTED: i32 = 12;
-const INTERNAL: i32 = 13;
+pub const INTERNAL: i32 = 13;
 const UNAVAILABLE: i32 = 14;
 
 /// A failed call.

@@ -66,6 +66,7 @@ files! {
     "lineends.js",
     "login.js",
     "main.js",
+    "membercharts.js",
     "members.js",
     "outage.js",
     "outcome.js",

@@ -2,6 +2,7 @@
 
 import * as api from './api.js';
 import { redraw } from './dom.js';
+import { keepMemberSamples } from './membercharts.js';
 import { resource } from './resource.js';
 
 const FAST_MS = 2000;
@@ -49,6 +50,7 @@ export function events() {
 
 function keepTimeline(response) {
   latestEvents = response.events ?? [];
+  keepMemberSamples(response);
   const next = (response.samples ?? []).map((sample) => ({
     time: Number(sample.time_ms),
     reads: sample.reads ?? 0,

@@ -43,6 +43,12 @@ impl Cursor {
     }
 }
 
+/// Returns the cursor for a position; empty at the end.
+pub(crate) fn encode(revision: i64, position: Option<Bytes>) -> Bytes {
+    let cursor = position.map(|position| Cursor { revision, position });
+    cursor.map(|cursor| cursor.encode()).unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

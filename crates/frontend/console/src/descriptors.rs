@@ -4,8 +4,10 @@ use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, Serialize
 use serde_json::{Map, Value};
 use thiserror::Error;
 
-/// Larger objects are decoded without descriptors: the tree of their fields could take a hundred times as much memory.
+/// Larger objects are decoded without descriptors.
 const MESSAGE_BYTES_MAX: usize = 512 << 10;
+/// Memory per byte of an object. A nested message of two bytes becomes a map in each of two trees.
+const BYTES_PER_BYTE: usize = 512;
 
 /// Message types of Kubernetes objects.
 #[derive(Clone)]
@@ -28,11 +30,13 @@ impl Descriptors {
         }
     }
 
+    /// Returns the most memory that [`to_json`](Self::to_json) uses; `None` if the message is too large for it.
+    pub(crate) fn bytes_max(message: &[u8]) -> Option<usize> {
+        (message.len() <= MESSAGE_BYTES_MAX).then(|| BYTES_PER_BYTE * message.len())
+    }
+
     /// Returns an object as indented JSON. Returns `None` if its type is unknown or the message does not match.
     pub(crate) fn to_json(&self, api_version: &str, kind: &str, message: &[u8]) -> Option<String> {
-        if message.len() > MESSAGE_BYTES_MAX {
-            return None;
-        }
         let message = DynamicMessage::decode(self.find(api_version, kind)?, message).ok()?;
         let options = SerializeOptions::new().stringify_64_bit_integers(false);
         let json = message.serialize_with_options(serde_json::value::Serializer, &options);

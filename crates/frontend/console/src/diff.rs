@@ -1,20 +1,29 @@
 //! Keys that differ between two revisions.
 
+use crate::budget::{Held, Host};
+use crate::cursor::{self, Cursor};
+use crate::error::{QueryError, Result};
 use crate::history::ChangeForm;
-use crate::pb::Change;
+use crate::pb::{Change, DiffRequest, DiffResponse};
+use crate::query::{Query, limit};
 use crate::ranges;
+use crate::reader::{Reader, at_once};
+use crate::source::VersionVisitor;
 use bytes::Bytes;
-use model::{EventKind, KeyRange, Revision};
-use mvcc::{Kv, Read, Result, View};
+use model::{EventKind, KeyRange, Revision, RevisionKey};
+use mvcc::{Kv, View};
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-/// Changes of any keys that are read to find the changed ones. If there are more, all keys are compared.
+/// Changes of any keys that are read to find the changed ones, and the memory for these keys. If there are more, all keys
+/// are compared.
 const CHANGES_MAX: usize = 50_000;
-/// Keys that a slice compares.
-const SLICE_KEYS: usize = 2000;
-/// Bytes of differences per slice, for the size of a response.
-const SLICE_BYTES: usize = 1 << 20;
+const CHANGED_BYTES_MAX: usize = 8 << 20;
+/// Memory for a changed key besides its bytes: in a set, and then in a list.
+const CHANGED_KEY_BYTES: usize = 128;
+/// Keys that are compared for one response.
+const PAGE_KEYS: usize = 2000;
 
 /// A comparison of two revisions.
 pub struct Diff {
@@ -40,6 +49,44 @@ pub struct DiffSlice {
 /// Keys that may differ, and the first key after them.
 type Candidates = (Vec<Bytes>, Option<Bytes>);
 
+impl Query<DiffResponse> {
+    /// Prepares a comparison.
+    pub fn diff(request: DiffRequest, host: Box<dyn Host>) -> Result<Self> {
+        if request.from_revision <= 0 {
+            return Err(QueryError::Invalid("from_revision is missing".into()));
+        }
+        let cursor = Cursor::decode(&request.cursor)?;
+        let (to, mut start) = cursor.map_or((request.to_revision, Bytes::new()), |at| {
+            (at.revision, at.position)
+        });
+        let form = ChangeForm::requested(request.keys_only, request.decode, &*host);
+        let range = ranges::with_prefix(&request.prefix);
+        Ok(Query::new(range, request.serializable, host, |run| async move {
+            let reader = &run.reader;
+            let mut diff = Diff::new(reader.resolve(request.from_revision)?, reader.resolve(to)?, form);
+            let mut remaining = limit(request.limit, 100, 10_000);
+            loop {
+                let page = diff
+                    .page(reader, &ranges::rest(&run.range, &start), remaining)
+                    .await?;
+                remaining -= page.changes.len();
+                let has_results = !page.changes.is_empty();
+                let response = DiffResponse {
+                    header: run.header(diff.to),
+                    changes: page.changes,
+                    cursor: cursor::encode(diff.to, page.next.clone()),
+                    restricted: run.is_restricted(),
+                };
+                match page.next.filter(|_| remaining > 0) {
+                    Some(next) => start = next,
+                    None => return Ok(response),
+                }
+                run.send(response, has_results).await;
+            }
+        }))
+    }
+}
+
 impl Diff {
     /// Prepares a comparison.
     pub fn new(from: i64, to: i64, form: ChangeForm) -> Diff {
@@ -58,57 +105,88 @@ impl Diff {
         keys: &[KeyRange],
         start: &Bytes,
         changes_max: usize,
-    ) -> Result<DiffSlice> {
-        view.check_revision(self.from)?;
-        view.check_revision(self.to)?;
-        let (candidates, next) = self.candidates(view, &ranges::starting_at(keys, start), start)?;
-        let mut slice = DiffSlice::default();
-        let mut bytes = 0;
-        for key in candidates {
-            if slice.changes.len() >= changes_max || bytes >= SLICE_BYTES {
-                slice.next = Some(key);
-                return Ok(slice);
-            }
-            let version = |revision| view.version_at(&key, revision)?.map(Kv::decode).transpose();
-            let (before, after) = (version(self.from)?, version(self.to)?);
-            let contents = |kv: &Kv| (kv.value.clone(), kv.lease);
-            if before.as_ref().map(contents) == after.as_ref().map(contents) {
-                continue;
-            }
-            bytes += [&before, &after]
-                .into_iter()
-                .flatten()
-                .map(|kv| kv.encoded.len())
-                .sum::<usize>();
-            slice.changes.push(match after {
-                Some(after) => self.form.change(EventKind::Put, Some(after), before),
-                None => {
-                    let deleted = Kv::decode(model::encode_key_value(&key, 0, 0, 0, &[], 0))?;
-                    self.form.change(EventKind::Delete, Some(deleted), before)
-                }
-            });
-        }
-        slice.next = next;
-        Ok(slice)
+    ) -> mvcc::Result<DiffSlice> {
+        at_once(self.page(
+            &Reader::of_view(view, keys),
+            &KeyRange::From(start.clone()),
+            changes_max,
+        ))
     }
 
-    fn candidates(&mut self, view: &View, keys: &[KeyRange], start: &Bytes) -> Result<Candidates> {
-        let (first, last) = (self.from.min(self.to), self.from.max(self.to));
+    async fn page(&mut self, reader: &Reader<'_>, range: &KeyRange, changes_max: usize) -> Result<DiffSlice> {
+        let budget = &reader.budget;
         if self.changed.is_none() {
-            let wanted = |key: &[u8]| keys.iter().any(|range| range.contains(key));
-            self.changed = Some(view.changed_keys(Revision(first), Revision(last), CHANGES_MAX, &wanted)?);
+            self.changed = Some(self.changed_keys(reader, range).await?);
         }
+        // Only now, because a compaction can have cut the history that was just read.
+        reader.resolve(self.from)?;
+        reader.resolve(self.to)?;
+        let mut held = budget.hold(0)?;
+        let (candidates, next) = self.candidates(reader, range, &mut held).await?;
+        let mut changes = Vec::new();
+        for key in candidates {
+            if changes.len() >= changes_max || budget.is_full() {
+                let next = Some(key);
+                return Ok(DiffSlice { changes, next });
+            }
+            let mut held = budget.hold(0)?;
+            let before = reader.version(&key, self.from, &mut held).await?;
+            let after = reader.version(&key, self.to, &mut held).await?;
+            let contents = |kv: &Kv| (kv.value.clone(), kv.lease);
+            // A permission that ends between the two reads must not look like a deletion.
+            if before.as_ref().map(contents) == after.as_ref().map(contents) || !reader.may_read(&key) {
+                continue;
+            }
+            let (kind, after) = match after {
+                Some(after) => (EventKind::Put, after),
+                None => (
+                    EventKind::Delete,
+                    Kv::decode(model::encode_key_value(&key, 0, 0, 0, &[], 0))?,
+                ),
+            };
+            changes.push(self.form.change(budget, kind, after, before).await?);
+        }
+        Ok(DiffSlice { changes, next })
+    }
+
+    /// Returns the keys that changed between the revisions, and perhaps some more; `None` if there are too many.
+    async fn changed_keys(&self, reader: &Reader<'_>, range: &KeyRange) -> Result<Option<Vec<Bytes>>> {
+        let after = |revision: i64| Revision(revision.saturating_add(1));
+        let (first, main) = (after(self.from.min(self.to)), after(self.from.max(self.to)));
+        let mut next = (first < main).then_some(RevisionKey { main, sub: 0 });
+        let (mut keys, mut held, mut rows) = (BTreeSet::new(), reader.budget.hold(0)?, 0);
+        while let Some(before) = next {
+            let mut add = |key: &[u8]| {
+                if held.bytes() <= CHANGED_BYTES_MAX && !keys.contains(key) {
+                    held.grow(CHANGED_KEY_BYTES + key.len())?;
+                    keys.insert(Bytes::copy_from_slice(key));
+                }
+                Ok(())
+            };
+            let read = reader.history_keys(range, (first, before), &mut add).await?;
+            (rows, next) = (rows + read.0, read.1);
+            if rows > CHANGES_MAX || held.bytes() > CHANGED_BYTES_MAX {
+                return Ok(None);
+            }
+        }
+        held.keep_to_end();
+        Ok(Some(keys.into_iter().collect()))
+    }
+
+    async fn candidates(
+        &self,
+        reader: &Reader<'_>,
+        range: &KeyRange,
+        held: &mut Held<'_>,
+    ) -> Result<Candidates> {
+        held.grow(2 * PAGE_KEYS * size_of::<Bytes>())?;
         if let Some(Some(changed)) = &self.changed {
-            let begin = changed.partition_point(|key| key < start);
-            let end = changed.len().min(begin + SLICE_KEYS);
-            // Permissions can change between two slices.
-            let allowed = changed[begin..end]
-                .iter()
-                .filter(|key| keys.iter().any(|range| range.contains(key)));
-            return Ok((allowed.cloned().collect(), changed.get(end).cloned()));
+            let begin = changed.partition_point(|key| key < range.start());
+            let end = changed.len().min(begin + PAGE_KEYS);
+            return Ok((changed[begin..end].to_vec(), changed.get(end).cloned()));
         }
-        let (before, next_before) = versions(view, keys, self.from)?;
-        let (after, next_after) = versions(view, keys, self.to)?;
+        let (before, next_before) = versions(reader, range, self.from, held).await?;
+        let (after, next_after) = versions(reader, range, self.to, held).await?;
         let next = match (next_before, next_after) {
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),
@@ -122,25 +200,25 @@ impl Diff {
 }
 
 /// Keys with the revisions of their latest puts.
-type Versions = Vec<(Bytes, Revision)>;
+type Versions = Vec<(Bytes, i64)>;
 
 /// Returns the first versions at a revision, and the key after them.
-fn versions(view: &View, keys: &[KeyRange], revision: i64) -> Result<(Versions, Option<Bytes>)> {
-    let (mut found, mut next) = (Versions::new(), None);
-    for range in keys {
-        view.visit(range, revision, &mut |version| {
-            let key = Bytes::copy_from_slice(version.key());
-            if found.len() == SLICE_KEYS {
-                next = Some(key);
-                return Ok(ControlFlow::Break(()));
-            }
-            found.push((key, version.modified()?));
-            Ok(ControlFlow::Continue(()))
-        })?;
-        if next.is_some() {
-            break;
+async fn versions(
+    reader: &Reader<'_>,
+    range: &KeyRange,
+    revision: i64,
+    held: &mut Held<'_>,
+) -> Result<(Versions, Option<Bytes>)> {
+    let (mut found, mut bytes, bytes_max) = (Versions::new(), 0, reader.page_bytes());
+    let copy: &mut VersionVisitor<'_> = &mut |version| {
+        if found.len() == PAGE_KEYS || bytes >= bytes_max {
+            return Ok(version.stop());
         }
-    }
+        bytes += version.key().len();
+        found.push((version.copy_key(held)?, version.modified()?));
+        Ok(ControlFlow::Continue(()))
+    };
+    let next = reader.visit(range, revision, false, copy).await?;
     Ok((found, next))
 }
 

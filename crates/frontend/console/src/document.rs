@@ -5,7 +5,9 @@ use crate::text::BoundedText;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::borrow::Cow;
-use std::fmt::Write;
+
+/// Bytes that are encoded at a time, so that a long text needs no second copy. A multiple of three, for base64.
+const PART_BYTES: usize = 3 << 10;
 
 /// Members of an object, in order.
 pub(crate) type Members<'a> = Vec<(Cow<'a, str>, Node<'a>)>;
@@ -30,7 +32,13 @@ impl Node<'_> {
         match self {
             Node::Literal(text) => out.push(text),
             Node::Text(text) => string(text, out),
-            Node::Bytes(bytes) => string(&BASE64_STANDARD.encode(bytes), out),
+            Node::Bytes(bytes) => {
+                out.push("\"");
+                for part in bytes.chunks(PART_BYTES) {
+                    out.push(&BASE64_STANDARD.encode(part));
+                }
+                out.push("\"");
+            }
             Node::Json(text) => json::indent_at(text, out, level),
             Node::List(items) => write_all(["[", "]"], items.iter().map(|item| (None, item)), out, level),
             Node::Object(members) => {
@@ -38,32 +46,6 @@ impl Node<'_> {
                 write_all(["{", "}"], members, out, level);
             }
         }
-    }
-
-    /// Calls `find` with the path and contents of each leaf, such as `spec.containers[0].image`, until it has a result.
-    pub fn find_leaf<T>(
-        &self,
-        path: &mut String,
-        find: &mut impl FnMut(&str, &[u8]) -> Option<T>,
-    ) -> Option<T> {
-        let len = path.len();
-        let found = match self {
-            Node::Literal(text) | Node::Text(text) => find(path, text.as_bytes()),
-            Node::Json(text) => find(path, text.as_bytes()),
-            Node::Bytes(bytes) => find(path, bytes),
-            Node::List(items) => items.iter().enumerate().find_map(|(index, item)| {
-                path.truncate(len);
-                let _ = write!(path, "[{index}]");
-                item.find_leaf(path, find)
-            }),
-            Node::Object(members) => members.iter().find_map(|(name, value)| {
-                path.truncate(len);
-                path.extend([if len > 0 { "." } else { "" }, name]);
-                value.find_leaf(path, find)
-            }),
-        };
-        path.truncate(len);
-        found
     }
 }
 
@@ -95,6 +77,14 @@ fn write_all<'a>(
     out.push(close);
 }
 
-fn string(text: &str, out: &mut BoundedText) {
-    out.push(&serde_json::Value::from(text).to_string());
+fn string(mut text: &str, out: &mut BoundedText) {
+    out.push("\"");
+    while !text.is_empty() && !out.is_truncated() {
+        let end = (PART_BYTES..text.len()).find(|end| text.is_char_boundary(*end));
+        let (part, rest) = text.split_at(end.unwrap_or(text.len()));
+        let quoted = serde_json::Value::from(part).to_string();
+        out.push(&quoted[1..quoted.len() - 1]);
+        text = rest;
+    }
+    out.push("\"");
 }

@@ -1,8 +1,13 @@
 //! Parts of values that show where a match is.
 
+use crate::budget::CHECK_STEPS;
+use crate::decode::is_kubernetes_json;
 use crate::document::Node;
+use crate::error::Result;
+use crate::json;
 use crate::kubernetes::Object;
-use crate::matcher::Matcher;
+use crate::leaves::Leaves;
+use crate::matcher::Finder;
 use crate::pb::Excerpt;
 use crate::protobuf::{Decoder, as_text};
 use std::ops::Range;
@@ -17,57 +22,124 @@ const AFTER: usize = 80;
 /// Longer paths of fields are cut: the keys of maps are chosen by clients.
 const PATH_MAX: usize = 200;
 
-/// Returns the first occurrence in a value. In protobuf, that is a field with its path. Kubernetes objects also match by
-/// their names, numbers and times, as they would in JSON.
-pub(crate) fn in_value(matcher: &Matcher, value: &[u8]) -> Option<Excerpt> {
-    if matcher.matches_everything() {
-        return None;
-    }
-    let raw = matcher.find(value);
-    let document = match Object::parse(value) {
-        Some(object) => object.document(),
-        None if raw.is_some() && as_text(value).is_none() => Decoder::new(false).message(value, 0),
-        None => None,
-    };
-    let Some(document) = document else {
-        return raw.map(|found| excerpt(value, found));
-    };
-    // managedFields repeats the names of all other fields.
-    let in_field = in_fields(matcher, &document, false).or_else(|| {
-        raw.as_ref()?;
-        in_fields(matcher, &document, true)
-    });
-    let outside = || {
-        raw.clone()
-            .map(|found| excerpt(&value[found.clone()], 0..found.len()))
-    };
-    Some(Excerpt {
-        offset: raw.as_ref().map_or(0, |found| found.start as i64),
-        ..in_field.or_else(outside)?
-    })
+/// Text in which a field is searched.
+#[derive(Clone, Copy, PartialEq)]
+enum Form {
+    Value,
+    /// `PATH: VALUE`, which ends like a line of YAML.
+    Path,
+    /// `"NAME": "VALUE"`, like a line of indented JSON.
+    Json,
 }
 
-/// Returns the first occurrence in the value of a field, or else in the text `PATH: VALUE`.
-fn in_fields(matcher: &Matcher, document: &Node<'_>, is_managed: bool) -> Option<Excerpt> {
-    let is_searched = |path: &str| path.starts_with("metadata.managedFields") == is_managed;
-    let mut path = String::new();
-    let in_value = document.find_leaf(&mut path, &mut |path, value| {
-        let mut found = excerpt(value, is_searched(path).then(|| matcher.find(value))??);
-        let path = &path[..char_start(path.as_bytes(), path.len().min(PATH_MAX))];
-        let cut = if found.offset as usize > BEFORE { "…" } else { "" };
-        found.before = format!("{path}: {cut}{}", found.before);
-        Some(found)
+/// Returns the first occurrence in a value. In protobuf and in Kubernetes objects, that is a field with its path. These
+/// objects also match by their names, numbers and times. JSON also matches without its escapes.
+pub(crate) async fn in_value(finder: &mut Finder<'_>, value: &[u8]) -> Result<Option<Excerpt>> {
+    if finder.matches_everything() {
+        return Ok(None);
+    }
+    let budget = finder.budget;
+    let raw = finder.find(value).await?;
+    budget
+        .pause(value.len().saturating_mul(16).min(CHECK_STEPS))
+        .await;
+    // For the JSON parser.
+    let mut held = budget.hold(value.len())?;
+    let (document, _tree) = if let Some(object) = Object::parse(value) {
+        object.document(budget)?
+    } else if let Some(text) = json_with_fields(value, raw.is_some()) {
+        (Some(Node::Json(text)), budget.hold(0)?)
+    } else if raw.is_some() && as_text(value).is_none() {
+        let mut decoder = Decoder::new(false, budget.hold(0)?);
+        (decoder.message(value, 0), decoder.finish()?)
+    } else {
+        (None, budget.hold(0)?)
+    };
+    let Some(document) = document else {
+        return Ok(raw.map(|found| excerpt(value, found)));
+    };
+    held.grow(Leaves::bytes_max(value))?;
+    let mut found = in_fields(finder, &document, false).await?;
+    // managedFields repeats the names of all other fields.
+    if found.is_none() && raw.is_some() {
+        found = in_fields(finder, &document, true).await?;
+    }
+    let offset = raw.as_ref().map_or(0, |found| found.start as i64);
+    let outside = raw.map(|found| match document {
+        Node::Json(_) => excerpt(value, found),
+        _ => excerpt(&value[found.clone()], 0..found.len()),
     });
+    Ok(found.or(outside).map(|found| Excerpt { offset, ..found }))
+}
+
+/// Returns a value that is searched field by field: a Kubernetes object in JSON, or JSON whose escapes can hide a match.
+fn json_with_fields(value: &[u8], has_match: bool) -> Option<&str> {
+    let value = value.strip_prefix("\u{feff}".as_bytes()).unwrap_or(value);
+    if !matches!(value.trim_ascii_start().first(), Some(b'{' | b'[')) {
+        return None;
+    }
+    let text = std::str::from_utf8(value).ok()?;
+    (is_kubernetes_json(text) || !has_match && text.contains('\\') && json::is_json(text)).then_some(text)
+}
+
+/// Returns the first occurrence in the value of a field, or else in a line with its name.
+async fn in_fields(
+    finder: &mut Finder<'_>,
+    document: &Node<'_>,
+    is_managed: bool,
+) -> Result<Option<Excerpt>> {
     let mut line = Vec::new();
-    in_value.or_else(|| {
-        document.find_leaf(&mut path, &mut |path, value| {
-            line.clear();
-            for part in [&path.as_bytes()[..path.len().min(PATH_MAX)], b": ", value] {
-                line.extend_from_slice(part);
+    for form in [Form::Value, Form::Path, Form::Json] {
+        if form == Form::Json && !finder.has_quote() {
+            break;
+        }
+        let mut leaves = Leaves::new(document);
+        while let Some(leaf) = leaves.next() {
+            let path = leaves.path.as_bytes();
+            if path.starts_with(b"metadata.managedFields") != is_managed {
+                finder.budget.pause(PATH_MAX).await;
+                continue;
             }
-            Some(excerpt(&line, is_searched(path).then(|| matcher.find(&line))??))
-        })
-    })
+            let quote = if leaf.is_string { &b"\""[..] } else { b"" };
+            let parts: &[&[u8]] = match (form, leaves.name()) {
+                (Form::Value, _) => &[],
+                (Form::Path, _) => &[path_end(path), b": ", &leaf.value],
+                (Form::Json, Some(name)) => &[
+                    b"\"",
+                    path_end(name.as_bytes()),
+                    b"\": ",
+                    quote,
+                    &leaf.value,
+                    quote,
+                ],
+                (Form::Json, None) => &[quote, &leaf.value, quote],
+            };
+            line.clear();
+            line.reserve_exact(parts.iter().map(|part| part.len()).sum());
+            parts.iter().for_each(|part| line.extend_from_slice(part));
+            let text = if form == Form::Value {
+                &leaf.value[..]
+            } else {
+                &line[..]
+            };
+            let Some(found) = finder.find(text).await? else {
+                continue;
+            };
+            let mut found = excerpt(text, found);
+            if form == Form::Value {
+                let path = String::from_utf8_lossy(&path[..char_start(path, path.len().min(PATH_MAX))]);
+                let cut = if found.offset as usize > BEFORE { "…" } else { "" };
+                found.before = format!("{path}: {cut}{}", found.before);
+            }
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the end of a path, which has the name of the field.
+fn path_end(path: &[u8]) -> &[u8] {
+    &path[char_start(path, path.len().saturating_sub(PATH_MAX))..]
 }
 
 /// Returns the match with its surroundings.

@@ -1,7 +1,8 @@
-//! Indents JSON without changing its contents.
+//! Splits JSON into tokens, and indents it without changing its contents.
 
 use crate::text::BoundedText;
 use serde::de::IgnoredAny;
+use std::borrow::Cow;
 
 /// Returns whether the text is a JSON object or array.
 pub(crate) fn is_json(text: &str) -> bool {
@@ -16,44 +17,73 @@ pub(crate) fn indent(json: &str, out: &mut BoundedText) {
 
 /// Like [`indent`], for a value that begins on a line of this level.
 pub(crate) fn indent_at(json: &str, out: &mut BoundedText, mut level: usize) {
-    let mut rest = json.trim_start();
-    while let Some(first) = rest.chars().next() {
-        if out.is_truncated() {
-            return;
-        }
-        let len = match first {
-            '"' => string_len(rest),
-            '{' | '[' | '}' | ']' | ',' | ':' => 1,
-            _ => {
-                let end = |c: char| c.is_ascii_whitespace() || matches!(c, ',' | '}' | ']');
-                rest.find(end).unwrap_or(rest.len())
-            }
-        };
-        let (token, after) = rest.split_at(len);
-        rest = after.trim_start();
-        match first {
-            '{' | '[' => {
+    let mut tokens = tokens(json);
+    while let Some(token) = tokens.next().filter(|_| !out.is_truncated()) {
+        match token {
+            "{" | "[" => {
                 out.push(token);
-                if rest.starts_with(['}', ']']) {
-                    out.push(&rest[..1]);
-                    rest = rest[1..].trim_start();
+                if matches!(tokens.peek(), Some('}' | ']')) {
+                    out.push(tokens.next().unwrap_or_default());
                 } else {
                     level += 1;
                     out.new_line(level);
                 }
             }
-            '}' | ']' => {
+            "}" | "]" => {
                 level = level.saturating_sub(1);
                 out.new_line(level);
                 out.push(token);
             }
-            ',' => {
+            "," => {
                 out.push(token);
                 out.new_line(level);
             }
-            ':' => out.push(": "),
+            ":" => out.push(": "),
             _ => out.push(token),
         }
+    }
+}
+
+/// The remaining tokens of valid JSON.
+pub(crate) struct Tokens<'a>(&'a str);
+
+pub(crate) fn tokens(json: &str) -> Tokens<'_> {
+    Tokens(json.trim_start())
+}
+
+impl Tokens<'_> {
+    /// Returns the first character of the next token.
+    pub fn peek(&self) -> Option<char> {
+        self.0.chars().next()
+    }
+}
+
+impl<'a> Iterator for Tokens<'a> {
+    type Item = &'a str;
+
+    fn next(&mut self) -> Option<&'a str> {
+        let len = match self.peek()? {
+            '"' => string_len(self.0),
+            '{' | '[' | '}' | ']' | ',' | ':' => 1,
+            _ => {
+                let end = |c: char| c.is_ascii_whitespace() || matches!(c, ',' | '}' | ']');
+                self.0.find(end).unwrap_or(self.0.len())
+            }
+        };
+        let (token, rest) = self.0.split_at(len);
+        self.0 = rest.trim_start();
+        Some(token)
+    }
+}
+
+/// Returns the text that a token stands for. A string with half of a surrogate pair keeps its escapes.
+pub(crate) fn unquote(token: &str) -> Cow<'_, str> {
+    let inner = token.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+    match inner {
+        Some(inner) if inner.contains('\\') => {
+            serde_json::from_str::<String>(token).map_or(inner.into(), Cow::from)
+        }
+        inner => inner.unwrap_or(token).into(),
     }
 }
 

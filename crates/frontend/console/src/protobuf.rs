@@ -1,11 +1,15 @@
 //! Protobuf messages of unknown types, as JSON with field numbers as names.
 
+use crate::budget::Held;
 use crate::document::{Members, Node};
+use crate::error::{QueryError, Result};
 
 /// Levels of nested messages that are decoded. Deeper ones are shown as bytes.
 const DEPTH_MAX: usize = 32;
-/// Fields of a value that are decoded. A tree takes up to thirty times the memory of its message.
+/// Fields of a value that are decoded.
 const FIELDS_MAX: usize = 500_000;
+/// Memory for a decoded field: as [`Field`], and as a member in a list that has room for up to four.
+const FIELD_BYTES: usize = size_of::<Field<'_>>() + 4 * size_of::<(String, Node<'_>)>() + 32;
 /// Highest number that a field can have.
 const NUMBER_MAX: u64 = (1 << 29) - 1;
 
@@ -26,9 +30,8 @@ pub(crate) enum Value<'a> {
     Bytes(&'a [u8]),
 }
 
-/// Splits a message into its fields. Returns `None` if it is not valid. Accepts no groups, which are obsolete.
-pub(crate) fn fields(mut message: &[u8]) -> Option<Vec<Field<'_>>> {
-    let mut fields = Vec::new();
+/// Visits the fields of a message. Returns `None` if it is not valid. Accepts no groups, which are obsolete.
+fn visit_fields<'a>(mut message: &'a [u8], mut visit: impl FnMut(Field<'a>)) -> Option<()> {
     while !message.is_empty() {
         let key = varint(&mut message)?;
         let number = key >> 3;
@@ -47,12 +50,12 @@ pub(crate) fn fields(mut message: &[u8]) -> Option<Vec<Field<'_>>> {
             5 => Value::Fixed32(u32::from_le_bytes(take(&mut message)?)),
             _ => return None,
         };
-        fields.push(Field {
+        visit(Field {
             number: number as u32,
             value,
         });
     }
-    Some(fields)
+    Some(())
 }
 
 fn varint(input: &mut &[u8]) -> Option<u64> {
@@ -73,25 +76,46 @@ pub(crate) fn as_text(bytes: &[u8]) -> Option<&str> {
 }
 
 /// Converts messages to trees of bounded size.
-pub(crate) struct Decoder {
+pub(crate) struct Decoder<'h> {
     /// Fields that may still be decoded.
     remaining: usize,
     /// Whether to leave out empty texts and zeros, for encoders that write all fields.
     omits_defaults: bool,
+    /// Memory of the tree.
+    held: Held<'h>,
+    /// Why there was no memory for a part of the tree.
+    failure: Option<QueryError>,
 }
 
-impl Decoder {
-    pub fn new(omits_defaults: bool) -> Decoder {
+impl<'h> Decoder<'h> {
+    pub fn new(omits_defaults: bool, held: Held<'h>) -> Decoder<'h> {
         Decoder {
             remaining: FIELDS_MAX,
             omits_defaults,
+            held,
+            failure: None,
         }
+    }
+
+    /// Returns the charge for the tree. Fails if the tree is incomplete for lack of memory.
+    pub fn finish(self) -> Result<Held<'h>> {
+        self.failure.map_or(Ok(self.held), Err)
     }
 
     /// Returns the fields of a message in order of numbers. Returns `None` if it is invalid, too deep or too large.
     pub fn fields<'a>(&mut self, message: &'a [u8], depth: usize) -> Option<Vec<Field<'a>>> {
-        let mut fields = fields(message).filter(|_| depth <= DEPTH_MAX)?;
-        self.remaining = self.remaining.checked_sub(fields.len())?;
+        if depth > DEPTH_MAX || self.failure.is_some() {
+            return None;
+        }
+        let mut count = 0;
+        visit_fields(message, |_| count += 1)?;
+        self.remaining = self.remaining.checked_sub(count)?;
+        if let Err(error) = self.held.grow(count * FIELD_BYTES) {
+            self.failure = Some(error);
+            return None;
+        }
+        let mut fields = Vec::with_capacity(count);
+        visit_fields(message, |field| fields.push(field))?;
         fields.sort_by_key(|field| field.number);
         Some(fields)
     }
@@ -143,8 +167,11 @@ impl<'a> Value<'a> {
     /// Returns the last value of a field, if this is a message that has it.
     pub fn field(self, number: u32) -> Option<Value<'a>> {
         let Value::Bytes(bytes) = self else { return None };
-        let found = fields(bytes)?.into_iter().rfind(|field| field.number == number);
-        found.map(|field| field.value)
+        let mut found = None;
+        visit_fields(bytes, |field| {
+            found = (field.number == number).then_some(field.value).or(found)
+        })?;
+        found
     }
 
     pub fn is_default(self) -> bool {
@@ -155,13 +182,18 @@ impl<'a> Value<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::budget::Budget;
     use crate::text::BoundedText;
     use model::pb::etcdserverpb::{Member, MemberListResponse, ResponseHeader};
     use prost::Message;
 
+    fn fields(message: &[u8]) -> Option<Vec<Field<'_>>> {
+        Decoder::new(false, Budget::unlimited().hold(0).unwrap()).fields(message, 0)
+    }
+
     fn json(message: &[u8]) -> String {
         let mut out = BoundedText::new(1 << 20);
-        Decoder::new(false)
+        Decoder::new(false, Budget::unlimited().hold(0).unwrap())
             .message(message, 0)
             .unwrap()
             .write(&mut out, 0);

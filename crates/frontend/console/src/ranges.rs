@@ -19,18 +19,30 @@ pub fn starting_at(ranges: &[KeyRange], start: &Bytes) -> Vec<KeyRange> {
     parts.filter(|part| !part.is_empty()).collect()
 }
 
-/// Returns the parts of sorted ranges within the keys that begin with `prefix`.
-pub(crate) fn within(ranges: &[KeyRange], prefix: &Bytes) -> Vec<KeyRange> {
-    let parts = starting_at(ranges, prefix).into_iter();
-    let Some(limit) = KeyRange::after_prefix(prefix) else {
-        return parts.collect();
+/// Returns the part of a range at or after `start`, which can be empty.
+pub(crate) fn rest(range: &KeyRange, start: &Bytes) -> KeyRange {
+    let rest = starting_at(std::slice::from_ref(range), start).pop();
+    rest.unwrap_or_else(|| KeyRange::Interval(start.clone(), start.clone()))
+}
+
+/// Returns the parts of sorted ranges within another range.
+pub(crate) fn intersect(ranges: &[KeyRange], other: &KeyRange) -> Vec<KeyRange> {
+    let limit = match other {
+        KeyRange::Single(key) if ranges.iter().any(|range| range.contains(key)) => {
+            return vec![other.clone()];
+        }
+        KeyRange::Single(_) => return Vec::new(),
+        KeyRange::From(start) => return starting_at(ranges, start),
+        KeyRange::Interval(_, limit) => limit,
     };
-    let parts = parts.map(|range| match range {
-        KeyRange::Single(key) if key >= limit => KeyRange::Interval(limit.clone(), limit.clone()),
-        KeyRange::Single(key) => KeyRange::Single(key),
-        KeyRange::Interval(first, end) => KeyRange::Interval(first, end.min(limit.clone())),
-        KeyRange::From(first) => KeyRange::Interval(first, limit.clone()),
-    });
+    let parts = starting_at(ranges, other.start())
+        .into_iter()
+        .map(|range| match range {
+            KeyRange::Single(key) if key >= limit => KeyRange::Interval(limit.clone(), limit.clone()),
+            KeyRange::Single(key) => KeyRange::Single(key),
+            KeyRange::Interval(first, end) => KeyRange::Interval(first, end.min(limit.clone())),
+            KeyRange::From(first) => KeyRange::Interval(first, limit.clone()),
+        });
     parts.filter(|part| !part.is_empty()).collect()
 }
 
@@ -78,7 +90,10 @@ mod tests {
         };
         for limit in keys {
             let limit = Bytes::from(limit);
-            let (after, inside) = (starting_at(&ranges, &limit), within(&ranges, &limit));
+            let (after, inside) = (
+                starting_at(&ranges, &limit),
+                intersect(&ranges, &with_prefix(&limit)),
+            );
             for key in keys {
                 let allowed = count(&ranges, key);
                 let is_after = key.as_bytes() >= &limit[..];

@@ -1,20 +1,25 @@
 //! Searches keys and values.
 
-use crate::matcher::Matcher;
-use crate::pb::SearchMatch;
+use crate::budget::Host;
+use crate::cursor::{self, Cursor};
+use crate::error::{QueryError, Result};
+use crate::excerpt::{self, excerpt};
+use crate::history::without_value;
+use crate::matcher::{Finder, Matcher};
 use crate::pb::search_request::Target;
+use crate::pb::{SearchMatch, SearchRequest, SearchResponse};
+use crate::query::{Query, limit};
 use crate::ranges;
+use crate::reader::{Reader, at_once};
+use crate::source::VersionVisitor;
 use bytes::Bytes;
 use model::KeyRange;
-use mvcc::{FoundVersion, Result, View};
+use mvcc::{Kv, View};
+use prost::Message;
 use std::ops::ControlFlow;
 
-/// Keys per slice: some milliseconds of work.
-const SLICE_KEYS: usize = 5000;
-/// Bytes of values that are read and decoded per slice. A single value can be larger.
-const SLICE_BYTES: usize = 1 << 20;
-/// Bytes of matches per slice, for the size of a response.
-const MATCHES_BYTES: usize = 1 << 20;
+/// Keys that are read at a time.
+const PAGE_KEYS: usize = 5000;
 
 /// A search at one revision.
 pub struct Search {
@@ -39,6 +44,51 @@ pub struct SearchSlice {
     pub searched: usize,
 }
 
+impl Query<SearchResponse> {
+    /// Prepares a search, with the matcher for the query in the request.
+    pub fn search(request: SearchRequest, matcher: Matcher, host: Box<dyn Host>) -> Result<Self> {
+        let target =
+            Target::try_from(request.target).map_err(|error| QueryError::Invalid(error.to_string()))?;
+        let cursor = Cursor::decode(&request.cursor)?;
+        let (revision, mut start) =
+            cursor.map_or((request.revision, Bytes::new()), |at| (at.revision, at.position));
+        let range = ranges::with_prefix(&request.prefix);
+        Ok(Query::new(range, request.serializable, host, |run| async move {
+            let reader = &run.reader;
+            let search = Search {
+                matcher,
+                target,
+                revision: reader.resolve(revision)?,
+                with_values: request.with_values,
+            };
+            let mut finder = Finder::new(&search.matcher, &reader.budget)?;
+            let keys = reader.count(&ranges::rest(&run.range, &start)).await?;
+            let (mut remaining, mut searched) = (limit(request.limit, 100, 10_000), 0);
+            loop {
+                let rest = ranges::rest(&run.range, &start);
+                let page = search.page(reader, &mut finder, &rest, remaining).await?;
+                remaining -= page.matches.len();
+                searched += page.searched as i64;
+                let has_results = !page.matches.is_empty();
+                let response = SearchResponse {
+                    header: run.header(search.revision),
+                    matches: page.matches,
+                    cursor: cursor::encode(search.revision, page.next.clone()),
+                    searched,
+                    // Keys can be created during the search, or exist at its revision only.
+                    keys: keys.max(searched),
+                    restricted: run.is_restricted(),
+                };
+                match page.next.filter(|_| remaining > 0) {
+                    Some(next) => start = next,
+                    None => return Ok(response),
+                }
+                run.send(response, has_results).await;
+            }
+        }))
+    }
+}
+
 impl Search {
     /// Searches the next keys of sorted ranges, from `start` on. Returns at most `matches_max` matches.
     pub fn slice(
@@ -47,60 +97,94 @@ impl Search {
         keys: &[KeyRange],
         start: &Bytes,
         matches_max: usize,
+    ) -> mvcc::Result<SearchSlice> {
+        let reader = Reader::of_view(view, keys);
+        at_once(async {
+            let mut finder = Finder::new(&self.matcher, &reader.budget)?;
+            self.page(&reader, &mut finder, &KeyRange::From(start.clone()), matches_max)
+                .await
+        })
+    }
+
+    async fn page(
+        &self,
+        reader: &Reader<'_>,
+        finder: &mut Finder<'_>,
+        range: &KeyRange,
+        matches_max: usize,
     ) -> Result<SearchSlice> {
-        let mut slice = SearchSlice::default();
-        let (mut read, mut found) = (0, 0);
-        for range in ranges::starting_at(keys, start) {
-            view.visit(&range, self.revision, &mut |version| {
-                let is_full = slice.matches.len() >= matches_max || found >= MATCHES_BYTES;
-                if is_full || slice.searched >= SLICE_KEYS || read >= SLICE_BYTES {
-                    slice.next = Some(Bytes::copy_from_slice(version.key()));
-                    return Ok(ControlFlow::Break(()));
-                }
-                slice.searched += 1;
-                read += match self.target {
-                    Target::Keys => version.key().len(),
-                    _ => version.bytes(),
-                };
-                if let Some(matched) = self.check(version)? {
-                    found += matched.kv.len();
-                    slice.matches.push(matched);
-                }
-                Ok(ControlFlow::Continue(()))
-            })?;
-            if slice.next.is_some() {
+        // Copied first, because a search cannot pause while it has a view.
+        let (mut keys, mut versions) = (Vec::new(), Vec::new());
+        let (mut held, bytes_max) = (reader.budget.hold(0)?, reader.page_bytes());
+        let (with_values, mut bytes) = (self.target != Target::Keys, 0);
+        let copy: &mut VersionVisitor<'_> = &mut |version| {
+            if keys.len() == PAGE_KEYS || bytes >= bytes_max {
+                return Ok(version.stop());
+            }
+            bytes += if with_values {
+                version.bytes()
+            } else {
+                version.key().len()
+            };
+            keys.push(version.copy_key(&mut held)?);
+            if with_values {
+                versions.push(version.read(&mut held)?);
+            }
+            Ok(ControlFlow::Continue(()))
+        };
+        let mut slice = SearchSlice {
+            next: reader.visit(range, self.revision, with_values, copy).await?,
+            ..Default::default()
+        };
+        let mut versions = versions.into_iter();
+        for key in keys {
+            if slice.matches.len() >= matches_max || reader.budget.is_full() {
+                slice.next = Some(key);
                 break;
             }
+            slice.searched += 1;
+            slice
+                .matches
+                .extend(self.check(reader, finder, &key, versions.next()).await?);
         }
         Ok(slice)
     }
 
-    fn check(&self, version: FoundVersion<'_>) -> Result<Option<SearchMatch>> {
-        let everything = self.matcher.matches_everything();
-        let in_key = match self.target {
-            Target::Values => None,
-            _ => self.matcher.in_key(version.key()),
-        };
-        if in_key.is_none() && self.target == Target::Keys && !everything {
+    /// Returns the match in a key. `kv` is its version, if values are searched.
+    async fn check(
+        &self,
+        reader: &Reader<'_>,
+        finder: &mut Finder<'_>,
+        key: &Bytes,
+        mut kv: Option<Kv>,
+    ) -> Result<Option<SearchMatch>> {
+        let mut found = SearchMatch::default();
+        if self.target != Target::Values {
+            found.in_key = finder.find(key).await?.map(|at| excerpt(key, at));
+        }
+        if let Some(kv) = &kv {
+            found.in_value = excerpt::in_value(finder, &kv.value).await?;
+        }
+        if found.in_key.is_none() && found.in_value.is_none() && !finder.matches_everything() {
             return Ok(None);
         }
-        let full = version.full()?;
-        let value = full.value()?;
-        let in_value = match self.target {
-            Target::Keys => None,
-            _ => self.matcher.in_value(value),
-        };
-        if in_key.is_none() && in_value.is_none() && !everything {
-            return Ok(None);
+        let mut held = reader.budget.hold(0)?;
+        if kv.is_none() {
+            kv = reader.version(key, self.revision, &mut held).await?;
         }
-        Ok(Some(SearchMatch {
-            kv: match self.with_values {
-                true => full.encoded(),
-                false => full.without_value()?,
-            },
-            value_bytes: value.len() as i64,
-            in_key,
-            in_value,
-        }))
+        let Some(kv) = kv else { return Ok(None) };
+        found.value_bytes = kv.value.len() as i64;
+        let bytes = if self.with_values {
+            kv.encoded.len()
+        } else {
+            key.len()
+        };
+        reader.budget.keep(bytes + found.encoded_len())?;
+        found.kv = if self.with_values {
+            kv.encoded
+        } else {
+            without_value(&kv)
+        };
+        Ok(Some(found))
     }
 }

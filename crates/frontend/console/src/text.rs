@@ -27,6 +27,11 @@ impl BoundedText {
         while !text.is_char_boundary(end) {
             end -= 1;
         }
+        if self.text.len() + end > self.text.capacity() {
+            // Grows as usual, but not beyond the limit, for which the memory is charged.
+            let capacity = (2 * self.text.capacity()).clamp(self.text.len() + end, self.len_max);
+            self.text.reserve_exact(capacity - self.text.len());
+        }
         self.text.push_str(&text[..end]);
     }
 

@@ -1,18 +1,29 @@
 //! Children of a prefix, as in a directory.
 
-use crate::pb::TreeNode;
-use crate::ranges;
-use crate::size::{self, SLICE_KEYS};
+use crate::budget::{Budget, Host};
+use crate::cursor::{self, Cursor};
+use crate::error::Result;
+use crate::pb::{TreeNode, TreeRequest, TreeResponse};
+use crate::query::{Query, limit};
+use crate::ranges::{self, with_prefix};
+use crate::reader::{Reader, at_once};
+use crate::size::{self, PAGE_KEYS};
+use crate::source::{Version, VersionVisitor};
 use bytes::Bytes;
 use model::KeyRange;
-use mvcc::{FoundVersion, Read, Result, View};
+use mvcc::{Read, View};
 use std::ops::ControlFlow;
+use std::time::Duration;
 
+/// Time after which an incomplete list of nodes is returned.
+const TREE_TIME: Duration = Duration::from_millis(500);
+/// Time after which the remaining nodes keep their estimated sizes.
+const SIZE_TIME: Duration = Duration::from_secs(2);
 /// Keys of a node that are read. If there are more, the index of the store counts them.
 const NODE_KEYS_MAX: i64 = 256;
 /// Keys that counting a large node reads, roughly.
 const COUNT_KEYS: usize = 500;
-/// Keys of a node whose size a slice measures. Larger nodes get an estimate, which reads about as many.
+/// Keys of a node whose size is always measured. Larger nodes get an estimate, which reads about as many.
 const MEASURED_KEYS_MAX: i64 = 10_000;
 
 /// A query for the children of a prefix.
@@ -34,12 +45,44 @@ pub struct TreeSlice {
     pub next: Option<Bytes>,
 }
 
-/// Reason why the scan of a slice has ended.
-enum Stop {
-    /// The last node has more keys than are read.
-    LargeNode,
-    /// The slice is complete. Contains the first key of the next node.
-    Full(Bytes),
+impl Query<TreeResponse> {
+    /// Prepares the query for the children of a prefix.
+    pub fn tree(request: TreeRequest, host: Box<dyn Host>) -> Result<Self> {
+        let mut next = Some(Cursor::decode(&request.cursor)?.map_or(Bytes::new(), |cursor| cursor.position));
+        let tree = Tree {
+            separator: match request.separator.is_empty() {
+                true => Bytes::from_static(b"/"),
+                false => request.separator,
+            },
+            prefix: request.prefix,
+            with_bytes: request.with_bytes,
+        };
+        let (range, nodes_max) = (with_prefix(&tree.prefix), limit(request.limit, 1000, 10_000));
+        Ok(Query::new(range, request.serializable, host, |run| async move {
+            let reader = &run.reader;
+            let revision = reader.resolve(0)?;
+            let keys = reader.count(&run.range).await?;
+            let (mut nodes, end) = (Vec::new(), run.host().now() + TREE_TIME);
+            while let Some(start) = &next {
+                let page = tree
+                    .page(reader, start, nodes_max - nodes.len(), Some(end))
+                    .await?;
+                nodes.extend(page.nodes);
+                next = page.next;
+                if nodes.len() == nodes_max || reader.budget.is_full() || run.host().now() >= end {
+                    break;
+                }
+            }
+            measure(reader, &mut nodes).await?;
+            Ok(TreeResponse {
+                header: run.header(revision),
+                nodes,
+                cursor: cursor::encode(revision, next),
+                keys,
+                restricted: run.is_restricted(),
+            })
+        }))
+    }
 }
 
 impl Tree {
@@ -50,57 +93,55 @@ impl Tree {
         keys: &[KeyRange],
         start: &Bytes,
         nodes_max: usize,
+    ) -> mvcc::Result<TreeSlice> {
+        at_once(self.page(&Reader::of_view(view, keys), start, nodes_max, None))
+    }
+
+    /// Returns the next nodes. After the time `end`, a large node is the last one.
+    async fn page(
+        &self,
+        reader: &Reader<'_>,
+        start: &Bytes,
+        nodes_max: usize,
+        end: Option<Duration>,
     ) -> Result<TreeSlice> {
-        let keys = ranges::within(keys, &self.prefix);
+        let (budget, range) = (&reader.budget, with_prefix(&self.prefix));
+        let separator = memchr::memmem::Finder::new(&self.separator);
         let mut nodes: Vec<TreeNode> = Vec::new();
-        let mut start = start.clone();
-        let mut read = 0;
+        let (mut start, mut read, mut is_late) = (start.clone(), 0, false);
         loop {
-            let mut stop = None;
-            for range in ranges::starting_at(&keys, &start) {
-                view.visit(&range, 0, &mut |version| {
-                    let is_in_last =
-                        |node: &TreeNode| node.is_prefix && version.key().starts_with(&node.name);
-                    if !nodes.last().is_some_and(is_in_last) {
-                        if nodes.len() >= nodes_max || read >= SLICE_KEYS {
-                            stop = Some(Stop::Full(Bytes::copy_from_slice(version.key())));
-                            return Ok(ControlFlow::Break(()));
-                        }
-                        nodes.push(self.node(&version)?);
+            let mut is_large = false;
+            let visit: &mut VersionVisitor<'_> = &mut |version| {
+                let is_in_last = |node: &TreeNode| node.is_prefix && version.key().starts_with(&node.name);
+                if !nodes.last().is_some_and(is_in_last) {
+                    if nodes.len() >= nodes_max || read >= PAGE_KEYS || is_late || budget.is_full() {
+                        return Ok(version.stop());
                     }
-                    read += 1;
-                    if let Some(node) = nodes.last_mut() {
-                        node.keys += 1;
-                        node.bytes += if self.with_bytes {
-                            version.bytes() as i64
-                        } else {
-                            0
-                        };
-                        if node.keys > NODE_KEYS_MAX {
-                            stop = Some(Stop::LargeNode);
-                            return Ok(ControlFlow::Break(()));
-                        }
-                    }
-                    Ok(ControlFlow::Continue(()))
-                })?;
-                if stop.is_some() {
-                    break;
+                    nodes.push(self.node(&version, &separator, budget)?);
                 }
-            }
-            let node = match stop {
-                None => return Ok(TreeSlice { nodes, next: None }),
-                Some(Stop::Full(next)) => {
-                    let next = Some(next);
-                    return Ok(TreeSlice { nodes, next });
+                read += 1;
+                if let Some(node) = nodes.last_mut() {
+                    node.keys += 1;
+                    node.bytes += if self.with_bytes {
+                        version.bytes() as i64
+                    } else {
+                        0
+                    };
+                    is_large = node.keys > NODE_KEYS_MAX;
                 }
-                Some(Stop::LargeNode) => nodes.last_mut(),
+                Ok(if is_large {
+                    version.stop()
+                } else {
+                    ControlFlow::Continue(())
+                })
             };
-            let mut after = None;
-            if let Some(node) = node {
-                read += self.complete(view, &ranges::within(&keys, &node.name), node)?;
-                after = KeyRange::after_prefix(&node.name);
-            }
-            match after {
+            let next = reader.scan(&ranges::rest(&range, &start), visit).await?;
+            let Some(node) = nodes.last_mut().filter(|_| is_large) else {
+                return Ok(TreeSlice { nodes, next });
+            };
+            read += self.complete(reader, node).await?;
+            is_late = end.is_some_and(|end| budget.host.now() >= end);
+            match KeyRange::after_prefix(&node.name) {
                 Some(after) => start = after,
                 None => return Ok(TreeSlice { nodes, next: None }),
             }
@@ -108,44 +149,67 @@ impl Tree {
     }
 
     /// Returns the node of a key, without the key itself.
-    fn node(&self, version: &FoundVersion<'_>) -> Result<TreeNode> {
+    fn node(
+        &self,
+        version: &Version<'_>,
+        separator: &memchr::memmem::Finder<'_>,
+        budget: &Budget,
+    ) -> Result<TreeNode> {
         let key = version.key();
-        let rest = &key[self.prefix.len()..];
-        let separator = rest
-            .windows(self.separator.len())
-            .position(|part| part == &self.separator[..]);
-        Ok(match separator {
-            Some(position) => TreeNode {
-                name: Bytes::copy_from_slice(&key[..self.prefix.len() + position + self.separator.len()]),
-                is_prefix: true,
-                ..Default::default()
-            },
-            None => TreeNode {
-                name: Bytes::copy_from_slice(key),
-                mod_revision: version.modified()?.0,
-                lease: version.lease()?,
-                ..Default::default()
-            },
-        })
+        let position = separator.find(key.get(self.prefix.len()..).unwrap_or_default());
+        let len = position.map_or(key.len(), |position| {
+            self.prefix.len() + position + self.separator.len()
+        });
+        budget.keep(len)?;
+        let mut node = TreeNode {
+            name: Bytes::copy_from_slice(&key[..len]),
+            is_prefix: position.is_some(),
+            ..Default::default()
+        };
+        if !node.is_prefix {
+            (node.mod_revision, node.lease) = (version.modified()?, version.lease()?);
+        }
+        Ok(node)
     }
 
     /// Determines the number and size of the keys in a large node. Returns about how many keys it has read.
-    fn complete(&self, view: &View, keys: &[KeyRange], node: &mut TreeNode) -> Result<usize> {
-        node.keys = count(view, keys)?;
+    async fn complete(&self, reader: &Reader<'_>, node: &mut TreeNode) -> Result<usize> {
+        let range = with_prefix(&node.name);
+        node.keys = reader.count(&range).await?;
         if !self.with_bytes {
             return Ok(COUNT_KEYS);
         }
         node.estimated = node.keys > MEASURED_KEYS_MAX;
         node.bytes = match node.estimated {
-            true => size::estimate(view, keys)?,
-            false => size::measure(view, keys, &node.name, &Bytes::new())?.bytes,
+            true => size::estimate(reader, &range).await?,
+            false => size::page(reader, &range).await?.bytes,
         };
         Ok(COUNT_KEYS + node.keys.min(MEASURED_KEYS_MAX) as usize)
     }
 }
 
+/// Replaces estimated sizes by exact ones, as far as the time allows.
+async fn measure(reader: &Reader<'_>, nodes: &mut [TreeNode]) -> Result<()> {
+    let end = reader.budget.host.now() + SIZE_TIME;
+    let mut estimated: Vec<_> = nodes.iter_mut().filter(|node| node.estimated).collect();
+    estimated.sort_by_key(|node| node.keys);
+    for node in estimated {
+        let (mut bytes, mut next) = (0, Some(Bytes::new()));
+        while let Some(start) = next {
+            if reader.budget.host.now() >= end {
+                return Ok(());
+            }
+            let page = size::page(reader, &ranges::rest(&with_prefix(&node.name), &start)).await?;
+            bytes += page.bytes;
+            next = page.next;
+        }
+        (node.bytes, node.estimated) = (bytes, false);
+    }
+    Ok(())
+}
+
 /// Returns the number of keys in disjoint ranges.
-pub fn count(view: &View, keys: &[KeyRange]) -> Result<i64> {
+pub fn count(view: &View, keys: &[KeyRange]) -> mvcc::Result<i64> {
     keys.iter()
         .try_fold(0, |sum, range| Ok(sum + view.count(range, 0)? as i64))
 }

@@ -7,7 +7,7 @@ use crate::metrics::{Counters, Metrics};
 use crate::options::Options;
 use crate::quorum_loss::{self, QuorumLoss};
 use crate::route::Router;
-use crate::services::{QueryThread, SNAPSHOTS_MAX, member_status};
+use crate::services::{QueryThread, Recording, SNAPSHOTS_MAX, member_status};
 use crate::shared::Shared;
 use crate::slow_requests::SlowRequests;
 use crate::socket::Listener;
@@ -69,7 +69,8 @@ pub async fn serve(
     }
     let mut tasks = JoinSet::new();
     tasks.spawn(monitor_leader(Arc::clone(&shared), leaderless_sender));
-    tasks.spawn(crate::services::record(Arc::clone(&shared)));
+    let recording = Recording::new(&shared);
+    tasks.spawn(recording.clone().run());
     if let Some(timeout) = shared.options.leader_loss_timeout {
         tasks.spawn(quorum_loss::monitor(Arc::clone(&shared), timeout));
     }
@@ -80,6 +81,7 @@ pub async fn serve(
         tasks.shutdown().await;
     };
     threads::serve(transport, routers, listeners, shutdown).await?;
+    recording.finish().await;
     let _ = tokio::task::spawn_blocking(move || {
         if let Some(accounting) = &shared.accounting {
             accounting.flush(AUDIT_FLUSH_TIMEOUT);

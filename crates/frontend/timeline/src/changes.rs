@@ -51,9 +51,17 @@ pub struct Changes {
 impl Changes {
     /// Observes the state. Returns whether [`Changes::polled`] should follow at once, to find the cause of a change.
     pub fn observe(&mut self, time_ms: i64, now: ClusterState, events: &mut Events) -> bool {
+        // The list has the events from before a restart, unless they are lost.
+        let has_begun = events.all().iter().any(|event| event.kind() == Availability);
         let mut add =
             |kind, member, is_warning, text| events.add(event(time_ms, kind, member, is_warning, text));
         match &self.state {
+            None if has_begun => add(
+                Availability,
+                now.own,
+                false,
+                "Started. It has not recorded what happened while it was down.".into(),
+            ),
             None => add(
                 Availability,
                 now.own,

@@ -17,7 +17,8 @@ impl Events {
     /// Adds an event, unless it is known already.
     pub fn add(&mut self, mut event: ClusterEvent) {
         if event.description.len() > DESCRIPTION_MAX {
-            let end = (0..=DESCRIPTION_MAX).rfind(|at| event.description.is_char_boundary(*at));
+            let end =
+                (0..=DESCRIPTION_MAX - '…'.len_utf8()).rfind(|at| event.description.is_char_boundary(*at));
             event.description = format!("{}…", &event.description[..end.unwrap_or(0)]);
         }
         if self.0.contains(&event) {

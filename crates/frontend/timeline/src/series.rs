@@ -4,9 +4,9 @@ use crate::pb::{MemberOverview, MemberStatus, MethodCalls, Sample};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Time for which samples are kept.
-const KEPT_MS: i64 = 3_600_000;
+pub(crate) const KEPT_MS: i64 = 3_600_000;
 /// Limit for samples, however often they are recorded.
-const SAMPLES_MAX: usize = 720;
+pub(crate) const SAMPLES_MAX: usize = 720;
 
 const READS: &[&str] = &["Range"];
 const WRITES: &[&str] = &[
@@ -72,6 +72,20 @@ impl Series {
     }
 }
 
+/// Returns the load of one member since its counters were `before`.
+pub(crate) fn load_of(time_ms: i64, now: &MemberStatus, before: &[MethodCalls], seconds: f32) -> Sample {
+    let mut sample = Sample {
+        time_ms,
+        db_bytes: now.db_bytes,
+        memory_bytes: now.memory_bytes,
+        ..Default::default()
+    };
+    let mut latencies = Vec::new();
+    add(&mut sample, &mut latencies, now, before, seconds);
+    (sample.median_ms, sample.p99_ms) = (quantile(&latencies, 0.5), quantile(&latencies, 0.99));
+    sample
+}
+
 /// Adds the calls to one member. Failed calls count neither as traffic nor for the latency.
 fn add(
     sample: &mut Sample,
@@ -107,7 +121,7 @@ fn succeeded(calls: &MethodCalls, bucket: usize) -> i64 {
 
 /// Returns a quantile in milliseconds, 0 without calls. Bucket `i` has the calls up to 2^i ms, and is assumed to be
 /// evenly filled.
-fn quantile(buckets: &[i64], fraction: f64) -> f32 {
+pub(crate) fn quantile(buckets: &[i64], fraction: f64) -> f32 {
     let mut rest = fraction * buckets.iter().sum::<i64>() as f64;
     let (mut from, mut to) = (0.0, 1.0);
     for calls in buckets.iter().map(|calls| *calls as f64) {

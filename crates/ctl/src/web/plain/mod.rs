@@ -1,18 +1,33 @@
 //! The queries of the console for a cluster without its service: etcd, or members with `--enable-console=false`.
 //!
-//! They use only etcd's API, and so read more than the service does. Load, events, sizes and slow requests are missing.
+//! They are those of the service, and run here. They read through etcd's API, and so more than in a member. Load, events,
+//! sizes and slow requests are missing.
 
-mod changes;
-mod keys;
 mod overview;
+mod source;
 
 use super::calls::Reply;
-use super::json::{CallError, Codec, INVALID_ARGUMENT, UNIMPLEMENTED};
-use bytes::Bytes;
-use client::pb::etcdserverpb::RangeRequest;
+use super::json::{CallError, Codec, INTERNAL, INVALID_ARGUMENT, UNIMPLEMENTED};
+use client::pb::quorate::console::v1::{SearchRequest, TreeRequest};
 use client::{Client, Options};
-use futures::{StreamExt, stream};
+use console::{Host, Matcher, Query, QueryError, Step};
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use model::Rejection;
 use overview::Observer;
+use prost::Message;
+use source::{Remote, RemoteLeases};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+
+/// Time after which a query looks whether its page still waits. Each query has a thread.
+const SLICE_TIME: Duration = Duration::from_secs(1);
+/// Memory for one query.
+const QUERY_BYTES_MAX: usize = 1 << 30;
+/// gRPC code.
+const RESOURCE_EXHAUSTED: i32 = 8;
 
 type Result<T> = std::result::Result<T, CallError>;
 
@@ -33,53 +48,110 @@ impl Plain {
 
     /// Executes the method at `path`, which follows `/v3/console/`.
     pub async fn call(&self, codec: &Codec, path: &str, body: &[u8]) -> Result<Reply> {
-        let client = &self.client;
-        let whole = |json: serde_json::Value| Reply::Whole(json.to_string());
-        let line = |json: String| Reply::Lines(stream::iter([json + "\n"]).boxed());
-        Ok(match path {
-            "overview" => whole(codec.print(&self.observer.overview(client).await?)?),
-            "tree" => whole(codec.print(&keys::tree(client, codec.parse(body)?).await?)?),
-            "value" => whole(codec.print(&keys::value(client, codec.parse(body)?).await?)?),
-            "locks" => whole(codec.print(&keys::locks(client).await?)?),
-            "history" => line(codec.print_result(Ok(changes::history(client, codec.parse(body)?).await?))),
-            "diff" => line(codec.print_result(Ok(changes::diff(client, codec.parse(body)?).await?))),
-            "search" => {
-                let (responses, codec) = (keys::search(client.clone(), codec.parse(body)?)?, codec.clone());
-                Reply::Lines(
-                    responses
-                        .map(move |response| codec.print_result(response) + "\n")
-                        .boxed(),
-                )
+        let host = Box::new(LocalHost(Instant::now()));
+        match path {
+            "overview" => {
+                let overview = self.observer.overview(&self.client).await?;
+                Ok(Reply::Whole(codec.print(&overview)?.to_string()))
             }
-            _ => return Err(needs_service()),
-        })
+            "tree" => match codec.parse::<TreeRequest>(body)? {
+                // Sizes would need all values.
+                request if request.with_bytes => Err(needs_service()),
+                request => self.whole(codec, Query::tree(request, host)?).await,
+            },
+            "value" => self.whole(codec, Query::value(codec.parse(body)?, host)?).await,
+            "locks" => {
+                let leases = Box::new(RemoteLeases(self.client.clone(), Handle::current()));
+                self.whole(codec, Query::locks(codec.parse(body)?, leases, host)?)
+                    .await
+            }
+            "history" => Ok(self.lines(codec, Query::history(codec.parse(body)?, host)?)),
+            "diff" => Ok(self.lines(codec, Query::diff(codec.parse(body)?, host)?)),
+            "search" => {
+                let request: SearchRequest = codec.parse(body)?;
+                let matcher = Matcher::new(&request.query, request.regex, request.case_sensitive);
+                let matcher = matcher.map_err(|error| CallError::new(INVALID_ARGUMENT, error))?;
+                Ok(self.lines(codec, Query::search(request, matcher, host)?))
+            }
+            _ => Err(needs_service()),
+        }
+    }
+
+    async fn whole<R: Message + 'static>(&self, codec: &Codec, query: Query<R>) -> Result<Reply> {
+        let response = self.responses(query).next().await;
+        let response = response.ok_or_else(|| CallError::new(INTERNAL, "the query has no response"))?;
+        Ok(Reply::Whole(codec.print(&response?)?.to_string()))
+    }
+
+    fn lines<R: Message + 'static>(&self, codec: &Codec, query: Query<R>) -> Reply {
+        let codec = codec.clone();
+        let lines = self
+            .responses(query)
+            .map(move |response| codec.print_result(response) + "\n");
+        Reply::Lines(lines.boxed())
+    }
+
+    /// Runs a query while its responses are awaited.
+    fn responses<R: Message + 'static>(&self, query: Query<R>) -> BoxStream<'static, Result<R>> {
+        let source = Arc::new(Remote::new(
+            self.client.clone(),
+            query.range(),
+            query.is_serializable(),
+        ));
+        let next = move |mut running: Option<Query<R>>| {
+            let source = Arc::clone(&source);
+            async move {
+                while let Some(mut query) = running {
+                    let source = Arc::clone(&source);
+                    // The cluster checks the permissions.
+                    let slice = move || {
+                        (
+                            query.slice(source, vec![query.range().clone()], SLICE_TIME),
+                            query,
+                        )
+                    };
+                    let slice = tokio::task::spawn_blocking(slice).await;
+                    let (step, query) = slice.map_err(|error| CallError::new(INTERNAL, error))?;
+                    match step? {
+                        Step::Paused => running = Some(query),
+                        Step::Response(response) => return Ok(Some((response, Some(query)))),
+                        Step::Done(response) => return Ok(Some((response, None))),
+                    }
+                }
+                Ok(None)
+            }
+        };
+        stream::try_unfold(Some(query), next).boxed()
+    }
+}
+
+/// This process, since the start of a query.
+struct LocalHost(Instant);
+
+impl Host for LocalHost {
+    fn now(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    fn charge(&self, bytes: usize) -> std::result::Result<(), Rejection> {
+        (bytes <= QUERY_BYTES_MAX)
+            .then_some(())
+            .ok_or(Rejection::ResponseTooLarge)
+    }
+}
+
+impl From<QueryError> for CallError {
+    fn from(error: QueryError) -> CallError {
+        let code = match (&error, error.rejection()) {
+            (QueryError::Remote { code, .. }, _) => *code,
+            (_, Some(Rejection::ResponseTooLarge)) => RESOURCE_EXHAUSTED,
+            (QueryError::Invalid(_), _) | (_, Some(_)) => INVALID_ARGUMENT,
+            _ => INTERNAL,
+        };
+        CallError::new(code, error)
     }
 }
 
 fn needs_service() -> CallError {
     CallError::new(UNIMPLEMENTED, "this needs Quorate with --enable-console")
-}
-
-fn invalid(error: impl ToString) -> CallError {
-    CallError::new(INVALID_ARGUMENT, error)
-}
-
-/// Returns a request for the keys with a prefix, from `start` on.
-fn with_prefix(prefix: &Bytes, start: &Bytes) -> RangeRequest {
-    // A zero byte is the first key, and as an end means "all that follow".
-    let zero = Bytes::from_static(&[0]);
-    RangeRequest {
-        key: prefix.max(start).max(&zero).clone(),
-        range_end: if prefix.is_empty() {
-            zero
-        } else {
-            client::kv::prefix_end(prefix)
-        },
-        ..Default::default()
-    }
-}
-
-/// Returns the first possible key after `key`.
-fn after(key: &[u8]) -> Bytes {
-    [key, &[0]].concat().into()
 }

@@ -1,6 +1,6 @@
 //! State of the cluster, from the status of each member.
 
-use super::{Result, with_prefix};
+use super::Result;
 use bytes::Bytes;
 use client::pb::etcdserverpb::{
     AlarmRequest, LeaseLeasesRequest, Member, MemberListRequest, RangeRequest, StatusRequest, StatusResponse,
@@ -112,7 +112,10 @@ impl Observer {
         let all = RangeRequest {
             count_only: true,
             serializable: true,
-            ..with_prefix(&Bytes::new(), &Bytes::new())
+            // From the first key on.
+            key: Bytes::from_static(&[0]),
+            range_end: Bytes::from_static(&[0]),
+            ..Default::default()
         };
         let client = client.with_timeout(Some(STATUS_TIMEOUT));
         let (keys, leases) = tokio::join!(client.range(all), client.lease_leases(LeaseLeasesRequest {}));

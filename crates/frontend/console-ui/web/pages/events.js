@@ -37,7 +37,7 @@ function view(overview) {
       { class: 'card', 'aria-label': 'Events' },
       events.length > 0
         ? eventTable(events, overview)
-        : empty('No events', cluster.hasNoService() ? NO_SERVICE : 'A member keeps what it has seen since its start.'),
+        : empty('No events', cluster.hasNoService() ? NO_SERVICE : 'A member keeps the latest events that it has seen.'),
     ),
   ];
 }

@@ -4,6 +4,7 @@ import { chart } from '../chart.js';
 import * as cluster from '../cluster.js';
 import { h, redraw } from '../dom.js';
 import { bytes, count, duration, measured, percent } from '../format.js';
+import { memberCharts } from '../membercharts.js';
 import { membersCard } from '../members.js';
 import * as session from '../session.js';
 import { clientsCard, stateCard } from '../state.js';
@@ -90,6 +91,7 @@ function overview(data) {
         h('div', { class: 'page-head' }, h('h2', {}, 'Latest events'), h('a', { href: '#/events' }, 'All events')),
         eventTable(cluster.events().slice(-EVENTS_SHOWN), data),
       ),
+      memberCharts(members, { spanMax, marks }),
       h('div', { class: 'charts' }, lines('Store in MiB', STORE, mebibytes), lines('Memory in MiB', MEMORY, mebibytes)),
       h('p', {}, h('a', { href: '#/keys/', onclick: beginWithSpace }, 'Which prefixes take the space?')),
     ],

@@ -9,7 +9,7 @@ const NULL: Node<'static> = Node::Literal(std::borrow::Cow::Borrowed("null"));
 
 /// Adds the fields of a message. Those that are not known, or have another type, get their numbers as names.
 pub(super) fn add_members<'a>(
-    decoder: &mut Decoder,
+    decoder: &mut Decoder<'_>,
     message: &'a [u8],
     known: &[KnownField],
     members: &mut Members<'a>,
@@ -42,7 +42,7 @@ fn is_empty(node: &Node<'_>) -> bool {
 }
 
 fn decode_field<'a>(
-    decoder: &mut Decoder,
+    decoder: &mut Decoder<'_>,
     field: &KnownField,
     values: &[Field<'a>],
     depth: usize,
@@ -63,7 +63,12 @@ fn decode_field<'a>(
     }
 }
 
-fn decode_value<'a>(decoder: &mut Decoder, kind: Type, value: Value<'a>, depth: usize) -> Option<Node<'a>> {
+fn decode_value<'a>(
+    decoder: &mut Decoder<'_>,
+    kind: Type,
+    value: Value<'a>,
+    depth: usize,
+) -> Option<Node<'a>> {
     let text = |value: Value<'a>| Some(Node::Text(value.as_text()?.into()));
     let number = |number| match value.field(number) {
         Some(Value::Varint(number)) => number as i64,

@@ -4,8 +4,10 @@
 mod message;
 mod schema;
 
+use crate::budget::{Budget, Held};
 use crate::descriptors::Descriptors;
 use crate::document::Node;
+use crate::error::Result;
 use crate::protobuf::{Decoder, Value};
 use crate::text::BoundedText;
 
@@ -36,24 +38,34 @@ impl<'a> Object<'a> {
     }
 
     /// Writes the object as JSON. Returns `false` if its message cannot be decoded.
-    pub fn write(&self, descriptors: Option<&Descriptors>, out: &mut BoundedText) -> bool {
-        let json = descriptors.and_then(|found| found.to_json(self.api_version, self.kind, self.message));
-        if let Some(json) = json {
+    pub fn write(
+        &self,
+        descriptors: Option<&Descriptors>,
+        out: &mut BoundedText,
+        budget: &Budget,
+    ) -> Result<bool> {
+        // Without memory for the descriptors' tree, the built-in names are used, as for a large object.
+        if let Some(descriptors) = descriptors
+            && let Some(Ok(_held)) = Descriptors::bytes_max(self.message).map(|bytes| budget.hold(bytes))
+            && let Some(json) = descriptors.to_json(self.api_version, self.kind, self.message)
+        {
             out.push(&json);
-            return true;
+            return Ok(true);
         }
-        self.document().map(|document| document.write(out, 0)).is_some()
+        let (document, _held) = self.document(budget)?;
+        Ok(document.map(|document| document.write(out, 0)).is_some())
     }
 
-    /// Decodes the object with the built-in names.
-    pub fn document(&self) -> Option<Node<'a>> {
+    /// Decodes the object with the built-in names. Returns the tree with its charge.
+    pub fn document<'h>(&self, budget: &'h Budget) -> Result<(Option<Node<'a>>, Held<'h>)> {
         let mut members = vec![
             ("apiVersion".into(), Node::Text(self.api_version.into())),
             ("kind".into(), Node::Text(self.kind.into())),
         ];
         let known = schema::SCHEMA.kind(self.api_version, self.kind);
-        message::add_members(&mut Decoder::new(true), self.message, known, &mut members, 0)?;
-        Some(Node::Object(members))
+        let mut decoder = Decoder::new(true, budget.hold(0)?);
+        let added = message::add_members(&mut decoder, self.message, known, &mut members, 0);
+        Ok((added.map(|()| Node::Object(members)), decoder.finish()?))
     }
 }
 
@@ -215,7 +227,7 @@ mod tests {
     fn matches_name_their_field() {
         let found = |value: &[u8], query: &str, is_regex| {
             let matcher = crate::Matcher::new(query, is_regex, false).unwrap();
-            let excerpt = crate::excerpt::in_value(&matcher, value)?;
+            let excerpt = matcher.in_value(value)?;
             Some(format!("{}<{}>{}", excerpt.before, excerpt.found, excerpt.after))
         };
         let in_pod = |query, is_regex| found(&pod(), query, is_regex);
@@ -262,7 +274,12 @@ mod tests {
         let descriptors = Descriptors::decode(&prost::Message::encode_to_vec(&set)).unwrap();
         let pod = pod();
         let mut out = BoundedText::new(1 << 20);
-        assert!(Object::parse(&pod).unwrap().write(Some(&descriptors), &mut out));
+        assert!(
+            Object::parse(&pod)
+                .unwrap()
+                .write(Some(&descriptors), &mut out, &Budget::unlimited())
+                .unwrap()
+        );
         let json: serde_json::Value = serde_json::from_str(&out.finish().0).unwrap();
         let expected = serde_json::json!({
             "apiVersion": "v1",
@@ -284,7 +301,9 @@ mod tests {
         assert!(Object::parse(&pod[1..]).is_none());
         for len in 0..pod.len() {
             if let Some(object) = Object::parse(&pod[..len]) {
-                object.write(None, &mut BoundedText::new(1 << 20));
+                object
+                    .write(None, &mut BoundedText::new(1 << 20), &Budget::unlimited())
+                    .unwrap();
             }
         }
     }

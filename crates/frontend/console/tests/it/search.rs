@@ -109,3 +109,39 @@ fn a_slice_ends_after_a_bounded_number_of_keys() {
     );
     assert_eq!(run(&search, &fixture.view(), &[KeyRange::all()], 9).len(), 1);
 }
+
+/// Fault: a text that kubectl shows is not found, because the API server has escaped it or a line has another form.
+#[test]
+fn json_matches_as_it_is_shown() {
+    let found = |value: &str, query: &str| {
+        let excerpt = Matcher::new(query, false, false)
+            .unwrap()
+            .in_value(value.as_bytes())?;
+        Some(format!("{}«{}»{}", excerpt.before, excerpt.found, excerpt.after))
+    };
+    let spec = r#"{"rules":[[],{"expr":"up \u003e 0","for":30}],"a\u0026b":"say \"hi\"\nC:\\dir \/ \u00e4\ud83d\ude00","half":"\ud83d x"}"#;
+    let resource = format!(r#"{{"apiVersion":"a/v1","kind":"B","spec":{spec}}}"#);
+    for (query, expected) in [
+        ("up > 0", "spec.rules[1].expr: «up > 0»"),
+        ("expr: up >", "spec.rules[1].«expr: up >» 0"),
+        (r#""expr": "up > 0""#, r#"«"expr": "up > 0"»"#),
+        ("for: 30", "spec.rules[1].«for: 30»"),
+        (r#""for": 30"#, r#"«"for": 30»"#),
+        ("\"hi\"\nC:\\dir / Ä😀", "spec.a&b: say «\"hi\"\nC:\\dir / ä😀»"),
+        ("a&b", "spec.«a&b»: say \"hi\"\nC:\\dir / ä😀"),
+        (" x", r"spec.half: \ud83d« x»"),
+    ] {
+        assert_eq!(found(&resource, query).as_deref(), Some(expected));
+        for variant in [format!("\u{feff}{resource}"), format!("\r\n{resource}\r\n")] {
+            assert_eq!(found(&variant, query).as_deref(), Some(expected));
+        }
+    }
+    assert!(
+        found(&resource, r"up \u003e").is_some(),
+        "the stored form still matches"
+    );
+    assert_eq!(found(&resource, "up < 0"), None);
+    assert_eq!(found(r#"["a\u0026b"]"#, "a&b").unwrap(), "[0]: «a&b»");
+    assert_eq!(found(r#"{"a":"b"}"#, "b").unwrap(), r#"{"a":"«b»"}"#);
+    assert_eq!(found(r#"["a\u0026b""#, "a&b"), None, "this is not JSON");
+}

@@ -34,6 +34,14 @@ impl Fixture {
         revision.0
     }
 
+    /// Puts any bytes; `lease` is 0 for none.
+    pub fn put_leased(&mut self, key: &str, value: &[u8], lease: i64) {
+        let mut tx = self.writer.begin();
+        tx.put(bytes(key), Bytes::copy_from_slice(value), lease).unwrap();
+        tx.finish();
+        self.writer.commit().unwrap();
+    }
+
     pub fn delete(&mut self, key: &str) -> i64 {
         let mut tx = self.writer.begin();
         tx.delete_range(&KeyRange::Single(bytes(key))).unwrap();

@@ -2,7 +2,9 @@
 
 use console::pb::{BackupStatus, Certificate};
 use prometheus::proto::{Metric, MetricFamily};
+use timeline::Latency;
 
+const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 /// An fsync of the log that takes longer is an event. A bound of the histogram.
 const SLOW_SYNC_SECONDS: f64 = 0.512;
 /// Certificates that are shown. A file of trusted CAs can have hundreds.
@@ -15,27 +17,27 @@ pub(crate) struct Gauges {
     pub certificates: Vec<Certificate>,
     /// Slow fsyncs of the log since the start.
     pub slow_syncs: u64,
+    pub latencies: Vec<Latency>,
 }
 
 impl Gauges {
     /// Reads gathered metrics.
     pub fn read(families: &[MetricFamily]) -> Gauges {
-        let slow_syncs = series(families, "etcd_disk_wal_fsync_duration_seconds")
-            .first()
-            .map(|metric| {
-                let histogram = metric.get_histogram();
-                let mut buckets = histogram.get_bucket().iter();
-                let fast = buckets.find(|bucket| bucket.upper_bound() >= SLOW_SYNC_SECONDS);
-                fast.map_or(0, |fast| {
-                    histogram
-                        .get_sample_count()
-                        .saturating_sub(fast.cumulative_count())
-                })
-            });
+        let slow_syncs = series(families, FSYNC).first().map(|metric| {
+            let histogram = metric.get_histogram();
+            let mut buckets = histogram.get_bucket().iter();
+            let fast = buckets.find(|bucket| bucket.upper_bound() >= SLOW_SYNC_SECONDS);
+            fast.map_or(0, |fast| {
+                histogram
+                    .get_sample_count()
+                    .saturating_sub(fast.cumulative_count())
+            })
+        });
         Gauges {
             backup: backup(families),
             certificates: certificates(families),
             slow_syncs: slow_syncs.unwrap_or(0),
+            latencies: latencies(families),
         }
     }
 }
@@ -47,6 +49,33 @@ fn series<'a>(families: &'a [MetricFamily], name: &str) -> &'a [Metric] {
 
 fn value(metric: &Metric) -> f64 {
     metric.get_gauge().get_value()
+}
+
+fn latencies(families: &[MetricFamily]) -> Vec<Latency> {
+    let fsyncs = series(families, FSYNC).iter().map(|metric| {
+        let histogram = metric.get_histogram();
+        let count = histogram.get_sample_count();
+        // The bounds of the metric are those of `Latency`, but its counts are cumulative.
+        let totals = histogram
+            .get_bucket()
+            .iter()
+            .map(|bucket| bucket.cumulative_count());
+        let mut before = 0;
+        let bucket = |total: u64| total.saturating_sub(std::mem::replace(&mut before, total));
+        let buckets: Vec<u64> = totals.chain([count]).map(bucket).collect();
+        Latency::fsync(count, histogram.get_sample_sum(), &buckets)
+    });
+    let round_trips = series(families, "etcd_network_peer_round_trip_time_seconds").iter();
+    let round_trips = round_trips.filter_map(|metric| {
+        let to = metric.get_label().iter().find(|label| label.name() == "To")?;
+        let (to, histogram) = (u64::from_str_radix(to.value(), 16).ok()?, metric.get_histogram());
+        Some(Latency::round_trip(
+            to,
+            histogram.get_sample_count(),
+            histogram.get_sample_sum(),
+        ))
+    });
+    fsyncs.chain(round_trips).collect()
 }
 
 fn backup(families: &[MetricFamily]) -> Option<BackupStatus> {
@@ -118,5 +147,7 @@ mod tests {
             problem: String::new(),
         };
         assert_eq!((gauges.backup, gauges.slow_syncs), (Some(expected), 2));
+        let buckets = [1, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 0, 1];
+        assert_eq!(gauges.latencies, [Latency::fsync(4, 61.101, &buckets)]);
     }
 }

@@ -1,13 +1,17 @@
 //! The timeline of the console, as far as this member has recorded it.
 
+mod events_file;
 mod gauges;
 
+pub(crate) use events_file::EventsFile;
 pub(crate) use gauges::Gauges;
 
-use console::pb::{Change, ClientLoad, ClusterEvent, MemberStatus, OverviewResponse, RevisionTime};
+use console::pb::{
+    Change, ClientLoad, ClusterEvent, MemberSample, MemberStatus, OverviewResponse, RevisionTime,
+};
 use parking_lot::Mutex;
 use std::time::SystemTime;
-use timeline::{Changes, Events, RecentEvents, RevisionTimes, Series};
+use timeline::{Changes, Events, MemberSeries, RecentEvents, RevisionTimes, Series};
 
 /// Events from the log, until the recorder takes them. There is one log per process, and it begins before the gateway.
 static LOGGED: Mutex<RecentEvents> = Mutex::new(RecentEvents::new());
@@ -37,6 +41,7 @@ pub(crate) struct Recorder(pub Mutex<Recorded>);
 #[derive(Default)]
 pub(crate) struct Recorded {
     pub series: Series,
+    pub member_series: MemberSeries,
     pub events: Events,
     pub changes: Changes,
     pub revisions: RevisionTimes,
@@ -66,6 +71,11 @@ impl Recorder {
         recorded.take_logged(own);
         status.backup.clone_from(&recorded.gauges.backup);
         status.certificates.clone_from(&recorded.gauges.certificates);
+        recorded
+            .gauges
+            .latencies
+            .iter()
+            .for_each(|latency| latency.add_to(status));
         status.clients.clone_from(&recorded.clients);
         status.recent_events = recorded.own_events.recent(time_ms());
     }
@@ -75,6 +85,11 @@ impl Recorder {
         let recorded = self.0.lock();
         overview.samples = recorded.series.after(samples_after_ms);
         overview.events = recorded.events.all().to_vec();
+    }
+
+    /// Returns the samples of each member after a time.
+    pub(crate) fn member_samples(&self, after_ms: i64) -> Vec<MemberSample> {
+        self.0.lock().member_series.after(after_ms)
     }
 
     /// Returns the times of changes, as far as they are known.

@@ -16,7 +16,7 @@ mod snapshot;
 mod watch;
 mod watch_permissions;
 
-pub(crate) use self::console::{QueryThread, member_status, record};
+pub(crate) use self::console::{QueryThread, Recording, member_status};
 pub(crate) use kv::{reads_one_key, returns_values, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 
@@ -72,6 +72,14 @@ macro_rules! unary {
                 Err(status) => unary::error_response(status),
             }
         })
+    }};
+}
+
+/// Handles a unary query of the console.
+macro_rules! query {
+    ($service:expr, $request:ident, $method:ident) => {{
+        let request = with_memory($request);
+        unary!($service, request, $method)
     }};
 }
 
@@ -176,13 +184,13 @@ impl Services {
             Method::Leader => unary!(self.election, request, leader),
             Method::Observe => streaming!(self.election, request, ElectionServer),
             Method::Resign => unary!(self.election, request, resign),
-            Method::ConsoleOverview => unary!(self.console, request, overview),
-            Method::ConsoleTree => unary!(self.console, request, tree),
-            Method::ConsoleValue => unary!(self.console, request, value),
+            Method::ConsoleOverview => Box::pin(Arc::clone(&self.console).handle_overview(request)),
+            Method::ConsoleTree => query!(self.console, request, tree),
+            Method::ConsoleValue => query!(self.console, request, value),
             Method::ConsoleSearch | Method::ConsoleHistory | Method::ConsoleDiff => {
                 streaming!(self.console, with_memory(request), ConsoleServer)
             }
-            Method::ConsoleLocks => unary!(self.console, request, locks),
+            Method::ConsoleLocks => query!(self.console, request, locks),
             Method::ConsoleSlowRequests => unary!(self.console, request, slow_requests),
             Method::HealthCheck => unary!(self.health, request, check),
             Method::HealthList => unary!(self.health, request, list),

@@ -12,6 +12,7 @@ mod client_memory;
 mod console;
 mod console_operations;
 mod console_pages;
+mod console_queries;
 mod crash_loop;
 mod ctl;
 mod ctl_outages;

@@ -101,7 +101,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ),
     ("watch", &["model", "mvcc", "seeded-bugs"]),
     ("timeline", &["model"]),
-    ("console", &["model", "mvcc"]),
+    // lease: the keys of locks.
+    ("console", &["lease", "model", "mvcc"]),
     (
         "node",
         &[

@@ -1,7 +1,7 @@
 //! Feeds the timeline of the console with what this member observes.
 
 use super::status;
-use crate::recorded::{Gauges, time_ms};
+use crate::recorded::{EventsFile, Gauges, time_ms};
 use crate::shared::Shared;
 use console::pb::cluster_event::Kind;
 use console::pb::{ClientLoad, ClusterEvent};
@@ -9,20 +9,86 @@ use mvcc::Read;
 use std::sync::Arc;
 use std::time::Duration;
 use timeline::ClusterState;
+use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior};
 
 /// Time between looks at this member's own state, which cost microseconds.
 const TICK: Duration = Duration::from_secs(1);
 /// Time between samples, for which all members are asked.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
+/// Time between readings of this member's metrics. Shorter, so that no sample finds the same reading as the one before.
+const METRICS_INTERVAL: Duration = Duration::from_secs(9);
 /// Number of clients that are shown.
 const CLIENTS_MAX: usize = 10;
+/// Time for which a start or a stop waits for the file of events, whose disk can hang.
+const FILE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Records until it is dropped.
-pub(crate) async fn record(shared: Arc<Shared>) {
-    if shared.options.console.enabled {
-        // Separate, because a disk that hangs can block the metrics.
-        tokio::join!(observe_cluster(&shared), observe_member(&shared));
+/// Records the timeline, and keeps its events in a file.
+#[derive(Clone)]
+pub(crate) struct Recording {
+    shared: Arc<Shared>,
+    /// `None` until the file has been read: an earlier write would lose its events.
+    file: Arc<Mutex<Option<EventsFile>>>,
+}
+
+impl Recording {
+    pub fn new(shared: &Arc<Shared>) -> Recording {
+        Recording {
+            shared: Arc::clone(shared),
+            file: Arc::default(),
+        }
+    }
+
+    /// Records until it is dropped.
+    pub async fn run(self) {
+        let shared = &self.shared;
+        if !shared.options.console.enabled {
+            return;
+        }
+        let (loaded, has_loaded) = tokio::sync::oneshot::channel();
+        let keep = async {
+            self.load().await;
+            let _ = loaded.send(());
+            let mut ticks = interval(TICK);
+            loop {
+                ticks.tick().await;
+                self.save().await;
+            }
+        };
+        let cluster = async {
+            let _ = tokio::time::timeout(FILE_TIMEOUT, has_loaded).await;
+            observe_cluster(shared).await;
+        };
+        // Separate, because a disk that hangs can block the file and the metrics.
+        tokio::join!(cluster, observe_member(shared), keep);
+    }
+
+    /// Saves the last events, such as the reason for a repair. Call after [`run`](Self::run) has been dropped.
+    pub async fn finish(self) {
+        if self.shared.options.console.enabled {
+            let own = self.shared.node.member_id().0;
+            self.shared.recorder.0.lock().take_logged(own);
+            let _ = tokio::time::timeout(FILE_TIMEOUT, self.save()).await;
+        }
+    }
+
+    async fn load(&self) {
+        let file = EventsFile::new(&self.shared.options.console.data_dir);
+        let Ok((earlier, file)) = tokio::task::spawn_blocking(move || (file.load(), file)).await else {
+            return;
+        };
+        for event in earlier.all() {
+            self.shared.recorder.0.lock().events.add(event.clone());
+        }
+        *self.file.lock().await = Some(file);
+    }
+
+    async fn save(&self) {
+        let mut file = Arc::clone(&self.file).lock_owned().await;
+        let contents = self.shared.recorder.0.lock().events.to_file();
+        if file.as_ref().is_some_and(|file| !file.has(&contents)) {
+            let _ = tokio::task::spawn_blocking(move || file.as_mut().map(|file| file.save(contents))).await;
+        }
     }
 }
 
@@ -46,6 +112,7 @@ async fn observe_cluster(shared: &Shared) {
             recorded.changes.polled(time_ms, &members, &mut recorded.events);
             if is_sample {
                 recorded.series.record(time_ms, &members);
+                recorded.member_series.record(time_ms, &members);
             }
         }
     }
@@ -74,7 +141,7 @@ fn observe(shared: &Shared) -> bool {
 }
 
 async fn observe_member(shared: &Shared) {
-    let mut ticks = interval(SAMPLE_INTERVAL);
+    let mut ticks = interval(METRICS_INTERVAL);
     let mut counted = Instant::now();
     loop {
         ticks.tick().await;

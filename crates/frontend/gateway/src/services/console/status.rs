@@ -35,6 +35,7 @@ pub(super) async fn overview(
     let is_root = node.authorize_root(caller).is_ok();
     for status in members.iter_mut().filter_map(|member| member.status.as_mut()) {
         status.recent_events.clear();
+        timeline::Latency::remove_all(status);
         if !is_root {
             status.clients.clear();
         }

@@ -1,0 +1,31 @@
+//! The fields of an overview that its struct does not have.
+
+use crate::{Client, Result, Retry};
+use http::uri::PathAndQuery;
+use model::pb::quorate::console::v1::{OverviewExtension, OverviewRequest};
+use tonic::Status;
+use tonic::client::Grpc;
+use tonic_prost::ProstCodec;
+
+impl Client {
+    /// Returns the load and the latencies of each member after a time in milliseconds since 1970, as the endpoint has
+    /// recorded them.
+    pub async fn member_samples(&self, after_ms: i64) -> Result<OverviewExtension> {
+        let request = OverviewRequest {
+            local: true,
+            with_timeline: true,
+            samples_after_ms: after_ms,
+        };
+        let (client, bytes_max) = (self.for_status(), self.options().response_bytes_max);
+        client
+            .unary(Retry::Idempotent, request, move |channel, request| async move {
+                let mut grpc = Grpc::new(channel).max_decoding_message_size(bytes_max);
+                grpc.ready()
+                    .await
+                    .map_err(|error| Status::unavailable(error.to_string()))?;
+                let path = PathAndQuery::from_static("/quorate.console.v1.Console/Overview");
+                grpc.unary(request, path, ProstCodec::default()).await
+            })
+            .await
+    }
+}

@@ -1,0 +1,100 @@
+//! Contents of the file in which a member keeps its events: a header, and then for each event its length (2 bytes), its
+//! CRC-32C (4) and the encoded `ClusterEvent`. Integers are big endian.
+
+use crate::events::Events;
+use crate::pb::ClusterEvent;
+use prost::Message;
+
+const HEADER: &[u8] = b"QRTEVNT1";
+/// Length of an encoded event, whose description is limited.
+const EVENT_BYTES_MAX: usize = 500;
+
+impl Events {
+    /// Size that no file of events exceeds.
+    pub const FILE_BYTES_MAX: usize = 256 << 10;
+
+    /// Returns the contents of the file.
+    pub fn to_file(&self) -> Vec<u8> {
+        let mut file = HEADER.to_vec();
+        for event in self.all() {
+            let event = event.encode_to_vec();
+            file.extend((event.len() as u16).to_be_bytes());
+            file.extend(crc32c::crc32c(&event).to_be_bytes());
+            file.extend(event);
+        }
+        file
+    }
+
+    /// Adds all intact events of a file. Returns whether a part of it was damaged.
+    pub fn add_file(&mut self, file: &[u8]) -> bool {
+        let mut rest = file.strip_prefix(HEADER).unwrap_or(file);
+        let mut is_damaged = rest.len() == file.len();
+        while !rest.is_empty() {
+            // After damage, the next event can begin at any byte.
+            let found = first_event(rest);
+            is_damaged |= found.is_none();
+            rest = found.as_ref().map_or(&rest[1..], |(_, after)| after);
+            if let Some((event, _)) = found {
+                self.add(event);
+            }
+        }
+        is_damaged
+    }
+}
+
+fn first_event(bytes: &[u8]) -> Option<(ClusterEvent, &[u8])> {
+    let (len, rest) = bytes.split_first_chunk()?;
+    let (checksum, rest) = rest.split_first_chunk()?;
+    // Not empty, because zeros would be an event with a valid checksum.
+    let len =
+        Some(usize::from(u16::from_be_bytes(*len))).filter(|len| (1..=EVENT_BYTES_MAX).contains(len))?;
+    let (event, rest) = rest.split_at_checked(len)?;
+    let is_intact = crc32c::crc32c(event) == u32::from_be_bytes(*checksum);
+    Some((is_intact.then(|| ClusterEvent::decode(event).ok())??, rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::events::event;
+    use crate::pb::cluster_event::Kind;
+
+    fn read(file: &[u8]) -> (Vec<ClusterEvent>, bool) {
+        let mut events = Events::default();
+        let is_damaged = events.add_file(file);
+        (events.all().to_vec(), is_damaged)
+    }
+
+    /// Fault: damage invents or changes an event, goes unnoticed, or takes other events with it.
+    #[test]
+    fn damage_at_any_byte_loses_at_most_one_event() {
+        let mut events = Events::default();
+        for time_ms in 1..=5 {
+            events.add(event(time_ms, Kind::Disk, 7, true, format!("Event {time_ms}.")));
+        }
+        let (file, all) = (events.to_file(), events.all());
+        assert_eq!(read(&file), (all.to_vec(), false));
+        for at in 0..file.len() {
+            for bit in 0..8 {
+                let mut damaged = file.clone();
+                damaged[at] ^= 1 << bit;
+                let (left, is_damaged) = read(&damaged);
+                assert!(is_damaged && left.len() >= 4, "byte {at}");
+                assert!(left.iter().all(|event| all.contains(event)), "byte {at}");
+            }
+            assert!(all.starts_with(&read(&file[..at]).0));
+        }
+        assert_eq!(read(&[0; 4096]), (Vec::new(), true));
+    }
+
+    /// Fault: a full list is longer than what a member reads, or an event changes at each restart.
+    #[test]
+    fn the_largest_list_fits() {
+        let mut events = Events::default();
+        for time_ms in i64::MIN..i64::MIN + 600 {
+            events.add(event(time_ms, Kind::Disk, u64::MAX, true, "aä".repeat(1000)));
+        }
+        assert!(events.to_file().len() <= Events::FILE_BYTES_MAX);
+        assert_eq!(read(&events.to_file()), (events.all().to_vec(), false));
+    }
+}
