@@ -57,9 +57,13 @@ pub enum Command {
     Revert(Revert),
     /// Convert the data directory of a stopped member for an earlier Quorate
     Downgrade(Downgrade),
+    /// Convert the data directory of a stopped member to another storage engine
+    Convert(Convert),
     /// Print the version
     Version,
     /// Print a completion script for a shell
+    // These abbreviations are older than `convert`.
+    #[command(aliases = ["c", "co"])]
     Completion(Completion),
 }
 
@@ -207,6 +211,15 @@ pub struct Revert {
 }
 
 #[derive(Args, Debug)]
+pub struct Convert {
+    #[command(flatten)]
+    pub member: Revert,
+    /// Storage engine to convert to
+    #[arg(long, value_name = "ENGINE")]
+    pub storage_backend: Engine,
+}
+
+#[derive(Args, Debug)]
 pub struct Completion {
     pub args: Vec<String>,
 }
@@ -215,7 +228,7 @@ const GROUPS: &[Group] = &[
     ("Backups:", &["snapshot", "restore", "backup"]),
     (
         "Data directories of stopped servers:",
-        &["defrag", "hashkv", "migrate", "revert", "downgrade"],
+        &["defrag", "hashkv", "migrate", "revert", "downgrade", "convert"],
     ),
     ("Tools:", &["completion", "version"]),
 ];
@@ -225,6 +238,14 @@ const PAGES: &[Page] = &[
         path: "",
         args: &[],
         examples: &[("Check a backup", "quorateutl snapshot status backup.db -w table")],
+    },
+    Page {
+        path: "convert",
+        args: &[],
+        examples: &[(
+            "Let a member continue on fjall",
+            "quorateutl convert --data-dir=/var/lib/quorate --storage-backend=fjall",
+        )],
     },
     Page {
         path: "defrag",

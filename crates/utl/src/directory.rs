@@ -87,15 +87,18 @@ impl Engine {
 
     /// Detects the engine of a store.
     fn of(path: &Path) -> std::result::Result<Engine, String> {
-        if path.join("CURRENT").exists() {
-            Ok(Engine::RocksDb)
-        } else if path.join("keyspaces").exists() {
-            Ok(Engine::Fjall)
-        } else {
-            Err(format!(
-                "{} does not contain a store of RocksDB or fjall",
-                path.display()
-            ))
+        let found = startup::engines::detect(path);
+        let engine = [Engine::RocksDb, Engine::Fjall]
+            .into_iter()
+            .find(|it| found == Some(it.name()));
+        engine.ok_or_else(|| format!("{} does not contain a store of RocksDB or fjall", path.display()))
+    }
+
+    /// Returns the value of `--storage-backend`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Engine::RocksDb => "rocksdb",
+            Engine::Fjall => "fjall",
         }
     }
 

@@ -127,6 +127,7 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
         .notices
         .iter()
         .for_each(|notice| report.line("note", notice));
+    report.require(store::check_engine(config));
     report.require(store::opener(config.storage, 1));
     if report.require(listeners::check(config, shares_network)).is_some() {
         report.ok(match shares_network {

@@ -18,7 +18,7 @@ use node::StoreOpener;
 use peer::{Connector, FetchError, IncomingConnection, JoinRequest, Prober, StoreRequest};
 use startup::data_dir::{KnownMembers, NewMember, Staging};
 use startup::founding::Stage;
-use startup::{Activity, Environment, Fetched, Initial, Lobby, Network, Restored};
+use startup::{Activity, Environment, Fetched, Initial, Lobby, Network, Restored, engines};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -84,6 +84,12 @@ impl<'a> Process<'a> {
             .context("cannot found the cluster from its backup")
             .map_err(text)
     }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
+) -> anyhow::Result<T> {
+    tokio::task::spawn_blocking(work).await?
 }
 
 fn text(error: anyhow::Error) -> String {
@@ -193,18 +199,35 @@ impl Environment for Process<'_> {
             index_min: request.index_min,
             needs_new_entry: request.needs_new_entry,
         };
-        match peer::fetch_store(&*self.connector, url, (cluster, stage), needed, &request.dir).await {
+        let (open_store, dir) = (self.open_store.clone(), request.dir.clone());
+        let engine = match blocking(move || Ok(engines::name_of(&open_store, &dir)?)).await {
+            Ok(engine) => Some(engine.unwrap_or_default()),
+            Err(error) => return Fetched::Failed(format!("cannot create a store: {error:#}")),
+        };
+        let (open_store, dir) = (self.open_store.clone(), request.dir.clone());
+        let keeps_version = self.config.keep_cluster_version;
+        let convert = move || {
+            engines::import(&dir, &open_store, storage::Pace::UNLIMITED)?;
             // The earlier version must still be able to open the repaired store.
-            Ok(bytes) if self.config.keep_cluster_version => {
-                let (open_store, dir) = (self.open_store.clone(), request.dir.clone());
-                let convert = move || node::downgrade_store(&*open_store(&dir)?);
-                match tokio::task::spawn_blocking(convert).await {
-                    Ok(Ok(())) => Fetched::Bytes(bytes),
-                    Ok(Err(error)) => Fetched::Failed(format!("cannot convert the store: {error}")),
-                    Err(error) => Fetched::Failed(error.to_string()),
-                }
+            if keeps_version {
+                node::downgrade_store(&*open_store(&dir)?)?;
             }
-            Ok(bytes) => Fetched::Bytes(bytes),
+            Ok(())
+        };
+        match peer::fetch_store_on(
+            engine,
+            &*self.connector,
+            url,
+            (cluster, stage),
+            needed,
+            &request.dir,
+        )
+        .await
+        {
+            Ok(bytes) => match blocking(convert).await {
+                Ok(()) => Fetched::Bytes(bytes),
+                Err(error) => Fetched::Failed(format!("cannot convert the store: {error:#}")),
+            },
             Err(FetchError::Removed) => Fetched::Removed,
             Err(error) => Fetched::Failed(error.to_string()),
         }

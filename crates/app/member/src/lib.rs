@@ -21,6 +21,7 @@ mod etcd_database;
 pub mod fd_budget;
 mod go_metrics;
 mod host;
+mod key_limit;
 pub mod listen;
 mod listeners;
 mod log_metrics;

@@ -7,7 +7,7 @@ use gateway::{MemberStatus, StatusExchange, StatusSource};
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId, Rejection, Revision};
 use node::{BoxFuture, Handle, WeakHandle};
-use peer::{Checkpoint, Error, JoinRequest, JoinResponse, StoreRequest, Versions};
+use peer::{Checkpoint, Error, JoinRequest, JoinResponse, StoreEngine, StoreRequest, Versions};
 use rafthttp::Peers;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -73,6 +73,11 @@ impl node::Peers for PeerClient {
     fn store_format(&self, member: MemberId) -> BoxFuture<Option<u8>> {
         let peers = self.peers.clone();
         Box::pin(async move { peers.store_format_of(member).await.ok() })
+    }
+
+    fn store_engine(&self, member: MemberId) -> BoxFuture<Option<String>> {
+        let peers = self.peers.clone();
+        Box::pin(async move { Some(peers.store_engine_of(member).await.ok()??.name) })
     }
 
     fn hash_kv(&self, member: MemberId, revision: Revision) -> BoxFuture<node::Result<pb::HashKvResponse>> {
@@ -257,6 +262,24 @@ impl peer::Requests for PeerRequestHandler {
         let node = self.get().ok_or(Rejection::Stopped.message())?;
         let store = node.store_for_repair(request.member, request.index_min, request.needs_new_entry);
         store.await.map_err(|error| error.to_string())
+    }
+
+    async fn store_for_repair_on(&self, engine: String, request: StoreRequest) -> Result<Checkpoint, String> {
+        let node = self.get().ok_or(Rejection::Stopped.message())?;
+        let store = node.store_for_repair_on(
+            Some(engine),
+            request.member,
+            request.index_min,
+            request.needs_new_entry,
+        );
+        store.await.map_err(|error| error.to_string())
+    }
+
+    fn store_engine(&self) -> Option<StoreEngine> {
+        let (name, key_bytes_max) = self.get()?.store_engine();
+        let mut engine = StoreEngine::default();
+        (engine.name, engine.key_bytes_max) = (name.to_owned(), key_bytes_max as u64);
+        Some(engine)
     }
 
     fn status(&self) -> Result<MemberStatus, Rejection> {

@@ -111,10 +111,12 @@ async fn start(
     let fd_budget = FdBudget::allocate(host.process.members())?;
     let open_store = match &host.open_store {
         Some(opener) => opener.clone(),
-        None => host
-            .open_store
-            .insert(store::opener(config.storage, fd_budget.store)?)
-            .clone(),
+        None => {
+            store::check_engine(config)?;
+            host.open_store
+                .insert(store::opener(config.storage, fd_budget.store)?)
+                .clone()
+        }
     };
     // Everything that can reject the configuration comes first, so that such a start leaves the data as it was.
     let prepared = Prepared::new(config, open_store.clone(), fd_budget)?;

@@ -114,6 +114,7 @@ pub struct Running {
     /// Whether the gateway accepts clients.
     is_open: tokio::sync::watch::Sender<bool>,
     peer_server: Server<()>,
+    key_limit: JoinHandle<()>,
 }
 
 /// A task that ends when its sender is dropped.
@@ -152,6 +153,7 @@ impl Running {
         started.supervisor.spawn(Arc::new(node.weak()));
         let _ = weak_node.set(node.weak());
         peers.attach(Arc::new(node.raft().clone()));
+        let key_limit = tokio::spawn(crate::key_limit::follow(node.weak(), peers.clone()));
         let status = StatusBridge::new(peers.clone());
         let handler = Arc::new(PeerRequestHandler {
             node: node.weak(),
@@ -169,6 +171,7 @@ impl Running {
         }
         Ok(Running {
             peer_server: (stop, tokio::spawn(serving)),
+            key_limit,
             node,
             peers,
             started,
@@ -324,6 +327,7 @@ impl Running {
         if let Some(traces) = self.traces {
             traces.stop().await;
         }
+        self.key_limit.abort();
         drop(self.peer_server.0);
         self.peers.stop();
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.peer_server.1).await;

@@ -1,7 +1,7 @@
 //! Selection of the storage engine.
 
 use crate::system_memory;
-use config::{Engine, Storage};
+use config::{Config, Engine, Storage};
 use node::StoreOpener;
 use std::sync::Arc;
 
@@ -19,6 +19,37 @@ pub fn opener(storage: Storage, open_files_max: u16) -> anyhow::Result<StoreOpen
                 .map(|store| Arc::new(store) as Arc<dyn storage::Backend>)
         })),
     }
+}
+
+/// Rejects a data directory whose store has another engine than the configured one.
+pub fn check_engine(config: &Config) -> anyhow::Result<()> {
+    // The start reports a directory that cannot be read.
+    let store = startup::data_dir::current_store(&config.data_dir).ok().flatten();
+    let wanted = match config.storage.engine {
+        Engine::RocksDb => "rocksdb",
+        Engine::Fjall => "fjall",
+        Engine::Memory => "memory",
+    };
+    let found = store.and_then(|store| startup::engines::detect(&store));
+    let Some(found) = found.filter(|found| *found != wanted) else {
+        return Ok(());
+    };
+    let dir = config.data_dir.display();
+    let log = config
+        .wal_dir
+        .as_ref()
+        .map(|dir| format!(" --wal-dir {}", dir.display()));
+    let change = match found == "memory" || wanted == "memory" {
+        true => "replace the member by one with an empty data directory".to_owned(),
+        false => format!(
+            "convert the directory with `quorateutl convert --data-dir {dir}{} --storage-backend {wanted}`",
+            log.unwrap_or_default()
+        ),
+    };
+    anyhow::bail!(
+        "the store in {dir} has the storage engine {found}, but --storage-backend is {wanted}; start with \
+         --storage-backend={found}, or {change}"
+    )
 }
 
 /// Returns the size of the row cache. Only RocksDB gives up its own memory for it.

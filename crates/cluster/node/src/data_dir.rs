@@ -44,6 +44,8 @@ impl DataDir {
         }
         for (number, path) in data_dir.stores()? {
             if Some(number) != current {
+                // The process that changed the link may have died before the sync.
+                sync_dir(&data_dir.member)?;
                 fs::remove_dir_all(path)?;
             }
         }

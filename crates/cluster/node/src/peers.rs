@@ -60,6 +60,13 @@ pub trait Peers: Send + Sync + 'static {
         Box::pin(std::future::ready(Some(mvcc::FORMAT_INITIAL)))
     }
 
+    /// Returns the name of a member's storage engine, which is empty if it has none. `None` if the member does not report
+    /// it, like earlier versions. It then gets the files of this member's engine.
+    fn store_engine(&self, member: MemberId) -> BoxFuture<Option<String>> {
+        let _ = member;
+        Box::pin(std::future::ready(None))
+    }
+
     /// Returns the hash of a member's keys up to a revision, for corruption checks. A member that fails to respond is
     /// not compared.
     fn hash_kv(

@@ -134,10 +134,9 @@ impl NodeInner {
         Err(Rejection::NoSpace)
     }
 
-    /// Rejects a key that the storage engine cannot store: applying it would stop every member with that engine. The
-    /// limit of the local engine is used, because all members should run the same one.
+    /// Rejects a key that the storage engine of a member cannot store: applying it would stop every member with that engine.
     fn check_keys(&self, request: &Request) -> Result<(), Rejection> {
-        let max = self.key_bytes_max;
+        let max = self.key_bytes_max.load(std::sync::atomic::Ordering::Relaxed);
         if max >= self.options.request_bytes_max.saturating_mul(2) {
             // No request is long enough to contain such a key.
             return Ok(());

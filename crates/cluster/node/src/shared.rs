@@ -31,8 +31,8 @@ pub(crate) struct Shared {
     pub clock: Clock,
     pub state: Arc<AppliedState>,
     pub store: ActiveStore,
-    /// Longest row key that the storage engine accepts.
-    pub key_bytes_max: usize,
+    /// Longest row key that the storage engines of all members accept.
+    pub key_bytes_max: std::sync::atomic::AtomicUsize,
     pub hub: ::watch::Hub,
     pub requests: PendingRequests,
     pub apply_times: Box<ApplyTimes>,
@@ -93,7 +93,7 @@ impl Shared {
                 .clone()
                 .map(|tracer| Arc::new(EntryTraces::new(tracer))),
             applied_index: AppliedIndexWaiters::default(),
-            key_bytes_max: store.backend().key_bytes_max(),
+            key_bytes_max: store.backend().key_bytes_max().into(),
             store,
             revocations: Default::default(),
             quota_usage: QuotaUsage::default(),

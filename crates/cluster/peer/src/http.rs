@@ -1,6 +1,6 @@
 //! etcd's HTTP endpoints on peer URLs (`/version`, `/members`, `/health`, ...): server side and client side.
 
-use crate::{Connector, Error, Requests, Versions};
+use crate::{Connector, Error, Requests, StoreEngine, Versions};
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, HOST};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
@@ -15,6 +15,7 @@ use url::Url;
 
 const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
+const STORE_ENGINE_PATH: &str = "/quorate/store-engine";
 const STORE_FORMAT_PATH: &str = "/quorate/store-format";
 /// Format of the versions that do not serve this path.
 pub(crate) const STORE_FORMAT_WITHOUT_PATH: u8 = 2;
@@ -53,6 +54,14 @@ pub async fn version_of(connector: &dyn Connector, url: &str) -> Result<Versions
 pub async fn store_format_of(connector: &dyn Connector, url: &str) -> Result<u8, Error> {
     match call(connector, url, STORE_FORMAT_PATH, None).await {
         Err(error) if is_not_found(&error) => Ok(STORE_FORMAT_WITHOUT_PATH),
+        response => Ok(response?.1),
+    }
+}
+
+/// Fetches the storage engine of the member at a peer URL. etcd and earlier versions report none.
+pub async fn store_engine_of(connector: &dyn Connector, url: &str) -> Result<Option<StoreEngine>, Error> {
+    match call(connector, url, STORE_ENGINE_PATH, None).await {
+        Err(error) if is_not_found(&error) => Ok(None),
         response => Ok(response?.1),
     }
 }
@@ -121,6 +130,7 @@ pub(crate) fn respond(
                 .insert(ALLOW, HeaderValue::from_static("GET"));
             response
         }
+        STORE_ENGINE_PATH => json(&requests.store_engine()),
         STORE_FORMAT_PATH => json(&requests.store_format()),
         "/version" => json(&requests.versions()),
         "/members" => json(

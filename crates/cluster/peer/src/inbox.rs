@@ -98,6 +98,20 @@ pub trait Requests: Send + Sync + 'static {
         Err("this member supplies no stores".to_owned())
     }
 
+    /// Like [`Requests::store_for_repair`], for a member that has reported the name of its storage engine.
+    async fn store_for_repair_on(
+        &self,
+        _engine: String,
+        request: StoreRequest,
+    ) -> Result<Checkpoint, String> {
+        self.store_for_repair(request).await
+    }
+
+    /// Returns the storage engine of this member, if it is known.
+    fn store_engine(&self) -> Option<StoreEngine> {
+        None
+    }
+
     /// Returns the state of this member, as the console shows it.
     fn status(&self) -> Result<MemberStatus, Rejection> {
         Err(Rejection::Stopped)
@@ -125,6 +139,16 @@ pub trait Requests: Send + Sync + 'static {
 
     /// Returns the response to `GET /health`.
     fn healthy(&self) -> bool;
+}
+
+/// The storage engine of a member.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoreEngine {
+    /// Its name; empty if it has none.
+    pub name: String,
+    /// Length of the longest key that it can store.
+    pub key_bytes_max: u64,
 }
 
 /// Versions of a member, as in the response to `GET /version`.

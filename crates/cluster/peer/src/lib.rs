@@ -39,7 +39,7 @@ pub use etcd::{EtcdProtocol, HttpBody};
 pub use foundings::{Founding, founding_of};
 pub use http::{ClusterMembers, members_from_json, members_of, members_to_json, version_of};
 pub use identity::Identity;
-pub use inbox::{Inbox, Requests, Versions};
+pub use inbox::{Inbox, Requests, StoreEngine, Versions};
 pub use join::{
     HeardClusters, JoinRequest, JoinResponse, clusters_heard_by, nonce_of, request_join, serve_empty,
     serve_lobby, serve_nonce,
@@ -49,7 +49,7 @@ pub use outbox::Outbox;
 pub use peers::{Options, Peers};
 pub use probe::Prober;
 pub use serve::ConnectionHandle;
-pub use snapshot::fetch::{FetchError, StoreRequest, fetch_store};
+pub use snapshot::fetch::{FetchError, StoreRequest, fetch_store, fetch_store_on};
 
 /// Re-exported for implementations of [`Requests`].
 pub use raft_engine::Checkpoint;

@@ -323,6 +323,19 @@ impl Peers {
         result
     }
 
+    /// Queries a member for its storage engine, over a separate connection. Earlier versions report none.
+    pub async fn store_engine_of(&self, id: MemberId) -> Result<Option<crate::StoreEngine>, Error> {
+        let peer = self.shared.peer(id).ok_or(Error::UnknownMember(id))?;
+        let mut result = Err(Error::UnknownMember(id));
+        for url in peer.urls() {
+            result = http::store_engine_of(&*self.shared.connector, &url).await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+
     /// Completes when another member reports that this one was removed from the cluster.
     pub async fn removed(&self) {
         // The sender lives as long as `self`.

@@ -260,6 +260,14 @@ impl Peers {
         }
     }
 
+    /// Queries a member for its storage engine. etcd and earlier versions report none.
+    pub async fn store_engine_of(&self, id: MemberId) -> Result<Option<peer::StoreEngine>, Error> {
+        match self.etcd(id) {
+            Some(_) => Ok(None),
+            None => self.quorate.store_engine_of(id).await,
+        }
+    }
+
     /// Completes when another member reports that this one was removed from the cluster.
     pub async fn removed(&self) {
         let Some(shared) = &self.mixed else {

@@ -20,11 +20,13 @@
 //! | `history` | what a member reports about its history, and which of two histories yields |
 //! | [`founding`] | the ID of a cluster's founding, and the members' agreement on it |
 //! | [`data_dir`] | the owner of a data directory, the import from etcd, and members created from a snapshot |
+//! | [`engines`] | snapshots for members with another storage engine, and the conversion of a store |
 //! | [`repair`] | the replacement of a corrupt store or log |
 //! | `files` | the names in a data directory, and all durable changes of them |
 
 pub mod data_dir;
 mod directory;
+pub mod engines;
 mod environment;
 mod files;
 pub mod founding;

@@ -141,6 +141,7 @@ pub use meta::{FORMAT, FORMAT_INITIAL};
 pub use purge::PurgeProgress;
 pub use read::Read;
 pub use read_memory::{MeteredView, ReadMemory};
+pub use retained::NeededRows;
 pub use store::{Options, Sizes, Store};
 pub use tx::Tx;
 pub use usage::{Usage, UsageChanges};

@@ -10,6 +10,7 @@ use crate::revision_set::{RevisionSet, RevisionSetBuilder};
 use crate::{MvccBug, Result, Sizes};
 use model::{EventKind, Revision, RevisionKey};
 use std::ops::Bound;
+use storage::rows::RowVisitor;
 use storage::{ColumnFamily, Snapshot};
 
 /// The log records that compaction has not removed.
@@ -67,5 +68,33 @@ impl Retained {
 
     pub fn contains(&self, at: RevisionKey) -> bool {
         at >= self.from || self.older.contains(at)
+    }
+}
+
+/// The rows of a store without its obsolete log records, for a copy to another engine. An engine that cannot purge would
+/// keep those for ever.
+pub struct NeededRows<'a> {
+    snapshot: &'a dyn Snapshot,
+    retained: Retained,
+}
+
+impl<'a> NeededRows<'a> {
+    /// Finds the rows in `snapshot`, whose store must not be purged while they are used.
+    pub fn find(snapshot: &'a dyn Snapshot) -> Result<NeededRows<'a>> {
+        let retained = Retained::find(snapshot)?;
+        Ok(NeededRows { snapshot, retained })
+    }
+
+    /// Passes the rows to `visitor`, in the order of [`storage::rows::visit`].
+    pub fn visit(&self, visitor: &mut RowVisitor<'_>) -> Result<()> {
+        for family in ColumnFamily::ALL {
+            let mut cursor = self.snapshot.scan(family, (Bound::Unbounded, Bound::Unbounded))?;
+            while let Some((key, value)) = cursor.next()? {
+                if family != ColumnFamily::Log || self.retained.contains(log_revision(key)?) {
+                    visitor(family, key, value)?;
+                }
+            }
+        }
+        Ok(())
     }
 }

@@ -8,8 +8,8 @@ use std::path::Path;
 use storage::Result;
 
 /// File that fjall writes last when it creates a store.
-const MARKER: &str = "version";
-const KEYSPACES: &str = "keyspaces";
+pub const MARKER: &str = "version";
+pub const KEYSPACES: &str = "keyspaces";
 
 /// Rejects directories with other contents, and cleans up a store whose creation was interrupted. fjall would create a
 /// store among foreign files, but not over its own unfinished ones.

@@ -3,6 +3,7 @@
 use crate::cursor::RangeCursor;
 use crate::directory::{journal_bytes, prepare};
 use crate::error::{classify_open_error, open_error, runtime_error};
+use crate::integrity;
 use crate::key::{self, decode, encode};
 use crate::options::Options;
 use bytes::Bytes;
@@ -53,6 +54,7 @@ pub fn open(path: &Path, options: Options) -> Result<Arc<dyn Backend>> {
 impl Db {
     fn open(path: &Path, options: Options) -> Result<Db> {
         prepare(path)?;
+        let found = integrity::check_files(path)?;
         let database = options
             .store(path)
             .open()
@@ -64,11 +66,13 @@ impl Db {
             );
             return Err(open_error(path, reason));
         }
+        found.check_keyspaces(&database)?;
         let mut keyspaces = Vec::with_capacity(ColumnFamily::ALL.len());
         for family in ColumnFamily::ALL {
             let keyspace = database.keyspace(family.name(), || options.family(family));
             keyspaces.push(keyspace.map_err(|e| classify_open_error(path, e))?);
         }
+        found.check_tables(&keyspaces)?;
         let keyspaces = keyspaces.try_into().map_err(|_| open_error(path, "keyspaces"))?;
         Ok(Db {
             keyspaces,
@@ -187,6 +191,10 @@ impl Engine {
 }
 
 impl Backend for Engine {
+    fn name(&self) -> Option<&'static str> {
+        Some("fjall")
+    }
+
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
         self.db.read(|| self.db.keyspace(family).get(encode(key)))
     }
@@ -242,6 +250,8 @@ impl Backend for Engine {
             ..self.options
         };
         let copied = self.db.copy(&snapshot, &unfinished, options);
+        // Opening cuts off the 64 MiB that the empty journal has reserved. A snapshot would contain them.
+        let copied = copied.and_then(|()| Db::open(&unfinished, options).map(drop));
         if copied.is_err() {
             // The first error matters more than a failed cleanup, and the next attempt cleans up as well.
             let _ = fs::remove_dir_all(&unfinished);

@@ -8,12 +8,15 @@
 //!   a prefix of the batches.
 //! - There are no range tombstones. Deleting a range reads it and deletes each key.
 //! - There are no hard-linked checkpoints. A copy is written from a snapshot, row by row, in sorted order.
+//! - fjall trusts most of its files when it opens a store, so `integrity.rs` checks them first.
 //! - Keys have at most 65,534 bytes.
 
 mod cursor;
 mod directory;
 mod engine;
 mod error;
+mod integrity;
+mod journal;
 mod key;
 mod options;
 

@@ -188,6 +188,10 @@ impl Engine {
 }
 
 impl Backend for Engine {
+    fn name(&self) -> Option<&'static str> {
+        Some("rocksdb")
+    }
+
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
         self.db.get(family, key, &self.read)
     }

@@ -16,6 +16,12 @@ use thiserror::Error;
 ///
 /// Keys and values are arbitrary bytes, with keys of at most [`Backend::key_bytes_max`] bytes.
 pub trait Backend: Send + Sync + 'static {
+    /// Returns the name of the engine. Members whose engines have the same name exchange the files of their checkpoints.
+    /// Without a name, they exchange rows, which is slower.
+    fn name(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns the newest value of `key`.
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>>;
 

@@ -165,6 +165,10 @@ impl Backend for FaultyBackend {
         self.inner.sizes()
     }
 
+    fn name(&self) -> Option<&'static str> {
+        self.inner.name()
+    }
+
     fn key_bytes_max(&self) -> usize {
         self.inner.key_bytes_max()
     }

@@ -15,6 +15,7 @@ mod purge;
 pub mod contract;
 pub mod faulty;
 pub mod memory;
+pub mod rows;
 
 pub use backend::{Backend, Cursor, Error, Result, Sizes, Snapshot, ValueVisitor};
 pub use batch::{Batch, Op};

@@ -101,6 +101,10 @@ impl MemoryBackend {
 }
 
 impl Backend for MemoryBackend {
+    fn name(&self) -> Option<&'static str> {
+        Some("memory")
+    }
+
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
         Ok(self.state.read().current.tree(family).get(key))
     }

@@ -144,12 +144,21 @@ pub struct Outbox {
     sent: Arc<Mutex<Vec<Envelope>>>,
     /// All faults have ended: watch readers are no longer slow.
     pub healed: Arc<AtomicBool>,
+    /// Other members report another storage engine.
+    pub(crate) engines_differ: Arc<AtomicBool>,
 }
 
 impl Outbox {
     /// Sends a message.
     pub fn put(&self, from: Endpoint, to: Endpoint, message: Message) {
         self.sent.lock().push(Envelope { from, to, message });
+    }
+
+    /// Returns the storage engine that other members report.
+    pub(crate) fn peer_engine(&self) -> Option<String> {
+        self.engines_differ
+            .load(Ordering::Relaxed)
+            .then(|| "other".to_owned())
     }
 
     /// Takes all messages.
@@ -294,6 +303,10 @@ impl Peers for SimTransport {
 
     fn store_format(&self, _member: MemberId) -> BoxFuture<Option<u8>> {
         Box::pin(std::future::ready(Some(node::STORE_FORMAT)))
+    }
+
+    fn store_engine(&self, _member: MemberId) -> BoxFuture<Option<String>> {
+        Box::pin(std::future::ready(self.outbox.peer_engine()))
     }
 
     fn version(&self, member: MemberId) -> BoxFuture<Option<String>> {

@@ -2,6 +2,7 @@
 
 mod backup;
 mod completion;
+mod convert;
 mod defrag;
 mod downgrade;
 mod hash_kv;
@@ -41,6 +42,7 @@ pub fn run(cli: Cli) -> Result {
         Command::Migrate(flags) => migrate::run(flags, timeout),
         Command::Downgrade(flags) => downgrade::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),
+        Command::Convert(flags) => convert::run(flags, timeout),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
             let name = crate::cli::program_name();

@@ -38,7 +38,7 @@ pub fn run(flags: &cli::Revert, timeout: Duration) -> Result {
 }
 
 /// Rejects another user than the server's, which could not read the new files.
-fn check_owner(member: &Path) -> Result {
+pub fn check_owner(member: &Path) -> Result {
     let found =
         fs::metadata(member).map_err(|error| Failure::error(format!("{}: {error}", member.display())))?;
     let owner = found.uid();

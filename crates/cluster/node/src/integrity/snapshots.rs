@@ -1,5 +1,5 @@
 //! Verifies the snapshots that this member sends and receives. Both sides do, because the other may be an older version.
-//! Converts them for such a version.
+//! Converts them for such a version, and for members with another storage engine.
 
 use super::IntegrityBug;
 use crate::data_dir::link_tree;
@@ -11,6 +11,7 @@ use model::pb::etcdserverpb::AlarmRequest;
 use model::{MemberId, Request};
 use raft_engine::{Checkpoint, Transport};
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::{Backend, Pace, Verified};
@@ -23,6 +24,8 @@ pub(crate) struct Outgoing {
     store: Arc<dyn Backend>,
     /// The receiver cannot read the format of the checkpoint.
     needs_conversion: bool,
+    /// The receiver cannot open the files of this member's engine.
+    needs_rows: bool,
 }
 
 impl Outgoing {
@@ -50,10 +53,8 @@ impl Transport for VerifyingTransport {
             checkpoint,
             store: node.store.backend(),
             needs_conversion: false,
+            needs_rows: false,
         };
-        if node.state.store.format() == mvcc::FORMAT_INITIAL {
-            return node.queue_snapshot(outgoing, mvcc::FORMAT_INITIAL);
-        }
         node.integrity.unasked.lock().push(outgoing);
         node.notifiers.snapshots.notify_one();
     }
@@ -80,6 +81,7 @@ impl Job for SnapshotSender {
                 checkpoint,
                 store,
                 needs_conversion,
+                needs_rows,
             } = snapshot;
             let verified = node
                 .verify_own(store, checkpoint.path())
@@ -87,6 +89,10 @@ impl Job for SnapshotSender {
             let prepared = verified.and_then(|()| match needs_conversion {
                 true => node.convert(checkpoint),
                 false => Ok(checkpoint.clone()),
+            });
+            let prepared = prepared.and_then(|checkpoint| match needs_rows {
+                true => node.export(store, &checkpoint),
+                false => Ok(checkpoint),
             });
             match prepared {
                 Ok(checkpoint) => node
@@ -108,12 +114,14 @@ impl Shared {
         std::mem::take(&mut *self.integrity.unasked.lock())
     }
 
-    /// Sends a snapshot to a member that reads formats up to `format`, after the verification and conversion it needs.
-    pub fn queue_snapshot(&self, mut snapshot: Outgoing, format: u8) {
+    /// Sends a snapshot to a member that reads formats up to `format` and runs `engine`, after the verification and
+    /// conversion it needs.
+    pub fn queue_snapshot(&self, mut snapshot: Outgoing, format: u8, engine: Option<&str>) {
+        snapshot.needs_rows = needs_rows(&*snapshot.store, engine);
         snapshot.needs_conversion = format < self.state.store.format();
         let needs_verification =
             snapshot.store.checkpoint_verifier().is_some() && !IntegrityBug::DamageSent.is_on();
-        if !needs_verification && !snapshot.needs_conversion {
+        if !needs_verification && !snapshot.needs_conversion && !snapshot.needs_rows {
             return self
                 .options
                 .transport
@@ -129,14 +137,34 @@ impl Shared {
             index = checkpoint.index(),
             "converting a snapshot for a member that runs an earlier version"
         );
-        let links = Checkpoint::new(self.scratch("converting"), 0, 0);
-        link_tree(checkpoint.path(), links.path())
-            .map_err(|error| storage::Error::Engine(error.to_string()))?;
-        let store = (self.options.open_store)(links.path())?;
+        let (_links, store) = self.open_linked(checkpoint.path(), "converting")?;
         mvcc::downgrade(&*store)?;
         let converted = checkpoint.converted(self.scratch("converted"));
         store.checkpoint(converted.path())?;
         Ok(converted)
+    }
+
+    /// Returns the rows of a checkpoint of `store`, for a member with another engine.
+    fn export(&self, store: &Arc<dyn Backend>, checkpoint: &Checkpoint) -> mvcc::Result<Checkpoint> {
+        tracing::info!(
+            index = checkpoint.index(),
+            "exporting a snapshot for a member with another storage engine"
+        );
+        let (_links, copy) = self.open_linked(checkpoint.path(), "exporting")?;
+        let exported = checkpoint.converted(self.scratch("exported"));
+        match self.until_stop(|pace| startup::engines::export(&*copy, exported.path(), pace)) {
+            Err(mvcc::Error::Storage(error)) => Err(self.note_store_error(store, error).into()),
+            result => result.map(|()| exported),
+        }
+    }
+
+    /// Opens the checkpoint in `dir` through hard links, because opening a store adds files to its directory. The links are
+    /// removed with the first result.
+    fn open_linked(&self, dir: &Path, purpose: &str) -> storage::Result<(Checkpoint, Arc<dyn Backend>)> {
+        let links = Checkpoint::new(self.scratch(purpose), 0, 0);
+        link_tree(dir, links.path()).map_err(|error| storage::Error::Engine(error.to_string()))?;
+        let store = (self.options.open_store)(links.path())?;
+        Ok((links, store))
     }
 
     /// Writes a checkpoint of `store`, unless it is known to be damaged.
@@ -163,13 +191,20 @@ impl Shared {
     }
 
     fn verify_received(&self, dir: &Path) -> storage::Result<()> {
-        if let Some(verify) = self.store.backend().checkpoint_verifier() {
+        let own = self.store.backend();
+        if let (Some(own @ ("rocksdb" | "fjall" | "memory")), Some(sent)) =
+            (own.name(), startup::engines::detect(dir))
+            && own != sent
+        {
+            return Err(storage::Error::Engine(format!(
+                "it has the files of {sent}, but this member runs {own}; if this repeats, upgrade the sender"
+            )));
+        }
+        self.until_stop(|pace| startup::engines::import(dir, &self.options.open_store, pace))?;
+        if let Some(verify) = own.checkpoint_verifier() {
             return self.at_full_speed(|pace| verify(dir, pace));
         }
-        // Opening a store adds files to its directory.
-        let links = Checkpoint::new(self.scratch("received"), 0, 0);
-        link_tree(dir, links.path()).map_err(|error| storage::Error::Engine(error.to_string()))?;
-        let store = (self.options.open_store)(links.path())?;
+        let (_links, store) = self.open_linked(dir, "received")?;
         self.at_full_speed(|pace| store.verify(&self.scratch("verify"), pace))
     }
 
@@ -179,30 +214,50 @@ impl Shared {
         if own.head == 0 || startup::StartBug::LineageNotCompared.is_on() {
             return Ok(false);
         }
-        let links = Checkpoint::new(self.scratch("lineage"), 0, 0);
-        link_tree(dir, links.path()).map_err(|error| storage::Error::Engine(error.to_string()))?;
-        let received = apply::load_lineage(&*(self.options.open_store)(links.path())?.snapshot()?)?;
+        let (_links, store) = self.open_linked(dir, "lineage")?;
+        let received = apply::load_lineage(&*store.snapshot()?)?;
         Ok(lineage::compare(&received, &own) == lineage::Relation::Diverged)
+    }
+
+    fn until_stop<T>(&self, work: impl FnOnce(Pace<'_>) -> T) -> T {
+        work(Pace {
+            bytes_per_second: None,
+            pause: &|_| !self.is_stopping(),
+        })
     }
 
     fn at_full_speed(
         &self,
         verify: impl FnOnce(Pace<'_>) -> storage::Result<Verified>,
     ) -> storage::Result<()> {
-        let pace = Pace {
-            bytes_per_second: None,
-            pause: &|_| !self.is_stopping(),
-        };
-        match verify(pace)? {
+        match self.until_stop(verify)? {
             Verified::Intact { .. } => Ok(()),
             Verified::Interrupted => Err(storage::Error::Engine("the member is stopping".to_owned())),
         }
     }
 }
 
+/// Returns whether a member that has reported `engine` needs the rows of `store` instead of its files.
+fn needs_rows(store: &dyn Backend, engine: Option<&str>) -> bool {
+    engine.is_some_and(|engine| store.name() != Some(engine))
+}
+
 impl Handle {
+    /// Returns the name of this member's storage engine, which may be empty, and the length of its longest key.
+    pub fn store_engine(&self) -> (&'static str, usize) {
+        let store = self.node.store.backend();
+        (store.name().unwrap_or_default(), store.key_bytes_max())
+    }
+
+    /// Sets the length of the longest key that the engines of all other members can store.
+    pub fn limit_key_bytes(&self, bytes: usize) {
+        let own = self.store_engine().1;
+        self.node.key_bytes_max.store(own.min(bytes), Ordering::Relaxed);
+    }
+
     /// Compares all checksums of a received snapshot, and its history with that of this member. Blocks. Call it before the
-    /// engine gets the snapshot, because the engine gives up the log for it.
+    /// engine gets the snapshot, because the engine gives up the log for it. Rows from another storage engine are replaced
+    /// by the files of this member's.
     pub fn verify_received_snapshot(&self, dir: &Path) -> Result<()> {
         if IntegrityBug::DamageInstalled.is_on() {
             return Ok(());
@@ -227,6 +282,19 @@ impl Handle {
     /// `needs_new_entry`, the copy contains an entry that this call commits, which needs a quorum.
     pub async fn store_for_repair(
         &self,
+        member: MemberId,
+        index_min: u64,
+        needs_new_entry: bool,
+    ) -> Result<Checkpoint> {
+        self.store_for_repair_on(None, member, index_min, needs_new_entry)
+            .await
+    }
+
+    /// Like [`Handle::store_for_repair`], for a member that has reported its storage engine. The copy needs
+    /// [`startup::engines::import`].
+    pub async fn store_for_repair_on(
+        &self,
+        engine: Option<String>,
         member: MemberId,
         index_min: u64,
         needs_new_entry: bool,
@@ -264,9 +332,15 @@ impl Handle {
                 node.store.backend(),
                 Checkpoint::new(node.scratch("repair"), applied, 0),
             );
-            node.checkpoint(&store, copy.path())?;
-            node.verify_own(&store, copy.path()).map(|()| copy)
+            let verified = node
+                .checkpoint(&store, copy.path())
+                .and_then(|()| node.verify_own(&store, copy.path()));
+            verified.map_err(|error| error.to_string())?;
+            match needs_rows(&*store, engine.as_deref()) {
+                true => node.export(&store, &copy).map_err(|error| error.to_string()),
+                false => Ok(copy),
+            }
         });
-        copy.await?.map_err(|error| Error::Fault(error.to_string()))
+        copy.await?.map_err(Error::Fault)
     }
 }

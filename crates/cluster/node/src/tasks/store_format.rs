@@ -49,7 +49,8 @@ async fn all_read_newest(node: &NodeInner) -> bool {
     true
 }
 
-/// Asks the receiver of each snapshot for its format. An earlier answer would not do: it may have been rolled back since.
+/// Asks the receiver of each snapshot for its format and its engine. An earlier answer would not do: it may have been rolled
+/// back or converted since.
 pub(crate) async fn ask_receivers(node: Arc<NodeInner>) {
     loop {
         tokio::select! {
@@ -60,18 +61,27 @@ pub(crate) async fn ask_receivers(node: Arc<NodeInner>) {
         for snapshot in node.take_unasked_snapshots() {
             let node = node.clone();
             tokio::spawn(async move {
-                let format = tokio::select! {
+                let answer = tokio::select! {
                     biased;
                     () = node.stopping() => None,
-                    format = readable_format(&node, snapshot.receiver()) => format,
+                    answer = format_and_engine(&node, snapshot.receiver()) => answer,
                 };
                 // The engine counts a dropped checkpoint as a failed transfer.
-                if let Some(format) = format {
-                    node.queue_snapshot(snapshot, format);
+                if let Some((format, engine)) = answer {
+                    node.queue_snapshot(snapshot, format, engine.as_deref());
                 }
             });
         }
     }
+}
+
+async fn format_and_engine(node: &NodeInner, member: MemberId) -> Option<(u8, Option<String>)> {
+    let format = match node.state.store.format() {
+        mvcc::FORMAT_INITIAL => mvcc::FORMAT_INITIAL,
+        _ => readable_format(node, member).await?,
+    };
+    let engine = tokio::time::timeout(PEER_TIMEOUT, node.options.peers.store_engine(member)).await;
+    Some((format, engine.ok().flatten()))
 }
 
 async fn readable_format(node: &NodeInner, member: MemberId) -> Option<u8> {

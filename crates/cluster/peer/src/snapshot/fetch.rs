@@ -39,6 +39,7 @@ use url::Url;
 
 pub(crate) const PATH: &str = "/quorate/store";
 const INDEX_MIN: &str = "quorate-index-min";
+const ENGINE: &str = "quorate-store-engine";
 const NEW_ENTRY: &str = "quorate-new-entry";
 
 /// Interval of empty chunks.
@@ -79,6 +80,19 @@ fn failed(reason: impl ToString) -> FetchError {
 pub async fn fetch_store(
     connector: &dyn Connector,
     url: &str,
+    caller: (ClusterId, Option<Stage>),
+    request: StoreRequest,
+    dir: &Path,
+) -> Result<u64, FetchError> {
+    fetch_store_on(None, connector, url, caller, request, dir).await
+}
+
+/// Like [`fetch_store`], and reports the name of the requesting member's storage engine. A source with another engine then
+/// sends rows, which need [`startup::engines::import`].
+pub async fn fetch_store_on(
+    engine: Option<&str>,
+    connector: &dyn Connector,
+    url: &str,
     (cluster, founding): (ClusterId, Option<Stage>),
     request: StoreRequest,
     dir: &Path,
@@ -92,6 +106,9 @@ pub async fn fetch_store(
         .header(NEW_ENTRY, request.needs_new_entry.to_string());
     if let Some(stage) = founding {
         head = head.header(STAGE, stage.to_string());
+    }
+    if let Some(engine) = engine {
+        head = head.header(ENGINE, engine);
     }
     let head = head.body(Empty::<Bytes>::new()).map_err(failed)?;
     let exchange = async {
@@ -218,11 +235,12 @@ pub(crate) fn respond(
     if let Some(connection) = request.extensions().get::<ConnectionHandle>() {
         connection.set_authenticated();
     }
+    let engine = header(ENGINE).map(str::to_owned);
     let (chunks, stream) = mpsc::channel(2);
     let (shared, requests) = (shared.clone(), requests.clone());
     tokio::spawn(async move {
         let peer = wanted.member;
-        match supply(&shared, &*requests, wanted, &chunks).await {
+        match supply(&shared, &*requests, (wanted, engine), &chunks).await {
             Ok(()) => tracing::info!(%peer, "sent a copy of the store for a repair"),
             Err(reason) => tracing::warn!(%peer, reason, "failed to send a copy of the store for a repair"),
         }
@@ -235,7 +253,7 @@ type ChunkSender = mpsc::Sender<Result<Frame<Bytes>, Infallible>>;
 async fn supply(
     shared: &Shared,
     requests: &dyn Requests,
-    wanted: StoreRequest,
+    (wanted, engine): (StoreRequest, Option<String>),
     chunks: &ChunkSender,
 ) -> Result<(), String> {
     let mut prepare = std::pin::pin!(async {
@@ -244,7 +262,10 @@ async fn supply(
             .acquire()
             .await
             .map_err(|error| error.to_string())?;
-        let checkpoint = requests.store_for_repair(wanted).await?;
+        let checkpoint = match engine {
+            Some(engine) => requests.store_for_repair_on(engine, wanted).await?,
+            None => requests.store_for_repair(wanted).await?,
+        };
         let dir = checkpoint.path().to_owned();
         let files = blocking(move || list(&dir))
             .await

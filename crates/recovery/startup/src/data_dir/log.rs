@@ -12,7 +12,7 @@ use wal::{Entry, Inspection, Metadata, Recovered, Wal};
 pub(crate) struct Log {
     pub identity: Identity,
     pub inspection: Inspection,
-    _lock: wal::Disk,
+    lock: wal::Disk,
 }
 
 impl Log {
@@ -38,8 +38,13 @@ impl Log {
                 cluster: ClusterId(metadata.cluster),
             },
             inspection,
-            _lock: lock,
+            lock,
         }))
+    }
+
+    /// Frees the memory of the entries, and keeps the directory locked.
+    pub fn into_lock(self) -> wal::Disk {
+        self.lock
     }
 
     pub fn contents(&self) -> &Recovered {

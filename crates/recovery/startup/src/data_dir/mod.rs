@@ -20,7 +20,7 @@
 
 mod etcd_members;
 mod import;
-mod log;
+pub(crate) mod log;
 mod new_member;
 pub(crate) mod open;
 mod owner;
@@ -28,8 +28,8 @@ pub(crate) mod placeholder;
 mod progress;
 mod revert;
 mod staging;
-mod store;
-mod take_over;
+pub(crate) mod store;
+pub(crate) mod take_over;
 mod voters;
 
 pub use crate::files::disk::{Disk, Step};

@@ -21,7 +21,7 @@ pub(crate) struct Store {
     pub keys: mvcc::Store,
     pub applied: ConsistentIndex,
     pub cluster: Cluster,
-    backend: Arc<dyn Backend>,
+    pub backend: Arc<dyn Backend>,
     _writer: mvcc::Writer,
 }
 

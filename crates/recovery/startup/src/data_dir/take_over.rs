@@ -48,6 +48,10 @@ impl DataDir {
                 disk.sync_dir(&layout.snap())?;
                 // An interrupted revert leaves a whole database.
                 disk.remove_file(&unfinished_name(&layout.database()))?;
+                // An interrupted conversion leaves a second store.
+                if has_store {
+                    disk.remove_tree(&layout.unfinished_store())?;
+                }
             }
             State::Unmarked { store, has_database } => {
                 if let Some(mut store) = store {

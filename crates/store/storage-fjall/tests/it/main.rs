@@ -1,10 +1,11 @@
 //! Runs the contract tests on fjall, and tests the handling of invalid directories.
 
 mod directory;
+mod journal;
 
 use std::path::Path;
 use std::sync::Arc;
-use storage::contract::{Engine, killed_while_writing, suite};
+use storage::contract::{Engine, corrupted_files, killed_while_writing, suite};
 use storage::{Backend, Batch, ColumnFamily, Result};
 use storage_fjall::{Options, open};
 
@@ -75,4 +76,10 @@ fn damage_is_reported() {
     let scratch = tempfile::tempdir().unwrap();
     let is_table = |file: &Path| file.parent().is_some_and(|dir| dir.ends_with("tables"));
     storage::contract::damage_is_reported(&Fjall, scratch.path(), is_table);
+}
+
+#[test]
+fn corruption_of_any_file_is_detected_or_harmless() {
+    let scratch = tempfile::tempdir().unwrap();
+    corrupted_files(&SmallFjall, scratch.path(), 300);
 }

@@ -20,6 +20,7 @@ mod ctl_spellings;
 mod damage;
 mod dev;
 mod discovery;
+mod engines;
 mod etcd_histories;
 mod failover;
 mod failover_times;

@@ -13,7 +13,7 @@ use std::fs;
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 34] = [
+const ACTIONS: [(&str, Action); 35] = [
     ("restart", Site::restart),
     ("stop", |site, host| {
         site.stop(host);
@@ -52,6 +52,7 @@ const ACTIONS: [(&str, Action); 34] = [
         "start etcd after an earlier version",
         Site::start_etcd_after_earlier_version,
     ),
+    ("change the engine", Site::change_engine),
     ("interrupt a founding", Site::interrupt_founding),
     ("return after a new founding", Site::return_after_new_founding),
     ("start without the volume", Site::start_without_volume),

@@ -160,8 +160,12 @@ impl Environment for Surroundings {
         let fetched = self
             .requests
             .send_with_timeout(url, |it| Request::Fetch(member, request.clone(), it));
-        fetched
+        let fetched = fetched
             .await
-            .unwrap_or_else(|| Fetched::Failed("timed out".to_owned()))
+            .unwrap_or_else(|| Fetched::Failed("timed out".to_owned()));
+        match startup::engines::import(&request.dir, &self.open_store, storage::Pace::UNLIMITED) {
+            Ok(()) => fetched,
+            Err(error) => Fetched::Failed(error.to_string()),
+        }
     }
 }

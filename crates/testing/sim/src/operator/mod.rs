@@ -9,6 +9,7 @@ mod backups;
 mod checks;
 mod crashes;
 mod damage;
+mod engines;
 mod environment;
 mod etcd;
 mod foundings;

@@ -150,6 +150,7 @@ impl Site {
             }
             Request::Fetch((cluster, id, stage), request, response) => {
                 let stage: Option<Stage> = stage;
+                let engine = self.hosts[from].outbox.peer_engine();
                 let is_accepted = cluster == node.cluster_id()
                     && supervisor.stage().borrow().accepts(stage)
                     && supervisor.admits(id, None);
@@ -158,7 +159,7 @@ impl Site {
                         false => Fetched::Failed("another history".to_owned()),
                         true if node.cluster().is_removed(id) => Fetched::Removed,
                         true => match node
-                            .store_for_repair(id, request.index_min, request.needs_new_entry)
+                            .store_for_repair_on(engine, id, request.index_min, request.needs_new_entry)
                             .await
                         {
                             Ok(store)

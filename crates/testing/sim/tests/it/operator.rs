@@ -28,6 +28,7 @@ fn no_action_of_an_operator_forks_or_loses_data() {
         "repairs of a log",
         "migrations of a cluster",
         "runs of etcd",
+        "conversions",
         "second ballots",
         "recoveries by force",
         "recoveries by replacement",
@@ -86,6 +87,7 @@ fn each_procedure_survives_a_crash_after_each_step() {
         ("damage a store", 30),
         ("damage a log", 40),
         ("go back to etcd and forth", 30),
+        ("change the engine", 9),
     ] {
         let steps = crash_after_each_step(0, action, |step| LOSSES[step as usize % 4]);
         let steps = steps.unwrap_or_else(|(failure, focus)| panic!("{failure}\nwith {focus:?}"));
@@ -99,6 +101,7 @@ mod seeded {
     use super::*;
     use startup::StartBug;
     use startup::data_dir::{DataDirBug, StagingBug};
+    use startup::engines::EngineBug;
     use startup::founding::FoundingBug;
     use startup::repair::RepairBug;
 
@@ -200,6 +203,20 @@ mod seeded {
             RepairBug::RenameNotSynced => (bug.path(), "damage a store", Some(Loss::AllButLast)),
             _ => (bug.path(), "damage a store", None),
         }));
+    }
+
+    #[test]
+    fn bugs_of_a_change_of_the_engine_are_found() {
+        let loss = |bug: &EngineBug| match bug {
+            EngineBug::ConvertedNotFlushed | EngineBug::MembersNotExported => None,
+            EngineBug::ConvertedNameNotSynced => Some(Loss::AllButLast),
+            EngineBug::OldStoreRemovedEarly => Some(Loss::All),
+        };
+        find(
+            EngineBug::ALL
+                .iter()
+                .map(|bug| (bug.path(), "change the engine", loss(bug))),
+        );
     }
 
     #[test]

@@ -1,0 +1,85 @@
+//! Moves the rows of a store from one storage engine to another.
+//!
+//! Members with the same engine exchange its files. Other members exchange a file of rows: the sender calls [`export`],
+//! and the receiver [`import`]. [`DataDir::convert`](crate::data_dir::DataDir::convert) changes the engine of a stopped
+//! member.
+
+mod convert;
+mod transfer;
+
+pub use convert::Converted;
+pub use transfer::{export, import, name_of};
+
+use std::path::Path;
+use storage::{Backend, Batch, ColumnFamily, Error, Result};
+
+seeded_bugs::declare! {
+    /// Bugs that the simulator must find when it runs with an operator.
+    pub enum EngineBug {
+        /// A converted store replaces the old one before its rows are durable.
+        ConvertedNotFlushed,
+        /// The link points to a converted store before the name of that is durable.
+        ConvertedNameNotSynced,
+        /// The old store is removed before the link to the converted one is durable.
+        OldStoreRemovedEarly,
+        /// A snapshot for another engine lacks the members.
+        MembersNotExported,
+    }
+}
+
+/// Returns the name of the built-in engine that has written the store in `dir`, as `--storage-backend` spells it. Needs
+/// none of them in the build.
+pub fn detect(dir: &Path) -> Option<&'static str> {
+    let signs = [("CURRENT", "rocksdb"), ("keyspaces", "fjall"), ("rows", "memory")];
+    let found = signs.into_iter().find(|(file, _)| dir.join(file).exists());
+    found.map(|(_, engine)| engine)
+}
+
+/// Size at which a batch is written.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// Writes rows to a new store, in small batches of one column family each.
+struct Loader<'a> {
+    store: &'a dyn Backend,
+    family: ColumnFamily,
+    batch: Batch,
+}
+
+impl<'a> Loader<'a> {
+    fn new(store: &'a dyn Backend) -> Loader<'a> {
+        Loader {
+            store,
+            family: ColumnFamily::ALL[0],
+            batch: Batch::new(),
+        }
+    }
+
+    fn push(&mut self, family: ColumnFamily, key: &[u8], value: &[u8]) -> Result<()> {
+        check_key(self.store, key.len())?;
+        if family != self.family || self.batch.bytes() >= BATCH_BYTES {
+            self.write()?;
+            self.family = family;
+        }
+        self.batch.put(family, key.to_vec(), value.to_vec());
+        Ok(())
+    }
+
+    /// Writes the rows that wait.
+    fn write(&mut self) -> Result<()> {
+        match self.batch.is_empty() {
+            true => Ok(()),
+            false => self.store.write(std::mem::take(&mut self.batch)),
+        }
+    }
+}
+
+fn check_key(store: &dyn Backend, bytes: usize) -> Result<()> {
+    let (max, engine) = (store.key_bytes_max(), store.name().unwrap_or("this engine"));
+    match bytes > max {
+        true => Err(Error::Engine(format!(
+            "a stored key has {bytes} bytes, but {engine} allows {max}; delete the key and compact its history, or use \
+             another engine"
+        ))),
+        false => Ok(()),
+    }
+}
