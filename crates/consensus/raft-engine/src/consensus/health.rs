@@ -219,11 +219,15 @@ impl RaftCore {
         };
         let follower = self.health.observations.followers.entry(from).or_default();
         (follower.heard_tick, follower.report) = (self.now, report);
-        if peer.state != ProgressState::Probe || !report.is_some_and(|report| report.is_blocked) {
+        let is_probed = peer.state == ProgressState::Probe;
+        let is_repeated =
+            is_probed && peer.paused && follower.probed_tick.replace(self.now) == Some(self.now);
+        if !(is_repeated || is_probed && report.is_some_and(|report| report.is_blocked)) {
             return self.step(response);
         }
-        // Raft would answer with a megabyte of entries or a snapshot, for each round of reads, and the follower would drop
-        // them. It sends nothing to a follower that seems to have the whole log. The response cannot commit anything.
+        // Raft would answer with a megabyte of entries or a snapshot, for each round of reads. A blocked follower drops them,
+        // and any other needs at most one for each tick. Raft sends nothing to a follower that seems to have the whole log.
+        // The response cannot commit anything.
         let matched = std::mem::replace(&mut peer.matched, last_index);
         self.step(response);
         if let Some(peer) = self.raw.raft.mut_prs().get_mut(from) {

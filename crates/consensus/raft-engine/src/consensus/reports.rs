@@ -78,6 +78,8 @@ pub(super) fn decode_leader(hint: u64) -> Others {
 pub(super) struct Follower {
     /// Tick of its last heartbeat response.
     pub heard_tick: u64,
+    /// Last tick at which the leader may have repeated an unanswered probe.
+    pub probed_tick: Option<u64>,
     /// `None` if it runs etcd or an older version.
     pub report: Option<Report>,
     /// Ticks for which its oldest unacknowledged entry had waited, at the last ticks with entries in flight.
