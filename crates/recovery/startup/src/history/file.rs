@@ -124,7 +124,8 @@ mod tests {
         history.store(&disk, &layout).unwrap();
         assert_eq!(History::load(&layout).unwrap(), Some(history));
         let intact = std::fs::read(layout.history()).unwrap();
-        assert!(intact.starts_with(STORED.as_bytes()));
+        let written = STORED.replace(r#"force":3}"#, r#"force":3,"alone_until":0}"#);
+        assert!(intact.starts_with(written.as_bytes()));
         for at in 0..intact.len() - 1 {
             let mut damaged = intact.clone();
             damaged[at] ^= 1;
