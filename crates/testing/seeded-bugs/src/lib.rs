@@ -1,7 +1,31 @@
 //! Bugs that the simulator can activate, to prove that it detects them. Most are modelled on bugs that etcd once had.
 //!
-//! Product code calls [`SeededBug::is_on`] where the bug would be. The feature `on` is enabled only by the simulator.
-//! Without it, the result is the constant `false`, and the compiler removes the bug.
+//! The body of a function contains only correct code. An attribute above it states how a bug changes that code:
+//!
+//! ```
+//! use seeded_bugs::{SeededBug, seeded_bug};
+//!
+//! #[seeded_bug(SeededBug::FsyncSkipped, syncs.push(..) => ())]
+//! #[seeded_bug(SeededBug::AppliedIndexLate, index + 1 => _ - 1)]
+//! #[seeded_bug(SeededBug::ClientRetries, return 0)]
+//! fn append(index: u64, syncs: &mut Vec<u64>) -> u64 {
+//!     syncs.push(index);
+//!     index + 1
+//! }
+//!
+//! assert_eq!(append(7, &mut Vec::new()), 8);
+//! ```
+//!
+//! | form | with the bug |
+//! | --- | --- |
+//! | `BUG, CORRECT => WRONG` | the expression `WRONG` runs in place of `CORRECT` |
+//! | `BUG, WRONG` | `WRONG` runs at the start of the function |
+//!
+//! `CORRECT` must match exactly one whole expression outside of macro calls, or the function does not compile. In it, `(..)`
+//! and `{..}` match any content. In `WRONG`, `_` stands for the matched expression. If one expression contains that of
+//! another attribute, its attribute comes first.
+//!
+//! The feature `on` is enabled only by the simulator. Without it, the compiler removes the bugs.
 //!
 //! A crate with a model of its own lists its bugs with [`declare!`], and checks the model with [`test_detection!`].
 
@@ -15,6 +39,8 @@ pub mod local;
 
 #[cfg(feature = "on")]
 use std::cell::Cell;
+
+pub use seeded_bugs_macro::seeded_bug;
 
 macro_rules! bugs {
     ($($name:ident $like:literal $what:literal;)*) => {
@@ -117,5 +143,33 @@ impl SeededBug {
     #[inline(always)]
     pub const fn is_on(self) -> bool {
         false
+    }
+}
+
+#[cfg(all(test, feature = "on"))]
+mod tests {
+    use super::*;
+
+    #[seeded_bug(SeededBug::FsyncSkipped, syncs.push(..) => ())]
+    #[seeded_bug(SeededBug::AppliedIndexLate, 2 * (index + 1) => _ - 1)]
+    #[seeded_bug(SeededBug::ProposalTwice, index + 1 => index + 2)]
+    #[seeded_bug(SeededBug::ClientRetries, return 0)]
+    fn append(index: u64, syncs: &mut Vec<u64>) -> u64 {
+        syncs.push(index);
+        2 * (index + 1)
+    }
+
+    #[test]
+    fn each_attribute_changes_only_its_own_expression() {
+        let run = |bug| {
+            switch_on(bug);
+            let mut syncs = Vec::new();
+            (append(7, &mut syncs), syncs.len())
+        };
+        assert_eq!(run(None), (16, 1));
+        assert_eq!(run(Some(SeededBug::FsyncSkipped)), (16, 0));
+        assert_eq!(run(Some(SeededBug::AppliedIndexLate)), (15, 1));
+        assert_eq!(run(Some(SeededBug::ProposalTwice)), (18, 1));
+        assert_eq!(run(Some(SeededBug::ClientRetries)), (0, 0));
     }
 }

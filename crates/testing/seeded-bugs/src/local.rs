@@ -55,7 +55,7 @@ pub fn undetected(_: impl Iterator<Item = &'static str>, _: impl FnMut() -> bool
     panic!("seeded bugs need the feature seeded-bugs/on")
 }
 
-/// Declares an enum of seeded bugs. Product code calls `is_on()` on a variant where the bug would be.
+/// Declares an enum of seeded bugs. Product code names a variant in the attribute `seeded_bug`.
 #[macro_export]
 macro_rules! declare {
     ($(#[$doc:meta])* pub enum $bugs:ident { $($(#[$what:meta])* $name:ident,)* }) => {

@@ -17,7 +17,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("tls", &["x509"]),
     ("api", &["model"]),
     // Constants in the product. Only the simulator changes them.
-    ("seeded-bugs", &[]),
+    ("seeded-bugs", &["seeded-bugs-macro"]),
+    ("seeded-bugs-macro", &[]),
     ("lineage", &["seeded-bugs"]),
     ("wal", &["failpoint", "seeded-bugs", "support"]),
     ("storage", &["support"]),
