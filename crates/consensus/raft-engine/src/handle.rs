@@ -8,18 +8,13 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::consensus::Event;
-use crate::shared::Shared;
-use crate::waiter::{ReadWaiter, TransferWaiter};
+use crate::engine::directory;
+use crate::engine::shared::Shared;
+use crate::engine::waiter::{ReadWaiter, TransferWaiter};
 use crate::{
-    ConfChange, Health, MessageKind, PeerMessage, ProposeError, ReadError, Status, StepError, TransferError,
-    directory,
+    ConfChange, Health, MessageKind, PeerMessage, ProposeError, ReadCallback, Status, StepError,
+    TransferCallback,
 };
-
-/// Receives the read index after the state machine has applied it: the caller may read at once.
-pub type ReadCallback = Box<dyn FnOnce(Result<u64, ReadError>) + Send>;
-
-/// Receives the outcome of a leadership transfer.
-pub type TransferCallback = Box<dyn FnOnce(Result<(), TransferError>) + Send>;
 
 /// Largest proposal that is accepted: far above what a client may send, and below what a message may hold.
 const PROPOSAL_BYTES_MAX: usize = 64 << 20;
@@ -77,7 +72,7 @@ impl Handle {
     }
 
     /// Fails the requests that wait for a leader, if there is none or this member [lags](Health::is_lagging): reads with
-    /// [`ReadError::NoLeader`], and the proposals that the observer [withdraws](crate::Observer::withdraw).
+    /// [`NoLeader`](crate::ReadError::NoLeader), and the proposals that the observer [withdraws](crate::Observer::withdraw).
     pub fn withdraw_waiting(&self) {
         self.shared.events.withdraw_waiting();
         self.shared.run_if_idle();

@@ -88,66 +88,35 @@
 //!
 //! Memory is bounded: queued requests by the [`Options`], proposals in flight and unapplied entries by [`consensus`].
 
+mod bugs;
+pub mod consensus;
+mod encoding;
 mod engine;
-mod handle;
-mod state_machine;
-mod transport;
-
 mod error;
+mod handle;
 mod health;
 mod observer;
 mod options;
+mod state_machine;
 mod status;
+mod transport;
 
-mod applier;
-mod event_queue;
-mod log_reader;
-mod log_writer;
-mod queue;
-mod raft_loop;
-mod shared;
-mod single_threaded;
-mod stopwatch;
-mod sync;
-mod waiter;
-
-mod change;
-mod configuration;
-pub mod consensus;
-mod message;
-
-mod directory;
-mod logger;
-pub mod wire;
-
-#[cfg(all(test, feature = "shuttle"))]
-mod shuttle_tests;
-
-seeded_bugs::declare! {
-    /// Bugs that the simulator's runs with damaged files and its scenarios must find.
-    pub enum EngineBug {
-        /// A member that has lost the end of its log votes for a candidate without those entries.
-        VoteWithLostTail,
-        /// A follower asks for a read index before its leader has committed an entry, and is ignored.
-        ReadBeforeFirstCommit,
-        /// A follower gives up a membership change while the previous leader still holds it back.
-        ChangeGivenUpEarly,
-    }
-}
-
-pub use change::{ChangeKind, ConfChange, ConfChangeStep, Transition};
-pub use configuration::{Configuration, InvalidConfChange};
+pub use bugs::EngineBug;
+pub use encoding::change::{ChangeKind, ConfChange, ConfChangeStep, Transition};
+pub use encoding::configuration::{Configuration, InvalidConfChange};
+pub use encoding::message::{MessageKind, PeerMessage};
+pub use encoding::wire;
+pub use engine::log_writer::snapshot_install_dir;
+pub use engine::single_threaded::SingleThreadedEngine;
+pub use engine::waiter::{ReadCallback, TransferCallback};
 pub use engine::{Engine, EngineParts, is_uninitialized};
 pub use error::{
     Error, Fault, MachineError, ProposeError, ReadError, StepError, TransferError, UnknownOutcome,
 };
-pub use handle::{Handle, ReadCallback, TransferCallback};
+pub use handle::Handle;
 pub use health::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health};
-pub use log_writer::snapshot_install_dir;
-pub use message::{MessageKind, PeerMessage};
 pub use observer::{EntryRange, LeaderChange, LogWrite, Observer};
 pub use options::{Bootstrap, Member, Options};
-pub use single_threaded::SingleThreadedEngine;
 pub use state_machine::{AppliedPosition, CommittedEntry, ConfChangeResult, StateMachine};
 pub use status::{PeerStatus, Replication, Role, Status};
 pub use transport::{Checkpoint, Transport};

@@ -84,6 +84,6 @@ impl Checkpoint {
 
 impl Drop for Files {
     fn drop(&mut self) {
-        crate::directory::discard(&self.path);
+        crate::engine::directory::discard(&self.path);
     }
 }

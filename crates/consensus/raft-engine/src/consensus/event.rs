@@ -213,7 +213,7 @@ impl HardState {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(24);
         for (field, value) in (1..).zip([self.term, self.vote, self.commit]) {
-            crate::wire::put_number(&mut out, field, value);
+            crate::encoding::wire::put_number(&mut out, field, value);
         }
         out
     }
@@ -221,7 +221,7 @@ impl HardState {
     /// Decodes the result of [`encode`](Self::encode). Returns `None` if the bytes are corrupt.
     pub fn decode(bytes: Bytes) -> Option<Self> {
         let mut state = Self::default();
-        let mut fields = crate::wire::Fields::new(bytes);
+        let mut fields = crate::encoding::wire::Fields::new(bytes);
         while let Some((field, value)) = fields.next_field().ok()? {
             match field {
                 1 => state.term = value.number().ok()?,

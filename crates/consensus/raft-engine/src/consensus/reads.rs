@@ -5,12 +5,14 @@
 //! second request: a stale read (etcd #20418). So a context consists of member ID, boot ID and a counter, and is never
 //! reused, not even for a retry. Responses to an abandoned context are ignored.
 
-use seeded_bugs::SeededBug;
 use std::collections::VecDeque;
 
-use super::InvariantViolation;
-use super::invariants::ensure;
-use crate::ReadError;
+use raft::ReadState;
+use seeded_bugs::{SeededBug, seeded_bug};
+
+use super::raft_node::RaftNode;
+use super::violation::{InvariantViolation, ensure};
+use crate::{EngineBug, ReadError};
 
 /// Maximum number of concurrent rounds. With one, a request that just misses a round waits for two; more than two only
 /// add heartbeats.
@@ -65,16 +67,25 @@ impl ReadIndexQueue {
         });
     }
 
+    /// Passes the waiting reads to raft. Before its first commit, a leader silently drops reads, also those of followers.
+    #[seeded_bug(EngineBug::ReadBeforeFirstCommit, raft.has_committed_in_term() => _ || !raft.is_leader())]
+    pub fn flush(&mut self, raft: &mut RaftNode) {
+        if raft.leader() != 0
+            && raft.has_committed_in_term()
+            && let Some(context) = self.next_round(raft.now())
+        {
+            raft.read_index(context);
+        }
+    }
+
     /// Starts a round for all waiting reads and returns its context; `None` if there are none or too many rounds. Call
     /// only when raft would not drop it.
-    pub fn next_round(&mut self, now: u64) -> Option<Vec<u8>> {
+    #[seeded_bug(SeededBug::ReadContextReused, self.counter += 1 => self.counter = 1)]
+    fn next_round(&mut self, now: u64) -> Option<Vec<u8>> {
         if self.waiting.is_empty() || self.rounds.len() >= ROUNDS_MAX {
             return None;
         }
         self.counter += 1;
-        if SeededBug::ReadContextReused.is_on() {
-            self.counter = 1;
-        }
         let reads = std::mem::take(&mut self.waiting);
         self.rounds.push_back(Round {
             counter: self.counter,
@@ -88,8 +99,14 @@ impl ReadIndexQueue {
         )
     }
 
+    pub fn confirmed_all(&mut self, rounds: Vec<ReadState>) {
+        for round in rounds {
+            self.confirmed(&round.request_ctx, round.index);
+        }
+    }
+
     /// Completes the reads of a round that was confirmed at `index`.
-    pub fn confirmed(&mut self, context: &[u8], index: u64) {
+    fn confirmed(&mut self, context: &[u8], index: u64) {
         let Some([id, boot, counter]) = parse(context) else {
             return;
         };

@@ -1,0 +1,6 @@
+//! Who leads: elections and leadership transfers.
+
+pub mod lost_tail;
+pub mod role;
+pub mod suspicion;
+pub mod transfer;

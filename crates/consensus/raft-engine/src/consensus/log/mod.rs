@@ -1,0 +1,8 @@
+//! The log: its entries in memory, its writes in flight, what is applied, and what is kept.
+
+pub mod apply_positions;
+mod backlog;
+mod conf_history;
+pub mod memory;
+pub mod retention;
+pub mod writes;

@@ -1,0 +1,219 @@
+//! Log compaction, and checkpoints for followers that need compacted entries.
+
+use raft::ProgressState;
+use wal::Entry;
+
+use super::conf_history::TermAndConfHistory;
+use super::memory::CheckpointHandle;
+use crate::consensus::event::Effects;
+use crate::consensus::options::{CoreOptions, RecoveredState};
+use crate::consensus::raft_node::RaftNode;
+use crate::consensus::replication::catch_up::{self, CatchUp};
+use crate::consensus::violation::InvariantViolation;
+use crate::encoding::change::NORMAL;
+use crate::{AppliedPosition, Configuration};
+
+/// If the caller does not read the log on disk, the entries for followers that catch up may take this many times the
+/// configured bytes in memory.
+const CATCH_UP_RETAIN_FACTOR: u64 = 4;
+
+/// The only member of a cluster has no follower that could lag. This much lets the first one join a new cluster without a
+/// snapshot.
+const ALONE_RETAIN_BYTES: u64 = 2 << 20;
+
+/// Ticks for which a checkpoint is kept for further followers after no follower is being sent one.
+const SNAPSHOT_TICKS_MAX: u64 = 100;
+
+pub struct Retention {
+    /// Maximum number and size in bytes of the applied entries that are kept for followers that lag.
+    retain_entries: u64,
+    retain_bytes: u64,
+    /// Whether the caller reads the log on disk. Otherwise the entries for followers that catch up must stay in memory.
+    pub keeps_backlog: bool,
+    pub catch_up: CatchUp,
+    history: TermAndConfHistory,
+    /// Index of the last snapshot marker in the log.
+    pub(super) marker: u64,
+    /// Applied index when the checkpoint that is being created was requested.
+    checkpoint_from: Option<u64>,
+    /// Tick before which no checkpoint is requested, because the last attempt failed.
+    retry_tick: u64,
+}
+
+impl Retention {
+    pub fn new(options: &CoreOptions, state: &RecoveredState) -> Self {
+        let mut history = TermAndConfHistory::new(state.start.clone());
+        let replayed = || {
+            state
+                .entries
+                .iter()
+                .take_while(|entry| entry.index <= state.applied.index)
+        };
+        replayed().for_each(|entry| history.committed(entry.index, entry.term));
+        let mut changes = replayed()
+            .filter(|entry| entry.kind != NORMAL)
+            .map(|entry| entry.index);
+        if let Some(first) = changes.next() {
+            let configuration = state.applied.configuration.clone();
+            history.add_recovered(first, changes.last().unwrap_or(first), configuration);
+        }
+        Self {
+            retain_entries: options.log_retain_entries,
+            retain_bytes: options.log_retain_bytes,
+            keeps_backlog: false,
+            catch_up: CatchUp::default(),
+            history,
+            marker: state.start.index,
+            checkpoint_from: None,
+            retry_tick: 0,
+        }
+    }
+
+    /// Returns the index of the last snapshot marker in the log.
+    pub fn marker(&self) -> u64 {
+        self.marker
+    }
+
+    pub fn awaits_checkpoint(&self) -> bool {
+        self.checkpoint_from.is_some()
+    }
+
+    pub fn committed(&mut self, entry: &Entry) {
+        self.history.committed(entry.index, entry.term);
+    }
+
+    pub fn configuration_changed(&mut self, index: u64, configuration: Configuration) {
+        self.history.changed(index, configuration);
+    }
+
+    /// Records that the log on disk was reset to a snapshot.
+    pub fn installing(&mut self, snapshot: &AppliedPosition) {
+        self.history = TermAndConfHistory::new(snapshot.clone());
+        self.marker = snapshot.index;
+    }
+
+    pub fn check(&self) -> Result<(), InvariantViolation> {
+        self.history.check(self.marker)
+    }
+
+    pub fn tick(&mut self, raft: &mut RaftNode, effects: &mut Effects) {
+        if !raft.log().backlog().is_empty() {
+            self.compact(raft, raft.applied());
+            catch_up::probe(raft);
+        }
+        self.drop_expired_checkpoint(raft, effects);
+    }
+
+    /// Removes the entries from memory that followers no longer need.
+    pub fn compact(&mut self, raft: &mut RaftNode, applied: u64) {
+        let from = self.retained_after(raft, applied);
+        let needed_after = self.catch_up.needed_after(raft, from);
+        let log = raft.log_mut();
+        match needed_after.into_iter().chain(self.checkpoint_from).min() {
+            None => log.compact(from),
+            Some(needed_after) if self.keeps_backlog => {
+                log.move_to_backlog(from);
+                log.release_backlog(needed_after);
+            }
+            Some(needed_after) => {
+                let limit = log.retained_from(applied, CATCH_UP_RETAIN_FACTOR * self.retain_bytes);
+                log.compact(from.min(needed_after.max(limit)));
+            }
+        }
+    }
+
+    /// Returns the index after which applied entries are kept for followers that lag.
+    fn retained_after(&self, raft: &RaftNode, applied: u64) -> u64 {
+        let bytes = match raft.peers().len() {
+            1 => self.retain_bytes.min(ALONE_RETAIN_BYTES),
+            _ => self.retain_bytes,
+        };
+        let by_size = raft.log().retained_from(applied, bytes);
+        applied.saturating_sub(self.retain_entries).max(by_size)
+    }
+
+    /// Moves the snapshot marker forward, because the state is durable up to `index`.
+    pub fn durable(&mut self, raft: &RaftNode, index: u64, effects: &mut Effects) {
+        let index = index
+            .min(self.retained_after(raft, raft.applied()))
+            .min(raft.applied());
+        if index > self.marker
+            && let Some(applied) = self.history.at(index)
+            && applied.index > self.marker
+        {
+            // The log before the marker is removed.
+            assert!(
+                applied.index <= raft.applied(),
+                "snapshot marker at {} is beyond the applied index",
+                applied.index
+            );
+            self.marker = applied.index;
+            self.history.forget_before(applied.index);
+            effects.snapshot_marker = Some(applied);
+        }
+    }
+
+    /// Requests a checkpoint if a follower needs entries that were compacted.
+    pub fn request_checkpoint(&mut self, raft: &mut RaftNode, effects: &mut Effects) {
+        let followers = raft.log_mut().take_snapshot_requests();
+        if !followers.is_empty() && !self.awaits_checkpoint() && raft.now() >= self.retry_tick {
+            tracing::info!(
+                ?followers,
+                "followers need compacted entries; creating a snapshot"
+            );
+            self.checkpoint_from = Some(raft.applied());
+            effects.make_snapshot = true;
+        }
+    }
+
+    pub fn checkpoint_failed(&mut self, raft: &RaftNode) {
+        self.checkpoint_from = None;
+        self.retry_tick = raft.now() + raft.election_ticks();
+    }
+
+    pub fn checkpoint_made(
+        &mut self,
+        raft: &mut RaftNode,
+        token: u64,
+        applied: AppliedPosition,
+        effects: &mut Effects,
+    ) {
+        self.checkpoint_from = None;
+        let created_tick = raft.now();
+        let old = raft.log_mut().set_snapshot(CheckpointHandle {
+            token,
+            applied,
+            created_tick,
+        });
+        effects
+            .drop_snapshots
+            .extend(old.map(|checkpoint| checkpoint.token));
+        if raft.is_leader() {
+            // Send it at once to the followers that need it. Otherwise they would get it only after their next
+            // heartbeat response.
+            let base = raft.log().backlog().base();
+            let peers = raft
+                .peers()
+                .filter(|(id, peer)| *id != raft.id() && peer.next_idx <= base);
+            let mut peers: Vec<u64> = peers.map(|(id, _)| id).collect();
+            peers.sort_unstable();
+            peers.into_iter().for_each(|id| raft.send_append(id));
+        }
+    }
+
+    /// Drops a checkpoint that no follower needs: it prevents files of the store from being deleted.
+    pub fn drop_expired_checkpoint(&self, raft: &mut RaftNode, effects: &mut Effects) {
+        let oldest = match raft.is_leader()
+            && raft
+                .peers()
+                .any(|(_, peer)| peer.state == ProgressState::Snapshot)
+        {
+            true => 0,
+            false => raft.now().saturating_sub(SNAPSHOT_TICKS_MAX),
+        };
+        let expired = raft.log_mut().take_expired_snapshot(oldest);
+        effects
+            .drop_snapshots
+            .extend(expired.map(|checkpoint| checkpoint.token));
+    }
+}

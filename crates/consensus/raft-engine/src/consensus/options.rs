@@ -1,0 +1,86 @@
+//! Settings and initial state of the consensus core.
+
+use bytes::Bytes;
+use wal::Entry;
+
+use super::event::HardState;
+use super::violation::{InvariantViolation, ensure};
+use crate::{AppliedPosition, ChangeKind, ConfChange};
+
+/// Maximum size in bytes of the entries in one append message. A larger entry is sent alone.
+pub(crate) const MESSAGE_BYTES_MAX: u64 = 1 << 20;
+
+/// Settings of the consensus core.
+#[derive(Clone, Debug)]
+pub struct CoreOptions {
+    /// ID of this member.
+    pub id: u64,
+    /// Ticks without a leader before an election starts: a random number between this and twice as many.
+    pub election_ticks: usize,
+    /// Run a pre-vote before raising the term.
+    pub pre_vote: bool,
+    /// Start with the election timer advanced. A single voter starts an election at once.
+    pub advance_initial_election: bool,
+    /// Ticks before an unanswered ReadIndex request is repeated.
+    pub read_retry_ticks: u64,
+    /// Ticks before queued proposals and pending reads fail.
+    pub request_ticks: u64,
+    /// Applied entries kept for followers.
+    pub log_retain_entries: u64,
+    /// Maximum size in bytes of the applied entries kept.
+    pub log_retain_bytes: u64,
+    /// Boot ID in read contexts, and seed of election timeouts. Must differ between boots.
+    pub seed: u64,
+}
+
+/// State of a member after a restart.
+#[derive(Clone, Debug, Default)]
+pub struct RecoveredState {
+    /// The entry before the first of `entries`.
+    pub start: AppliedPosition,
+    /// The log after `start`, without gaps.
+    pub entries: Vec<Entry>,
+    /// Term, vote and commit index.
+    pub hard_state: HardState,
+    /// Position of the state machine: not before `start`, not after the last entry.
+    pub applied: AppliedPosition,
+}
+
+impl RecoveredState {
+    /// Returns the state with a repaired hard state, or fails if it is inconsistent.
+    pub(super) fn checked(mut self) -> Result<Self, InvariantViolation> {
+        let (start, applied) = (self.start.index, self.applied.index);
+        let last = self.entries.last().map(|entry| (entry.index, entry.term));
+        let (last_index, last_term) = last.unwrap_or((start, self.start.term));
+        ensure!(
+            (start..=last_index).contains(&applied),
+            "applied {applied} outside the log ({start}, {last_index}]"
+        );
+        let checked = self.applied.configuration.check();
+        checked.map_err(|reason| InvariantViolation(reason.to_string()))?;
+        self.hard_state = self.hard_state.repaired(applied, last_index, last_term);
+        Ok(self)
+    }
+}
+
+/// Returns the first entries and the hard state of a new cluster's log. They are the same as etcd's, so that an index
+/// means the same in both.
+pub fn bootstrap_entries(members: &[(u64, Bytes)]) -> (Vec<Entry>, HardState) {
+    let entry = |(index, (id, context)): (u64, &(u64, Bytes))| {
+        let change = ConfChange::single(0, ChangeKind::AddVoter, *id, context.clone());
+        let (kind, data) = change.encode();
+        Entry {
+            kind,
+            index,
+            term: 1,
+            data: data.into(),
+        }
+    };
+    let entries: Vec<Entry> = (1..).zip(members).map(entry).collect();
+    let hard_state = HardState {
+        term: 1,
+        vote: 0,
+        commit: entries.len() as u64,
+    };
+    (entries, hard_state)
+}

@@ -1,0 +1,154 @@
+//! What the caller of the core reads and sets, besides events and effects.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use wal::Entry;
+
+use super::RaftCore;
+use crate::consensus::health::speed::Activity;
+use crate::consensus::violation::{InvariantViolation, ensure};
+use crate::{HandoverReason, Health, Status, UnknownOutcome};
+
+impl RaftCore {
+    /// Returns the current state, as far as the core knows it.
+    pub fn status(&self) -> Status {
+        let raft = &self.raft;
+        Status {
+            id: raft.id(),
+            term: raft.term(),
+            leader: raft.leader(),
+            role: raft.role(),
+            committed: raft.committed(),
+            applied: self.positions.applied,
+            last_index: raft.last_index(),
+            first_index: raft.log().first(),
+            disk_stalled: self.health.is_disk_stalled,
+            transferee: raft.transferee().unwrap_or(0),
+            peers: raft.peer_statuses(),
+        }
+    }
+
+    /// Returns the highest committed index.
+    pub fn committed(&self) -> u64 {
+        self.raft.committed()
+    }
+
+    /// Returns whether something can only continue after more entries are applied. Otherwise `Applied` may be reported
+    /// late.
+    pub fn waits_for_applied(&self) -> bool {
+        let raft = &self.raft;
+        self.role.wants_to_lead_alone(raft)
+            || self.proposer.queue.has_change()
+            || self.writes.is_full(raft)
+            || self.writes.is_installing(raft)
+            || self.health.apply_lag.lags(raft)
+    }
+
+    /// Fails the requests that wait for a leader, so that their callers can use another member: all reads, and each own
+    /// proposal for which `withdraw` returns true. Such a proposal will never be committed. Does
+    /// nothing if a leader is known, unless this member lags behind it.
+    pub fn withdraw_waiting(&mut self, withdraw: &dyn Fn(&Bytes) -> bool) {
+        if self.raft.leader() == 0 || self.health.is_lagging() {
+            self.proposer.queue.withdraw(withdraw);
+            self.reads.leader_changed();
+            self.reads.withdraw();
+        }
+    }
+
+    /// Returns the own proposals that may or may not be committed, and will not be repeated. Call after a poll.
+    pub fn take_unknown_outcomes(&mut self) -> Vec<(Bytes, UnknownOutcome)> {
+        self.proposer.take_unknown_outcomes()
+    }
+
+    /// Returns the IDs of the own configuration changes that the last tick has given up.
+    pub fn take_unknown_changes(&mut self) -> Vec<(u64, UnknownOutcome)> {
+        self.proposer.take_unknown_changes()
+    }
+
+    /// Checks all invariants. Takes time proportional to the length of the log.
+    pub fn check_invariants(&self) -> Result<(), InvariantViolation> {
+        self.check_positions()?;
+        self.writes.check_all(&self.raft)?;
+        self.raft.log().check(self.raft.term())?;
+        self.proposer.queue.check()?;
+        self.reads.check()?;
+        self.retention.check()
+    }
+
+    /// Checks the invariants that take constant time. Runs after every event in debug builds.
+    pub(super) fn check_positions(&self) -> Result<(), InvariantViolation> {
+        let raft = &self.raft;
+        let (applied, committed) = (raft.applied(), raft.committed());
+        let (persisted, last) = (raft.persisted(), raft.last_index());
+        ensure!(
+            applied <= committed.min(persisted) && committed.max(persisted) <= last,
+            "applied {applied}, committed {committed}, persisted {persisted} and last index {last} are out of order"
+        );
+        self.writes.check(raft, self.retention.marker())
+    }
+
+    /// Enables what only the engine supports. It must serve [`next_backlog_read`](Self::next_backlog_read), and keep the
+    /// log on disk after [`releasable`](Self::releasable). If the state machine `can_hold_writes`, it gets entries beyond
+    /// [`log_durable`](Self::log_durable). `lost_tail` is the term and the index up to which the log has lost synced entries.
+    pub(crate) fn attach_to_engine(
+        &mut self,
+        tick: Duration,
+        can_hold_writes: bool,
+        lost_tail: Option<(u64, u64)>,
+    ) {
+        self.retention.keeps_backlog = true;
+        self.health.set_tick_length(tick);
+        self.positions.may_run_ahead = can_hold_writes;
+        self.lost_tail.set(lost_tail);
+    }
+
+    /// Returns the index up to which the state may become durable.
+    pub(crate) fn log_durable(&self) -> u64 {
+        self.positions.durable
+    }
+
+    /// Returns the index up to which the log on disk is needed neither for a restart nor for a follower.
+    pub(crate) fn releasable(&self) -> u64 {
+        self.retention.marker().min(self.raft.log().backlog().base())
+    }
+
+    /// Sets the size of the last checkpoint, which limits the backlog.
+    pub(crate) fn set_checkpoint_bytes(&mut self, bytes: u64) {
+        self.retention.catch_up.checkpoint_bytes = bytes;
+    }
+
+    /// Returns the entries to read from the log on disk; the first megabyte is enough. Report the result with
+    /// [`backlog_read`](Self::backlog_read).
+    pub(crate) fn next_backlog_read(&mut self) -> Option<Range<u64>> {
+        self.retention.catch_up.next_read(&self.raft)
+    }
+
+    pub(crate) fn backlog_read(&mut self, from: u64, result: wal::Result<Vec<Entry>>) {
+        self.retention.catch_up.read(&mut self.raft, from, result);
+    }
+
+    /// Records this member's leader priority, and what the log writer and the applier have done. Call before each tick.
+    pub(crate) fn observe(&mut self, priority: u16, log: Activity, store: Activity) {
+        self.health.observe(&self.raft, priority, log, store);
+    }
+
+    pub(crate) fn health(&self) -> Health {
+        self.health.summary(&self.raft)
+    }
+
+    /// Returns the reason of a handover that has begun since the last call.
+    pub(crate) fn take_handover(&mut self) -> Option<HandoverReason> {
+        self.health.started.take()
+    }
+
+    pub(crate) fn is_store_stalled(&self) -> bool {
+        self.health.is_store_stalled(&self.raft)
+    }
+
+    /// Returns the ticks for which the oldest committed entry has waited for the state machine.
+    pub(crate) fn apply_delay(&self) -> u64 {
+        self.health.apply_lag.delay(self.raft.now())
+    }
+}

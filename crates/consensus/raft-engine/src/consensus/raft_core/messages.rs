@@ -1,0 +1,65 @@
+//! Passes each message from a peer to the parts that read it, and then to raft.
+
+use raft::eraftpb::{Message, MessageType};
+
+use super::{RaftCore, validate};
+
+impl RaftCore {
+    /// `files` is the ID of the directory that has come with a snapshot.
+    pub(super) fn receive(&mut self, mut message: Message, files: Option<u64>) {
+        let may_campaign = || self.may_campaign();
+        if let Err(reason) =
+            validate::check(&message, &self.raft, &self.writes, &self.lost_tail, may_campaign)
+        {
+            tracing::debug!(from = message.from, kind = ?message.get_msg_type(), reason, "dropping raft message");
+            self.effects.rejected_snapshot_files.extend(files);
+            return;
+        }
+        self.retention.catch_up.heard_from(message.from, self.raft.now());
+        if let (MessageType::MsgSnapshot, Some(files)) = (message.get_msg_type(), files) {
+            return self.receive_snapshot(message, files);
+        }
+        self.effects.rejected_snapshot_files.extend(files);
+        let raft = &mut self.raft;
+        match message.get_msg_type() {
+            // A snapshot message without files cannot be installed.
+            MessageType::MsgSnapshot => {}
+            MessageType::MsgPropose => self.proposer.receive(raft, message),
+            MessageType::MsgAppend => {
+                self.proposer.read_stamp(&message);
+                self.acknowledgements.step_append(raft, message);
+            }
+            MessageType::MsgHeartbeat => {
+                self.lost_tail.check_commit(raft, &mut message);
+                let (term, received) = (message.term, self.proposer.read_stamp(&message));
+                self.health.read_leader_report(raft, &message);
+                raft.step(message);
+                self.proposer
+                    .resend_after(raft, term, received.unwrap_or(0), &mut self.effects);
+            }
+            MessageType::MsgHeartbeatResponse => self.health.step_heartbeat_response(raft, message),
+            MessageType::MsgAppendResponse if self.rejections.is_late(raft, &message) => {}
+            MessageType::MsgTimeoutNow => self.health.step_timeout_now(raft, message),
+            MessageType::MsgRequestPreVote if self.suspicion.ignores_candidate(raft, &message) => {}
+            _ => raft.step(message),
+        }
+    }
+
+    fn receive_snapshot(&mut self, message: Message, files: u64) {
+        let metadata = message.get_snapshot().get_metadata();
+        let (index, term) = (metadata.index, metadata.term);
+        // The leader created the snapshot before this message, so it lacks the proposals received later.
+        let received = self
+            .proposer
+            .read_stamp(&message)
+            .filter(|_| term == message.term);
+        self.raft.step(message);
+        if self.raft.accepted_snapshot() == Some(index) {
+            self.writes.snapshot_accepted(index, files);
+            self.proposer
+                .hidden_by_snapshot(&self.raft, (term, received.unwrap_or(u64::MAX)));
+        } else {
+            self.effects.rejected_snapshot_files.push(files);
+        }
+    }
+}

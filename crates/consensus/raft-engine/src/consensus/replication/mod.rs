@@ -1,0 +1,5 @@
+//! Changes to the way in which raft brings entries to followers.
+
+pub mod acknowledgements;
+pub mod catch_up;
+pub mod rejections;

@@ -1,0 +1,169 @@
+//! State shared by an engine's threads and its handles.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
+use std::thread::JoinHandle;
+use std::time::Instant;
+
+use super::event_queue::{EventBatch, EventQueue, QueueLimits};
+use super::jobs::{ApplyJob, WriteJob};
+use super::queue::Queue;
+use super::raft_loop::RaftLoop;
+use super::stopwatch::Stopwatch;
+use super::sync::Mutex;
+use crate::{DEFAULT_LEADER_PRIORITY, Fault, Health, LeaderChange, Options, Status};
+
+pub(crate) struct Shared {
+    pub options: Options,
+    pub events: EventQueue,
+    pub write_jobs: Queue<WriteJob>,
+    pub apply_jobs: Queue<ApplyJob>,
+    /// Entries to read from the log on disk.
+    pub read_jobs: Queue<std::ops::Range<u64>>,
+    /// Gets an item when the log writer has finished all its jobs.
+    pub log_closed: Queue<()>,
+    /// Index up to which the state may become durable.
+    pub log_durable: AtomicU64,
+    pub term: AtomicU64,
+    pub leader: AtomicU64,
+    pub committed: AtomicU64,
+    pub applied: AtomicU64,
+    /// Ticks for which the oldest committed entry has waited for the state machine, as of the last tick.
+    pub apply_delay: AtomicU64,
+    pub log_time: Stopwatch,
+    pub apply_time: Stopwatch,
+    /// As of the last tick.
+    pub health: Mutex<Health>,
+    pub priority: AtomicU16,
+    pub status: Mutex<Status>,
+    /// The raft loop. The thread that holds the lock runs it. `None` before the start, after the end, and without
+    /// threads.
+    pub raft_loop: Mutex<Option<RaftLoop>>,
+    failed: AtomicBool,
+    pub threads: Mutex<Vec<JoinHandle<()>>>,
+}
+
+impl Shared {
+    pub fn new(options: Options, status: Status) -> Self {
+        let limits = QueueLimits {
+            proposals: options.proposals_waiting_max,
+            proposal_bytes: options.proposals_waiting_bytes_max,
+            reads: options.reads_waiting_max,
+        };
+        Self {
+            events: EventQueue::new(limits),
+            write_jobs: Queue::default(),
+            apply_jobs: Queue::default(),
+            read_jobs: Queue::default(),
+            log_closed: Queue::default(),
+            log_durable: AtomicU64::new(status.applied),
+            term: AtomicU64::new(status.term),
+            leader: AtomicU64::new(0),
+            committed: AtomicU64::new(status.committed),
+            applied: AtomicU64::new(status.applied),
+            apply_delay: AtomicU64::new(0),
+            log_time: Stopwatch::default(),
+            apply_time: Stopwatch::default(),
+            health: Mutex::default(),
+            priority: AtomicU16::new(DEFAULT_LEADER_PRIORITY),
+            status: Mutex::new(status),
+            raft_loop: Mutex::new(None),
+            failed: AtomicBool::new(false),
+            threads: Mutex::default(),
+            options,
+        }
+    }
+
+    /// Starts one of the engine's threads.
+    pub fn spawn(
+        self: &Arc<Self>,
+        name: &str,
+        body: impl FnOnce(&Arc<Self>) -> Result<(), Fault> + Send + 'static,
+    ) -> std::io::Result<()> {
+        let shared = self.clone();
+        let thread = std::thread::Builder::new()
+            .name(name.to_string())
+            .spawn(move || shared.run_guarded(|| body(&shared)))?;
+        self.threads.lock().push(thread);
+        Ok(())
+    }
+
+    /// Runs a part of the engine. A fault or panic in it stops the whole engine.
+    pub fn run_guarded(&self, body: impl FnOnce() -> Result<(), Fault>) {
+        match catch_unwind(AssertUnwindSafe(body)) {
+            Ok(Ok(())) => {}
+            Ok(Err(fault)) => self.fail(fault),
+            Err(panic) => self.fail(Fault::Internal(panic_message(&*panic))),
+        }
+    }
+
+    /// Call after pushing to the event queue. Runs the raft loop on the calling thread, unless another thread is
+    /// running it; that thread then picks up the new events before it returns. A turn takes microseconds and never
+    /// blocks, so this is cheaper than waking a dedicated thread.
+    pub fn run_if_idle(&self) {
+        run_until_drained(&self.events, &self.raft_loop, |raft, batch| {
+            self.run_guarded(|| raft.turn(batch))
+        });
+    }
+
+    /// Returns the time of the engine's clock.
+    pub fn now(&self) -> Instant {
+        (self.options.clock)()
+    }
+
+    /// Stops the engine at once. After this it sends, writes, applies and acknowledges nothing, except for operations
+    /// that are already running.
+    pub fn fail(&self, fault: Fault) {
+        if self.failed.swap(true, Ordering::SeqCst) {
+            return;
+        }
+        self.events.close();
+        self.write_jobs.close_and_drain();
+        self.apply_jobs.close_and_drain();
+        self.read_jobs.close_and_drain();
+        self.log_closed.close_and_drain();
+        (self.options.on_fault)(fault);
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.failed.load(Ordering::SeqCst)
+    }
+
+    /// Publishes a change of role, term or leader.
+    pub fn announce(&self, change: LeaderChange) {
+        self.term.store(change.term, Ordering::Release);
+        self.leader.store(change.leader, Ordering::Release);
+        self.options.observer.leader_changed(&change);
+    }
+}
+
+/// Runs the loop in `runner` on this thread until no urgent events are left, or until another thread holds the lock.
+/// That thread checks the event queue again after it has released the lock, so no event is missed.
+pub(crate) fn run_until_drained<L>(
+    events: &EventQueue,
+    runner: &Mutex<Option<L>>,
+    mut turn: impl FnMut(&mut L, EventBatch),
+) {
+    while events.needs_turn() {
+        let Some(mut guard) = runner.try_lock() else {
+            return;
+        };
+        let Some(runner) = guard.as_mut() else { return };
+        let Some(batch) = events.try_take() else {
+            return;
+        };
+        turn(runner, batch);
+        #[cfg(feature = "shuttle")]
+        if super::sync::seeded_bugs::is(super::sync::seeded_bugs::SeededBug::SkipsRecheck) {
+            return;
+        }
+    }
+}
+
+fn panic_message(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().map(|text| text.to_string());
+    let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
+    format!("panic: {}", text.unwrap_or_default())
+}

@@ -1,0 +1,219 @@
+//! Tests of the engine's threads under shuttle: each runs thousands of random interleavings. The environment variable
+//! `SCHEDULES` sets the number.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use shuttle::thread;
+
+use super::event_queue::{EventBatch, EventQueue, QueueLimits};
+use super::queue::Queue;
+use super::shared::run_until_drained;
+use super::sync::Mutex;
+use super::sync::seeded_bugs::{self, SeededBug};
+
+const THREADS: u8 = 3;
+const PROPOSALS: u8 = 2;
+
+fn check_schedules(test: impl Fn() + Send + Sync + 'static) {
+    let count =
+        std::env::var("SCHEDULES").map_or(10_000, |text| text.parse().expect("SCHEDULES is a number"));
+    shuttle::check_random(test, count);
+}
+
+/// Replaces the raft loop and records the proposals that it gets.
+#[derive(Default)]
+struct RecordedProposals(Vec<Bytes>);
+
+struct ShuttleTest {
+    events: EventQueue,
+    runner: Mutex<Option<RecordedProposals>>,
+}
+
+impl ShuttleTest {
+    fn new(recorded: Option<RecordedProposals>) -> Arc<ShuttleTest> {
+        let limits = QueueLimits {
+            proposals: 1000,
+            proposal_bytes: 1 << 20,
+            reads: 1000,
+        };
+        Arc::new(ShuttleTest {
+            events: EventQueue::new(limits),
+            runner: Mutex::new(recorded),
+        })
+    }
+
+    fn turn(recorded: &mut RecordedProposals, batch: EventBatch) {
+        recorded.0.extend(batch.proposals);
+    }
+
+    fn run_if_idle(&self) {
+        run_until_drained(&self.events, &self.runner, ShuttleTest::turn);
+    }
+
+    fn proposers(self: &Arc<ShuttleTest>) -> Vec<thread::JoinHandle<()>> {
+        (0..THREADS)
+            .map(|thread| {
+                let test = self.clone();
+                thread::spawn(move || {
+                    for number in 0..PROPOSALS {
+                        let proposal = Bytes::copy_from_slice(&[thread, number]);
+                        if test.events.propose(vec![proposal]).is_ok() {
+                            test.run_if_idle();
+                        }
+                    }
+                })
+            })
+            .collect()
+    }
+
+    /// Asserts that every proposal arrived once, and those of each thread in order.
+    fn assert_complete(&self) {
+        let runner = self.runner.lock();
+        let recorded = &runner.as_ref().expect("the loop has started").0;
+        for thread in 0..THREADS {
+            let of_thread: Vec<u8> = recorded.iter().filter(|p| p[0] == thread).map(|p| p[1]).collect();
+            assert_eq!(
+                of_thread,
+                (0..PROPOSALS).collect::<Vec<_>>(),
+                "of thread {thread}"
+            );
+        }
+    }
+}
+
+/// Catches a lost wake-up: a thread leaves its proposal to the one that runs the loop, but that one has already checked
+/// the queue. The proposal would then wait for the next tick.
+#[test]
+fn no_event_is_missed_when_the_loop_becomes_idle() {
+    check_schedules(proposals_and_ticks);
+}
+
+fn proposals_and_ticks() {
+    let test = ShuttleTest::new(Some(RecordedProposals::default()));
+    // Stands for the raft thread when a tick is due.
+    let ticking = test.clone();
+    let ticks = thread::spawn(move || {
+        for _ in 0..2 {
+            if let Some(recorded) = &mut *ticking.runner.lock()
+                && let Some(batch) = ticking.events.try_take()
+            {
+                ShuttleTest::turn(recorded, batch);
+            }
+            ticking.run_if_idle();
+        }
+    });
+    for thread in test.proposers() {
+        thread.join().expect("no panic");
+    }
+    ticks.join().expect("no panic");
+    test.assert_complete();
+}
+
+/// Catches proposals that get lost because they arrive before the loop is available.
+#[test]
+fn events_before_the_loop_starts_are_processed() {
+    check_schedules(|| {
+        let test = ShuttleTest::new(None);
+        let starting = test.clone();
+        let start = thread::spawn(move || {
+            *starting.runner.lock() = Some(RecordedProposals::default());
+            starting.run_if_idle();
+        });
+        for thread in test.proposers() {
+            thread.join().expect("no panic");
+        }
+        start.join().expect("no panic");
+        test.assert_complete();
+    });
+}
+
+/// Catches a raft thread that sleeps for ever because closing the queue does not wake it.
+#[test]
+fn close_wakes_raft_thread_and_ends_all_turns() {
+    check_schedules(closing);
+}
+
+fn closing() {
+    let test = ShuttleTest::new(Some(RecordedProposals::default()));
+    let sleeping = test.clone();
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a deadline, which never expires under shuttle"
+    )]
+    let never = std::time::Instant::now();
+    let raft = thread::spawn(move || while sleeping.events.wait_until(never) {});
+    let proposers = test.proposers();
+    test.events.close();
+    raft.join().expect("no panic");
+    for thread in proposers {
+        thread.join().expect("no panic");
+    }
+    assert!(test.events.try_take().is_none());
+    assert!(!test.events.needs_turn(), "a closed queue needs no turn");
+}
+
+/// Catches a lost wake-up in the log writer's queue: an item is pushed while the writer is about to wait.
+#[test]
+fn reader_receives_every_pushed_item() {
+    check_schedules(groups);
+}
+
+fn groups() {
+    let queue = Arc::new(Queue::default());
+    let reading = queue.clone();
+    let reader = thread::spawn(move || {
+        let mut all = Vec::new();
+        while let Some(items) = reading.take() {
+            all.extend(items);
+        }
+        all
+    });
+    let writers: Vec<_> = (0..THREADS)
+        .map(|thread| {
+            let queue = queue.clone();
+            thread::spawn(move || (0..PROPOSALS).for_each(|number| queue.push((thread, number))))
+        })
+        .collect();
+    for writer in writers {
+        writer.join().expect("no panic");
+    }
+    queue.close();
+    let mut all = reader.join().expect("no panic");
+    all.sort_unstable();
+    let expected: Vec<_> = (0..THREADS)
+        .flat_map(|thread| (0..PROPOSALS).map(move |number| (thread, number)))
+        .collect();
+    assert_eq!(all, expected);
+}
+
+/// Catches a reader that waits for ever for dropped items.
+#[test]
+fn close_and_drain_wakes_the_reader() {
+    check_schedules(|| {
+        let queue = Arc::new(Queue::default());
+        let (reading, writing) = (queue.clone(), queue.clone());
+        let reader = thread::spawn(move || while reading.take().is_some() {});
+        let writer = thread::spawn(move || (0..PROPOSALS).for_each(|number| writing.push(number)));
+        queue.close_and_drain();
+        reader.join().expect("no panic");
+        writer.join().expect("no panic");
+        assert!(queue.is_empty());
+    });
+}
+
+/// Checks the tests themselves: each seeded bug must make its test fail.
+#[test]
+fn seeded_bugs_are_found() {
+    let tests: [(SeededBug, fn()); 3] = [
+        (SeededBug::SkipsRecheck, proposals_and_ticks),
+        (SeededBug::UnlocksBeforeWait, groups),
+        (SeededBug::CloseWithoutNotify, closing),
+    ];
+    for (number, (bug, test)) in tests.into_iter().enumerate() {
+        seeded_bugs::set(Some(bug));
+        let found = std::panic::catch_unwind(|| check_schedules(test));
+        seeded_bugs::set(None);
+        assert!(found.is_err(), "seeded bug {number} was not found");
+    }
+}
