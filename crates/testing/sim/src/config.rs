@@ -2,13 +2,16 @@
 //!
 //! Every run leaves some faults out, so that those that hide others do not always do so (swarm testing).
 
-use crate::rng::Rng;
 use crate::scenario::Scenario;
-use crate::time::{MILLI, Nanos, SECOND};
+use crate::world::rng::Rng;
+use crate::world::time::{MILLI, Nanos, SECOND};
 use model::ClusterId;
 
 /// ID of the simulated cluster.
 pub const CLUSTER: ClusterId = ClusterId(0xC1);
+
+/// Time by which the initial members have started.
+pub(crate) const STARTED_BY: Nanos = 500 * MILLI;
 
 /// Configuration of a run.
 #[derive(Clone, Debug)]

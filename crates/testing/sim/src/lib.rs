@@ -8,29 +8,21 @@
 //!
 //! The same seed gives the same run, event for event. A violation is reported with the events that led to it.
 
-mod bit_rot;
 mod call;
 mod clients;
 mod config;
 mod crashes;
-mod disk;
-mod faults;
-mod machine;
-mod net;
 mod operator;
 mod oracle;
 mod parallel;
-mod rng;
 mod run;
 mod scenario;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;
 mod simulation;
-mod store;
-mod time;
 mod totals;
 mod trace;
-mod transport;
+mod world;
 
 pub use config::{FaultKinds, SimConfig};
 pub use crashes::{CrashReport, crash_points};
@@ -42,5 +34,5 @@ pub use scenario::{Part, Scenario};
 #[cfg(feature = "bugs")]
 pub use seeded_bugs::{BugHuntResult, find_seeded_bug};
 pub use simulation::repairs::{Overlap, RepairReport, run_with_damage, run_with_overlap};
-pub use time::{Nanos, SECOND};
 pub use totals::Totals;
+pub use world::time::{Nanos, SECOND};

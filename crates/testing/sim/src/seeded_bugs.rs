@@ -4,7 +4,7 @@ use crate::config::{FaultKinds, SimConfig};
 use crate::parallel::{run_seeds, threads};
 use crate::run::{Failure, run_seed};
 use crate::scenario::{Part, Scenario};
-use crate::time::{MILLI, SECOND};
+use crate::world::time::{MILLI, SECOND};
 use seeded_bugs::SeededBug;
 use std::ops::{ControlFlow, Range};
 

@@ -1,21 +1,23 @@
 //! Simulation of one run: machines, network, clients and faults, driven by a queue of events ordered by true time.
 
+mod faults;
 mod finish;
 mod network;
 mod processes;
 mod queue;
 pub(crate) mod repairs;
+mod scenarios;
 
 use crate::clients::{Clients, SharedState};
-use crate::config::SimConfig;
+use crate::config::{STARTED_BY, SimConfig};
 use crate::crashes::CrashImageRecorder;
-use crate::machine::{Machine, bootstrap};
-use crate::net::Net;
 use crate::oracle::{DurabilityChecker, Violation};
-use crate::rng::Rng;
-use crate::time::{MILLI, Nanos, SECOND};
 use crate::totals::Totals;
-use crate::transport::{Envelope, Outbox};
+use crate::world::machine::{Machine, bootstrap};
+use crate::world::net::Net;
+use crate::world::rng::Rng;
+use crate::world::time::{MILLI, Nanos, SECOND};
+use crate::world::transport::{Envelope, Outbox};
 use parking_lot::Mutex;
 use queue::Queue;
 use std::collections::BTreeMap;
@@ -24,9 +26,6 @@ use std::sync::Arc;
 
 /// Interval between two turns of an idle process. Its timers can be late by as much.
 const TURN_INTERVAL: Nanos = 10 * MILLI;
-
-/// Time by which the initial members have started.
-pub(crate) const STARTED_BY: Nanos = 500 * MILLI;
 
 /// Event of the simulation. Kept small because the queue moves its elements.
 pub(crate) enum Event {

@@ -1,6 +1,6 @@
 //! Statistics of runs.
 
-use crate::time::Nanos;
+use crate::world::time::Nanos;
 
 /// Statistics of one or many runs.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,6 +1,6 @@
 //! Trace of a run: its last events as text, and a hash of all events.
 
-use crate::time::{Nanos, show};
+use crate::world::time::{Nanos, show};
 use std::collections::VecDeque;
 use support::mix;
 

@@ -1,6 +1,7 @@
 //! Administrator client: adds, promotes and removes members, and transfers leadership.
 
-use super::{Client, ClusterCommand, Outcome};
+use super::client::Client;
+use super::shared::{ClusterCommand, Outcome};
 use crate::call::{Call, CallResponse};
 use crate::config::SimConfig;
 use model::MemberId;

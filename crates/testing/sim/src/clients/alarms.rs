@@ -1,6 +1,7 @@
 //! Client that raises and clears the NOSPACE alarm.
 
-use super::{Client, Outcome};
+use super::client::Client;
+use super::shared::Outcome;
 use crate::call::Call;
 use model::Request;
 use model::pb::etcdserverpb as pb;

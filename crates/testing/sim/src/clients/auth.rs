@@ -1,6 +1,7 @@
 //! Client that manages users and roles, and keeps changing them.
 
-use super::{Client, Outcome};
+use super::client::Client;
+use super::shared::Outcome;
 use crate::call::Call;
 use crate::config::SimConfig;
 use bytes::Bytes;

@@ -1,6 +1,7 @@
 //! Lease client: grants leases, attaches keys, renews them for some time, then revokes them or lets them expire.
 
-use super::{Client, Outcome};
+use super::client::Client;
+use super::shared::Outcome;
 use crate::call::{Call, CallResponse};
 use model::LeaseId;
 use model::pb::etcdserverpb as pb;

@@ -3,7 +3,8 @@
 //! The holder increments a counter and guards each step with the lock's creation revision. Two holders at a time would
 //! lose a step.
 
-use super::{Client, Outcome};
+use super::client::Client;
+use super::shared::Outcome;
 use crate::call::{Call, CallResponse};
 use bytes::Bytes;
 use model::LeaseId;

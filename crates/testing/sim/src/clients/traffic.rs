@@ -1,9 +1,11 @@
 //! Clients that read, write and compact.
 
-use super::{Client, Outcome, alarms};
+use super::alarms;
+use super::client::Client;
+use super::shared::Outcome;
 use crate::call::{Call, CallResponse};
 use crate::config::SimConfig;
-use crate::time::{MILLI, Nanos};
+use crate::world::time::{MILLI, Nanos};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};

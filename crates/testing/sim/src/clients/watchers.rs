@@ -1,9 +1,9 @@
 //! Watch clients: start now, in the past or in the future; read slowly, lose streams, and reconnect to other members.
 
-use super::Client;
+use super::client::Client;
 use crate::config::SimConfig;
 use crate::oracle::WatchChecker;
-use crate::transport::{Endpoint, Message};
+use crate::world::transport::{Endpoint, Message};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Crash patterns: which unsynced changes survive a power failure.
 
-use crate::rng::Rng;
+use crate::world::rng::Rng;
 use wal::CrashPolicy;
 
 /// One way to lose unsynced data.

@@ -2,12 +2,12 @@
 
 use super::pattern::CrashPattern;
 use super::restart::Image;
-use crate::machine::Machine;
 use crate::oracle::Promise;
-use crate::rng::Rng;
-use crate::store::Stores;
-use crate::time::Nanos;
-use crate::transport::{Endpoint, Envelope, Message};
+use crate::world::machine::Machine;
+use crate::world::rng::Rng;
+use crate::world::store::Stores;
+use crate::world::time::Nanos;
+use crate::world::transport::{Endpoint, Envelope, Message};
 use node::Bootstrap;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -77,7 +77,7 @@ impl CrashImageRecorder {
         };
         self.members.lock().insert(id, member);
         let recorder = Arc::downgrade(self);
-        let capture: crate::disk::Observer = Arc::new(move || {
+        let capture: crate::world::disk::Observer = Arc::new(move || {
             if let Some(recorder) = recorder.upgrade() {
                 recorder.capture(id);
             }

@@ -2,13 +2,13 @@
 
 use super::recorder::{Promised, copy_tree};
 use crate::config::SimConfig;
-use crate::disk::Disk;
-use crate::machine::Machine;
 use crate::oracle::{Checker, Violation};
-use crate::rng::Rng;
-use crate::store::{AppliedDigest, Stores};
-use crate::time::{Nanos, SkewedClock};
-use crate::transport::Outbox;
+use crate::world::disk::Disk;
+use crate::world::machine::Machine;
+use crate::world::rng::Rng;
+use crate::world::store::{AppliedDigest, Stores};
+use crate::world::time::{Nanos, SkewedClock};
+use crate::world::transport::Outbox;
 use node::Bootstrap;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -260,7 +260,7 @@ impl Image {
                     process.node.raft().status()
                 ));
             }
-            now += crate::time::MILLI * 10;
+            now += crate::world::time::MILLI * 10;
         }
         states.extend(self.stores.take_applied_digests());
         // Entries that the member appends after the restart are not part of the run.

@@ -7,7 +7,7 @@ use super::journal::Loss;
 use super::site::{HOSTS, Site, text};
 use super::volume::Volume;
 use crate::oracle::Violation;
-use crate::time::{MILLI, SECOND};
+use crate::world::time::{MILLI, SECOND};
 use std::fs;
 
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;

@@ -5,7 +5,7 @@ use super::host::{Flags, VOTERS};
 use super::site::{HOSTS, Site, text};
 use super::volume::Volume;
 use crate::oracle::Violation;
-use crate::time::{Nanos, SECOND, SkewedClock};
+use crate::world::time::{Nanos, SECOND, SkewedClock};
 use archive::{Archive, Key, Location, MemoryDestination, Reader, Target, Uploader};
 use archive_source::NodeSource;
 use membership::Member;

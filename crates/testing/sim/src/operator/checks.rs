@@ -4,7 +4,7 @@
 
 use super::site::{HOSTS, Site};
 use crate::oracle::Violation;
-use crate::time::{Nanos, SECOND};
+use crate::world::time::{Nanos, SECOND};
 use model::pb::etcdserverpb as pb;
 use model::pb::mvccpb::KeyValue;
 use mvcc::Read;

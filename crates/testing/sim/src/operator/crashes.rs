@@ -3,7 +3,7 @@
 //! Only a start or a tool loses power. The log and the store of a running node do so in the runs without an operator.
 
 use super::journal::{Journal, Loss};
-use crate::rng::Rng;
+use crate::world::rng::Rng;
 use parking_lot::Mutex;
 use startup::data_dir::{Disk, Step};
 use std::os::unix::fs::MetadataExt;

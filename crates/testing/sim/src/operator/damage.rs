@@ -6,9 +6,9 @@
 
 use super::host::VOTERS;
 use super::site::{HOSTS, Site, text};
-use crate::bit_rot::{MET, ROTTEN};
 use crate::oracle::Violation;
-use crate::time::SECOND;
+use crate::world::bit_rot::{MET, ROTTEN};
+use crate::world::time::SECOND;
 use raft_engine::consensus::HardState;
 use startup::repair::{Record, Request};
 use std::collections::BTreeSet;
@@ -45,17 +45,17 @@ pub enum Delivery {
 impl Delivery {
     pub fn copy(&self, store: &Path, to: &Path) -> std::io::Result<()> {
         match self {
-            Delivery::Intact => crate::machine::copy(store, to),
+            Delivery::Intact => crate::world::machine::copy(store, to),
             Delivery::Damaged => {
-                crate::machine::copy(store, to).and_then(|()| fs::write(to.join(ROTTEN), IN_TRANSIT))
+                crate::world::machine::copy(store, to).and_then(|()| fs::write(to.join(ROTTEN), IN_TRANSIT))
             }
-            Delivery::Outdated(old) => crate::machine::copy(old, to),
+            Delivery::Outdated(old) => crate::world::machine::copy(old, to),
         }
     }
 }
 
 fn store_id(store: &Path) -> Option<String> {
-    fs::read_to_string(store.join(crate::store::NAME)).ok()
+    fs::read_to_string(store.join(crate::world::store::NAME)).ok()
 }
 
 /// Returns the term and the index of the last entry.

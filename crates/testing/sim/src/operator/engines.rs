@@ -7,7 +7,7 @@ use super::damage::end_of;
 use super::site::{Site, text};
 use super::volume::Volume;
 use crate::oracle::Violation;
-use crate::time::SECOND;
+use crate::world::time::SECOND;
 use startup::data_dir::{DataDir, Options};
 use std::sync::atomic::Ordering;
 

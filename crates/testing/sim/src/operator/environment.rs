@@ -3,7 +3,7 @@
 use super::crashes::Crashes;
 use super::host::Flags;
 use super::site::SEGMENT_BYTES;
-use crate::time::SkewedClock;
+use crate::world::time::SkewedClock;
 use async_trait::async_trait;
 use membership::{Cluster, InitialCluster, Member};
 use model::{ClusterId, MemberId};

@@ -3,7 +3,7 @@
 use super::host::VOTERS;
 use super::site::{HOSTS, Site};
 use crate::oracle::Violation;
-use crate::time::SECOND;
+use crate::world::time::SECOND;
 use startup::founding::{self, Record};
 
 impl Site {

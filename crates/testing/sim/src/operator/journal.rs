@@ -3,7 +3,7 @@
 //! A power failure keeps any subset of the changes to a directory since its last sync, and of the files that were written
 //! since theirs (ALICE, OSDI'14). The files within a store are its engine's concern, so they count as durable.
 
-use crate::rng::Rng;
+use crate::world::rng::Rng;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

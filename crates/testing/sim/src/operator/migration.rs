@@ -4,12 +4,14 @@
 //! 2. Quorate starts with every entry that etcd has written.
 //! 3. The operator's own files still exist.
 
+pub(super) mod etcd;
+
+use self::etcd::{Etcd, Outcome, Refusal, State, write_database};
 use super::crashes::CRASH;
-use super::etcd::{Etcd, Outcome, Refusal, State, write_database};
 use super::host::VOTERS;
 use super::site::{HOSTS, Site, text};
 use crate::oracle::Violation;
-use crate::time::SECOND;
+use crate::world::time::SECOND;
 use apply::ConsistentIndex;
 use backup::BboltReader;
 use membership::{Cluster, Member};

@@ -11,7 +11,6 @@ mod crashes;
 mod damage;
 mod engines;
 mod environment;
-mod etcd;
 mod foundings;
 mod host;
 mod journal;

@@ -3,7 +3,7 @@
 use super::damage::Delivery;
 use super::environment::Request;
 use super::site::{HOSTS, Site};
-use crate::transport::{Endpoint, Envelope, Message};
+use crate::world::transport::{Endpoint, Envelope, Message};
 use model::MemberId;
 use startup::founding::Stage;
 use startup::{Answer, Caller, Fetched, Profile};

@@ -5,7 +5,7 @@ use super::checks::{Writes, writes_of};
 use super::host::VOTERS;
 use super::site::{HOSTS, Site};
 use crate::oracle::Violation;
-use crate::time::{Nanos, SECOND};
+use crate::world::time::{Nanos, SECOND};
 use model::MemberId;
 use node::Handle;
 

@@ -3,9 +3,9 @@
 use super::checks::Writes;
 use super::damage::BeforeRepair;
 use super::site::text;
-use crate::bit_rot;
 use crate::oracle::Violation;
-use crate::store::Stores;
+use crate::world::bit_rot;
+use crate::world::store::Stores;
 use startup::data_dir::{self, NewMember, StoreOpener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

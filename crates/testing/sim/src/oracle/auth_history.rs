@@ -7,7 +7,7 @@
 use super::auth_model::{self, Alarms, AuthInfo, AuthModel};
 use super::{Check, KvModel};
 use crate::call::User;
-use crate::time::{Nanos, show};
+use crate::world::time::{Nanos, show};
 use bytes::Bytes;
 use model::{Command, Rejection, Request};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! Leases: none may expire early, and none may be renewed after its end.
 
 use super::Check;
-use crate::time::{Nanos, SECOND, show};
+use crate::world::time::{Nanos, SECOND, show};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks leases against the requests and responses of clients and the entries of the log.
@@ -116,7 +116,7 @@ impl LeaseChecker {
                 lease.ttl,
                 show(renewed),
                 show(ended),
-                (renewed + ttl - ended) / crate::time::MILLI,
+                (renewed + ttl - ended) / crate::world::time::MILLI,
             ));
         }
         Ok(())

@@ -1,10 +1,10 @@
 //! Phases of a run: faults, recovery, liveness check, and the final comparison with the model.
 
 use super::{Event, Simulation};
-use crate::machine::Machine;
 use crate::oracle::Violation;
-use crate::time::{MILLI, SECOND};
 use crate::totals::Totals;
+use crate::world::machine::Machine;
+use crate::world::time::{MILLI, SECOND};
 use model::MemberId;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;

@@ -3,9 +3,9 @@
 use super::{Event, Simulation};
 use crate::clients::ClusterCommand;
 use crate::config::CLUSTER;
-use crate::net::DeliveryOutcome;
-use crate::time::MILLI;
-use crate::transport::{Endpoint, Envelope, Message};
+use crate::world::net::DeliveryOutcome;
+use crate::world::time::MILLI;
+use crate::world::transport::{Endpoint, Envelope, Message};
 use model::MemberId;
 use node::Bootstrap;
 

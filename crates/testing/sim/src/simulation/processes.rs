@@ -1,10 +1,10 @@
 //! Processes of the members: start, turns and end.
 
 use super::{Event, Simulation, TURN_INTERVAL};
-use crate::machine::{Machine, disk_time};
 use crate::oracle::Violation;
-use crate::time::{MICRO, MILLI, Nanos, SECOND, SkewedClock};
-use crate::transport::{Endpoint, Envelope, Message};
+use crate::world::machine::{Machine, disk_time};
+use crate::world::time::{MICRO, MILLI, Nanos, SECOND, SkewedClock};
+use crate::world::transport::{Endpoint, Envelope, Message};
 use node::Bootstrap;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Event queue, ordered by time. Events with the same time keep the order in which they were scheduled.
 
 use super::Event;
-use crate::time::Nanos;
+use crate::world::time::Nanos;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 

@@ -6,12 +6,12 @@
 mod overlaps;
 
 use super::{Event, Simulation};
-use crate::bit_rot::{self, ARRIVED, ENABLED, IN_TRANSIT, MET, ROTTEN};
 use crate::config::{CLUSTER, FaultKinds, SimConfig};
 use crate::operator::ready;
 use crate::oracle::{DurabilityChecker, Violation};
-use crate::rng::Rng;
-use crate::time::{MILLI, Nanos, SECOND};
+use crate::world::bit_rot::{self, ARRIVED, ENABLED, IN_TRANSIT, MET, ROTTEN};
+use crate::world::rng::Rng;
+use crate::world::time::{MILLI, Nanos, SECOND};
 use model::MemberId;
 pub use overlaps::{Overlap, run_with_overlap};
 use raft_engine::Checkpoint;
@@ -319,7 +319,7 @@ impl Run {
             .flipped
             .as_ref()
             .is_some_and(|(name, _)| files.read(name).is_some());
-        let has_caught_up = |process: &crate::machine::Process| ready(process.node.ready()).is_some();
+        let has_caught_up = |process: &crate::world::machine::Process| ready(process.node.ready()).is_some();
         let is_cut = member.is_cut && !machine.process.as_ref().is_some_and(has_caught_up);
         if !is_log_damaged && !is_cut && !self.store(id).join(ROTTEN).exists() {
             return Ok(true);
@@ -399,7 +399,7 @@ impl Run {
         if let Some((dir, mut response)) = member.transfer.take() {
             match response.try_recv() {
                 Err(TryRecvError::Empty) => member.transfer = Some((dir, response)),
-                Ok(Ok(store)) if crate::machine::copy(store.path(), &dir).is_ok() => {
+                Ok(Ok(store)) if crate::world::machine::copy(store.path(), &dir).is_ok() => {
                     if dir.join(ROTTEN).exists() {
                         self.simulation
                             .report_violation(format!("m{id:x} was sent a damaged store for its repair"));

@@ -3,7 +3,7 @@
 use super::{DamagedMember, RepairReport, Run, run, text};
 use crate::config::{FaultKinds, SimConfig};
 use crate::oracle::Violation;
-use crate::time::{MILLI, Nanos, SECOND};
+use crate::world::time::{MILLI, Nanos, SECOND};
 use wal::Dir;
 
 /// Faults that overlap.
@@ -141,7 +141,8 @@ impl Run {
             &self.simulation,
             self.simulation.machines.values().filter(|it| it.id != id),
         );
-        let hangs = |machine: &crate::machine::Machine| machine.stalled_until > simulation.now + SECOND;
+        let hangs =
+            |machine: &crate::world::machine::Machine| machine.stalled_until > simulation.now + SECOND;
         let is_in_repair = |id: u64| simulation.machines[&id].removed;
         simulation.config.members == 3
             && (self.held.is_some() || others.any(|it| hangs(it) || is_in_repair(it.id)))

@@ -1,9 +1,9 @@
 //! Simulated network: partitions, latency, loss and duplication.
 
 use crate::config::SimConfig;
-use crate::rng::Rng;
-use crate::time::{MICRO, MILLI, Nanos, SECOND};
-use crate::transport::{Endpoint, Envelope, Message};
+use crate::world::rng::Rng;
+use crate::world::time::{MICRO, MILLI, Nanos, SECOND};
+use crate::world::transport::{Endpoint, Envelope, Message};
 use seeded_bugs::SeededBug;
 use std::collections::{BTreeMap, BTreeSet};
 

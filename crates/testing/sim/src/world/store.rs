@@ -46,7 +46,7 @@ pub struct Stores {
     /// ID of the store opened last.
     current: Mutex<u64>,
     /// Called after a store was opened.
-    observer: Mutex<Option<crate::disk::Observer>>,
+    observer: Mutex<Option<crate::world::disk::Observer>>,
 }
 
 impl Stores {
@@ -96,7 +96,7 @@ impl Stores {
     }
 
     /// Registers a callback for newly opened stores.
-    pub fn observe(&self, observer: crate::disk::Observer) {
+    pub fn observe(&self, observer: crate::world::disk::Observer) {
         *self.observer.lock() = Some(observer);
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The damage is a file in the store's directory, so that it moves with the directory.
 
-use crate::store::Stores;
+use crate::world::store::Stores;
 use bytes::Bytes;
 use std::fs;
 use std::ops::RangeInclusive;

@@ -1,6 +1,6 @@
 //! Simulated time, and the clocks of members.
 
-use crate::rng::Rng;
+use crate::world::rng::Rng;
 use node::Environment;
 use parking_lot::Mutex;
 use std::sync::OnceLock;

@@ -3,7 +3,7 @@
 //! A crash keeps any subset of the sectors written since the last sync and any subset of the directory's changes
 //! (ALICE, OSDI'14): files that were created, renamed or removed come and go independently.
 
-use crate::rng::Rng;
+use crate::world::rng::Rng;
 use parking_lot::Mutex;
 use seeded_bugs::SeededBug;
 use std::io;

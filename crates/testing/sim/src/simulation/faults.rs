@@ -1,8 +1,8 @@
 //! Fault injection: chooses the next fault, its target and its duration.
 
-use crate::rng::Rng;
 use crate::simulation::{Event, Simulation};
-use crate::time::{MILLI, Nanos, SECOND};
+use crate::world::rng::Rng;
+use crate::world::time::{MILLI, Nanos, SECOND};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Fault {

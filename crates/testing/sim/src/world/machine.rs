@@ -2,10 +2,10 @@
 
 use crate::call::{Call, User, serve};
 use crate::config::SimConfig;
-use crate::disk::Disk;
-use crate::store::Stores;
-use crate::time::{MILLI, Nanos, SECOND, SkewedClock};
-use crate::transport::{Endpoint, Message, Outbox, PeerRequest, SimTransport, VERSION, serve_peer};
+use crate::world::disk::Disk;
+use crate::world::store::Stores;
+use crate::world::time::{MILLI, Nanos, SECOND, SkewedClock};
+use crate::world::transport::{Endpoint, Message, Outbox, PeerRequest, SimTransport, VERSION, serve_peer};
 use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, MemberId};
@@ -108,7 +108,7 @@ impl Machine {
             dir: PathBuf::new(),
             disk: Disk::new(),
             stores: Arc::default(),
-            clock: Arc::new(SkewedClock::new(0, crate::rng::Rng::new(0))),
+            clock: Arc::new(SkewedClock::new(0, crate::world::rng::Rng::new(0))),
             process: None,
             incarnation: 0,
             paused_until: 0,
@@ -196,7 +196,7 @@ impl Machine {
                 background: false,
                 fsync: true,
             },
-            open_store: Arc::new(move |dir: &Path| crate::bit_rot::open(&stores, dir)),
+            open_store: Arc::new(move |dir: &Path| crate::world::bit_rot::open(&stores, dir)),
             peers: transport.clone(),
             transport: transport.clone(),
             environment: self.clock.clone(),
@@ -428,7 +428,9 @@ impl Process {
         let target = dir
             .join("member/snapshots")
             .join(format!("received-{}", self.received));
-        if copy(checkpoint.path(), &target).is_err() || !crate::bit_rot::accepts(&self.node, dir, &target) {
+        if copy(checkpoint.path(), &target).is_err()
+            || !crate::world::bit_rot::accepts(&self.node, dir, &target)
+        {
             return false;
         }
         self.node.raft().install_snapshot(message, target).is_ok()
@@ -457,7 +459,7 @@ impl Process {
 }
 
 fn clock_now(local: Nanos) -> std::time::Instant {
-    crate::time::origin() + Duration::from_nanos(local)
+    crate::world::time::origin() + Duration::from_nanos(local)
 }
 
 /// Copies the files of a checkpoint. Subdirectories are not copied.
@@ -491,7 +493,7 @@ fn first_member(id: u64) -> pb::Member {
 }
 
 /// Returns the duration of a write with fsync.
-pub fn disk_time(rng: &mut crate::rng::Rng, percent: u64) -> Nanos {
+pub fn disk_time(rng: &mut crate::world::rng::Rng, percent: u64) -> Nanos {
     let base = match rng.below(1000) {
         0..900 => rng.within(MILLI / 10, 2 * MILLI),
         900..995 => rng.within(2 * MILLI, 12 * MILLI),

@@ -3,7 +3,7 @@
 use super::Part;
 use crate::oracle::Violation;
 use crate::simulation::Simulation;
-use crate::time::{MILLI, Nanos, SECOND};
+use crate::world::time::{MILLI, Nanos, SECOND};
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, MemberId};
 use node::Handle;

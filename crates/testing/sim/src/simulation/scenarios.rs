@@ -1,0 +1,233 @@
+//! Plays a scenario, and checks its outcome.
+
+mod requests;
+
+use crate::oracle::Violation;
+use crate::scenario::{Part, Scenario};
+use crate::simulation::Simulation;
+use crate::world::machine::Machine;
+use crate::world::time::{MILLI, Nanos, SECOND};
+use model::{MemberId, Rejection};
+
+/// Time within which a slow leader must have handed over.
+const HANDOVER_TIME: Nanos = 5 * SECOND;
+
+/// Time for which leadership must then stay where it is.
+const QUIET_TIME: Nanos = 6 * SECOND;
+
+/// Longer than any scenario.
+const FOR_EVER: Nanos = 3600 * SECOND;
+
+impl Machine {
+    fn slow_down(&mut self, part: Part, by: Nanos) {
+        match part {
+            Part::Log => self.sync_delay = by,
+            Part::Store => self.apply_delay = by,
+        }
+    }
+}
+
+impl Simulation {
+    pub(crate) fn play(&mut self, scenario: Scenario) -> Result<(), Violation> {
+        self.run_until(SECOND)?;
+        while self.leader().is_none() && self.now < 10 * SECOND {
+            self.run_until(self.now + 100 * MILLI)?;
+        }
+        if scenario != Scenario::IsolatedLeader {
+            self.run_until(self.now + 2 * SECOND)?;
+        }
+        let (leader, term) = self.current_leader()?;
+        let follower = leader % self.config.members + 1;
+        let delay = self.rng.within(250 * MILLI, 600 * MILLI);
+        match scenario {
+            Scenario::SlowLeader(part) => {
+                self.change(leader, |machine| machine.slow_down(part, delay));
+                self.expect_handover(|next| next != leader)?;
+                self.expect_lagging(None)
+            }
+            Scenario::StalledLeader(part) => {
+                self.stall(leader, part);
+                self.expect_handover(|next| next != leader)?;
+                self.recover_from_lag(leader)
+            }
+            Scenario::StalledFollower(part) => {
+                self.stall(follower, part);
+                self.expect_leader(leader, term, QUIET_TIME)?;
+                self.recover_from_lag(follower)
+            }
+            Scenario::AllSlow(part) => {
+                for id in 1..=self.config.members {
+                    self.change(id, |machine| machine.slow_down(part, delay));
+                }
+                self.expect_leader(leader, term, 2 * QUIET_TIME)?;
+                self.expect_lagging(None)
+            }
+            Scenario::Priority => self.play_priority(leader, follower),
+            Scenario::PowerFailureAheadOfLog => self.play_power_failure(leader),
+            Scenario::SlowLeaderAmongOlder => {
+                self.config.older_members = true;
+                self.expect_failures_at(1);
+                self.node(leader)?.raft().transfer_leader(1, Box::new(drop));
+                for id in (3..=self.config.members).step_by(2) {
+                    self.change(id, |machine| machine.set_priority(0));
+                }
+                self.run_until(self.now + SECOND)?;
+                self.change(1, |machine| machine.slow_down(Part::Log, delay));
+                self.expect_handover(|next| next % 2 == 0)
+            }
+            Scenario::ChangeLostWithLeader => self.play_lost_change(leader, follower),
+            Scenario::ReadsAfterTransfer => self.play_reads_after_transfer(leader, follower),
+            Scenario::RenewalsBesideStalledStores => self.play_renewals(leader, follower),
+            Scenario::LeaderRemovedByFollower => self.play_leader_removal(leader, follower),
+            Scenario::IsolatedLeader => {
+                for other in (1..=self.config.members).filter(|other| *other != leader) {
+                    self.net.cut(leader, other);
+                    self.net.cut(other, leader);
+                }
+                self.run_until(self.now + 5 * SECOND / 2)?;
+                // All clients may wait at the isolated member by now.
+                let next = self.node(self.current_leader()?.0)?;
+                (0..2 * self.config.catch_up_entries).for_each(|_| next.raft().append_empty_entry());
+                self.run_until(self.now + SECOND / 2)
+            }
+        }
+    }
+
+    fn play_power_failure(&mut self, leader: u64) -> Result<(), Violation> {
+        self.stall(leader, Part::Log);
+        self.run_until(self.now + 200 * MILLI)?;
+        let node = self.node(leader)?;
+        let appended = node.raft().status().last_index;
+        self.run_until(self.now + 500 * MILLI)?;
+        if node.applied().0 <= appended {
+            return Err(format!("m{leader:x} waits for its own disk\n{}", self.states()));
+        }
+        drop(node);
+        self.crash(leader, true);
+        self.restart(leader);
+        self.run_until(self.now + 2 * SECOND)
+    }
+
+    fn play_lost_change(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+        self.expect_failures_at(leader);
+        // After a kill, the follower could notice in time, and keep the change for the next leader.
+        self.crash(leader, true);
+        let node = self.node(follower)?;
+        let (sender, mut result) = tokio::sync::oneshot::channel();
+        let change = async move {
+            let urls = vec![format!("http://m{follower}:2381")];
+            let _ = sender.send(node.member_update(MemberId(follower), urls, &node.root()).await);
+        };
+        if let Some(process) = self
+            .machines
+            .get(&follower)
+            .and_then(|machine| machine.process.as_ref())
+        {
+            process.run_now(change);
+        }
+        self.run_until(self.now + 3 * SECOND)?;
+        match result.try_recv() {
+            Ok(Err(node::Error::Rejected(Rejection::TimeoutLeaderFailure))) => Ok(()),
+            other => Err(format!(
+                "the change that was lost with m{leader:x} has the result {other:?}"
+            )),
+        }
+    }
+
+    fn play_priority(&mut self, first: u64, preferred: u64) -> Result<(), Violation> {
+        self.change(preferred, |machine| machine.set_priority(200));
+        self.expect_handover(|next| next == preferred)?;
+
+        self.record("an operator moves the leader");
+        self.node(preferred)?
+            .raft()
+            .transfer_leader(first, Box::new(drop));
+        self.expect_handover(|next| next == first)?;
+
+        self.expect_failures_at(preferred);
+        self.crash(preferred, false);
+        self.schedule(self.now, crate::simulation::Event::Start(preferred));
+        self.expect_handover(|next| next == preferred)?;
+
+        // Slow, but fast enough to stay caught up.
+        self.change(preferred, |machine| machine.slow_down(Part::Log, 130 * MILLI));
+        self.expect_handover(|next| next != preferred)?;
+        // Longer than the pause between two handovers for a priority.
+        let (leader, term) = self.current_leader()?;
+        self.expect_leader(leader, term, 15 * SECOND)
+    }
+
+    fn node(&self, id: u64) -> Result<node::Handle, Violation> {
+        let process = self
+            .machines
+            .get(&id)
+            .and_then(|machine| machine.process.as_ref());
+        process
+            .map(|process| process.node.clone())
+            .ok_or_else(|| format!("m{id:x} does not run"))
+    }
+
+    fn current_leader(&self) -> Result<(u64, u64), Violation> {
+        let leader = self.leader().map(|(id, node)| (id, node.term().0));
+        leader.ok_or_else(|| format!("no member leads\n{}", self.states()))
+    }
+
+    fn change(&mut self, id: u64, change: impl FnOnce(&mut Machine)) {
+        self.record(&format!("the scenario changes m{id:x}"));
+        self.machines.get_mut(&id).map(change);
+    }
+
+    /// Sets the only member at which requests may fail.
+    fn expect_failures_at(&mut self, id: u64) {
+        self.shared.lock().faulty_member = Some(id);
+    }
+
+    fn stall(&mut self, id: u64, part: Part) {
+        self.expect_failures_at(id);
+        let until = self.now + FOR_EVER;
+        self.change(id, |machine| match part {
+            Part::Log => machine.stalled_until = until,
+            Part::Store => machine.store_stalled_until = until,
+        });
+    }
+
+    /// Checks that one election brings an expected leader in time, and that it stays.
+    fn expect_handover(&mut self, is_expected: impl Fn(u64) -> bool) -> Result<(), Violation> {
+        let (before, term) = self.current_leader()?;
+        self.run_until(self.now + HANDOVER_TIME)?;
+        let (leader, _) = self.current_leader()?;
+        if !is_expected(leader) {
+            return Err(format!(
+                "m{leader:x} leads five seconds after a change under m{before:x}"
+            ));
+        }
+        self.expect_leader(leader, term + 1, QUIET_TIME)
+    }
+
+    fn expect_leader(&mut self, id: u64, term: u64, time: Nanos) -> Result<(), Violation> {
+        self.run_until(self.now + time)?;
+        match self.current_leader()? {
+            found if found == (id, term) => Ok(()),
+            (other, later) => Err(format!(
+                "m{other:x} leads in term {later}, expected m{id:x} in term {term}"
+            )),
+        }
+    }
+
+    fn expect_lagging(&self, lagging: Option<u64>) -> Result<(), Violation> {
+        for id in 1..=self.config.members {
+            let health = self.node(id)?.raft().health();
+            if health.is_lagging != (lagging == Some(id)) {
+                return Err(format!("m{id:x} has {health:?}, but {lagging:?} should lag"));
+            }
+        }
+        Ok(())
+    }
+
+    fn recover_from_lag(&mut self, id: u64) -> Result<(), Violation> {
+        self.expect_lagging(Some(id))?;
+        self.heal();
+        self.run_until(self.now + 3 * SECOND)?;
+        self.expect_lagging(None)
+    }
+}

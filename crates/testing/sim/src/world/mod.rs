@@ -1,0 +1,10 @@
+//! What members run on: machines with their clocks, disks and stores, and the network.
+
+pub mod bit_rot;
+pub mod disk;
+pub mod machine;
+pub mod net;
+pub mod rng;
+pub mod store;
+pub mod time;
+pub mod transport;
