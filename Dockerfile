@@ -23,7 +23,7 @@ RUN --mount=type=cache,id=quorate,target=/cache,sharing=locked set -eu; \
     cd "$QUORATE_CACHE/source"; \
     scripts/rocksdb; \
     eval "$(scripts/rocksdb --env)"; \
-    cargo build --locked --profile "$PROFILE" --bin quorate --bin quoratectl --bin quorateutl; \
+    cargo build --locked --profile "$PROFILE" -p server -p ctl -p utl --bin quorate --bin quoratectl --bin quorateutl; \
     for name in quorate quoratectl quorateutl; do \
         strip -o "/out/usr/local/bin/$name" "$CARGO_TARGET_DIR/$PROFILE/$name"; \
     done; \
