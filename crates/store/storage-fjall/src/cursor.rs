@@ -1,9 +1,10 @@
 //! A cursor over a range, based on fjall's iterator.
 
 use crate::error::runtime_error;
-use crate::key::{decode, encode_bounds};
+use crate::key::{decode, encode_bounds, is_shared};
+use crate::long_keys;
 use fjall::{Iter, Keyspace, Readable, Snapshot, UserKey, UserValue};
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 use storage::{Cursor, DamageRecord, Result, read_with_retry};
 
 /// A cursor over a range. fjall's iterator cannot seek, so a seek creates a new one.
@@ -18,6 +19,8 @@ pub struct RangeCursor<'a> {
     /// `None` at the end of the range, or if the range is empty.
     iterator: Option<Iter>,
     row: Option<(UserKey, UserValue)>,
+    /// The rest of a shared row. The next one is last.
+    long_rows: Vec<(UserKey, UserValue)>,
 }
 
 impl<'a> RangeCursor<'a> {
@@ -38,11 +41,12 @@ impl<'a> RangeCursor<'a> {
             sought: None,
             iterator,
             row: None,
+            long_rows: Vec::new(),
         }
     }
 
-    /// Returns an iterator over the rows that were not returned yet. One that has failed may have skipped some.
-    fn resume(&self, is_forward: bool) -> Option<Iter> {
+    /// Returns the bounds of the rows that were not returned yet.
+    fn remaining(&self, is_forward: bool) -> (Bound<&[u8]>, Bound<&[u8]>) {
         let low = self
             .sought
             .as_ref()
@@ -50,15 +54,48 @@ impl<'a> RangeCursor<'a> {
             .as_ref()
             .map(Vec::as_slice);
         let high = self.high.as_ref().map(Vec::as_slice);
-        let bounds = match &self.row {
+        match &self.row {
             None => (low, high),
             Some((key, _)) if is_forward => (Bound::Excluded(decode(key)), high),
             Some((key, _)) => (low, Bound::Excluded(decode(key))),
-        };
-        iterate(self.snapshot, self.keyspace, bounds)
+        }
+    }
+
+    /// Returns an iterator over those rows. One that has failed may have skipped some.
+    fn resume(&self, is_forward: bool) -> Option<Iter> {
+        iterate(self.snapshot, self.keyspace, self.remaining(is_forward))
     }
 
     fn step(&mut self, is_forward: bool) -> Result<Option<(&[u8], &[u8])>> {
+        self.row = loop {
+            if let Some(row) = self.long_rows.pop() {
+                break Some(row);
+            }
+            match self.next_stored(is_forward)? {
+                Some((key, value)) if is_shared(&key) => self.expand(decode(&key), &value, is_forward)?,
+                row => break row,
+            }
+        };
+        if self.row.is_none() {
+            self.iterator = None;
+        }
+        Ok(self.row.as_ref().map(|(key, value)| (decode(key), &value[..])))
+    }
+
+    fn expand(&mut self, prefix: &[u8], stored: &[u8], is_forward: bool) -> Result<()> {
+        for (suffix, value) in long_keys::decode(stored).map_err(|error| self.damage.note(error))? {
+            let key = [prefix, &suffix, &[0]].concat();
+            if RangeBounds::<[u8]>::contains(&self.remaining(is_forward), decode(&key)) {
+                self.long_rows.push((key.into(), value.into()));
+            }
+        }
+        if is_forward {
+            self.long_rows.reverse();
+        }
+        Ok(())
+    }
+
+    fn next_stored(&mut self, is_forward: bool) -> Result<Option<(UserKey, UserValue)>> {
         let row = read_with_retry(|| {
             let row = self.iterator.as_mut().and_then(|rows| match is_forward {
                 true => rows.next(),
@@ -69,11 +106,7 @@ impl<'a> RangeCursor<'a> {
                 runtime_error(error)
             })
         });
-        self.row = row.map_err(|error| self.damage.note(error))?;
-        if self.row.is_none() {
-            self.iterator = None;
-        }
-        Ok(self.row.as_ref().map(|(key, value)| (decode(key), &value[..])))
+        row.map_err(|error| self.damage.note(error))
     }
 }
 
@@ -97,6 +130,7 @@ impl Cursor for RangeCursor<'_> {
             _ => Bound::Included(key),
         };
         (self.sought, self.row) = (Some(low.map(<[u8]>::to_vec)), None);
+        self.long_rows.clear();
         self.iterator = self.resume(true);
         Ok(())
     }

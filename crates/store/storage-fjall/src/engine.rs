@@ -4,11 +4,12 @@ use crate::cursor::RangeCursor;
 use crate::directory::{journal_bytes, prepare};
 use crate::error::{classify_open_error, open_error, runtime_error};
 use crate::integrity;
-use crate::key::{self, decode, encode};
+use crate::key::{self, encode};
+use crate::long_keys;
 use crate::options::Options;
 use bytes::Bytes;
 use fjall::{Database, Keyspace, PersistMode, Readable};
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::fs;
 use std::io;
 use std::ops::Bound;
@@ -86,10 +87,19 @@ impl Db {
         self.damage.note(runtime_error(error))
     }
 
-    /// Returns a copy of the value that `get` finds. fjall's own would keep its whole block in memory.
-    fn read(&self, get: impl Fn() -> fjall::Result<Option<fjall::UserValue>>) -> Result<Option<Bytes>> {
-        let value = read_with_retry(|| get().map_err(runtime_error)).map_err(|e| self.damage.note(e))?;
-        Ok(value.map(|value| Bytes::copy_from_slice(&value)))
+    /// Returns a copy of the value of `key`. `get` reads a stored row, whose value keeps its whole block in memory.
+    fn read(
+        &self,
+        key: &[u8],
+        get: impl Fn(Vec<u8>) -> fjall::Result<Option<fjall::UserValue>>,
+    ) -> Result<Option<Bytes>> {
+        let value = read_with_retry(|| match get(encode(key)).map_err(runtime_error)? {
+            Some(row) if key::is_long(key) => Ok(long_keys::decode(&row)?
+                .remove(long_keys::suffix(key))
+                .map(Bytes::from)),
+            value => Ok(value.map(|value| Bytes::copy_from_slice(&value))),
+        });
+        value.map_err(|e| self.damage.note(e))
     }
 
     /// Fails if a flush or a compaction has failed. fjall then rejects writes, and its workers have ended.
@@ -121,16 +131,8 @@ impl Db {
         for op in batch.into_ops() {
             match op {
                 Op::Put(family, key, value) => {
-                    if key.len() > key::BYTES_MAX {
-                        let len = key.len();
-                        return Err(Error::Engine(format!(
-                            "a key of {len} bytes, more than {}",
-                            key::BYTES_MAX
-                        )));
-                    }
                     net.insert((family, key), Some(value));
                 }
-                Op::Delete(family, key) if key.len() > key::BYTES_MAX => drop((family, key)),
                 Op::Delete(family, key) => {
                     net.insert((family, key), None);
                 }
@@ -138,16 +140,54 @@ impl Db {
                     for (_, value) in net.range_mut((family, start.clone())..(family, end.clone())) {
                         *value = None;
                     }
-                    let rows = self.keyspace(family).range(encode(&start)..encode(&end));
-                    for row in rows {
-                        let key = row.key().map_err(|e| self.error(e))?;
-                        net.insert((family, Bytes::copy_from_slice(decode(&key))), None);
+                    let (snapshot, bounds) = (
+                        self.database.snapshot(),
+                        (Bound::Included(&start[..]), Bound::Excluded(&end[..])),
+                    );
+                    let mut rows = RangeCursor::new(&snapshot, self.keyspace(family), &self.damage, bounds);
+                    while let Some((key, _)) = rows.next()? {
+                        net.insert((family, Bytes::copy_from_slice(key)), None);
                     }
                 }
                 Op::DeleteRange(..) => {}
             }
         }
         Ok(net)
+    }
+
+    /// Converts `batch` to a batch of stored rows.
+    fn prepare_write(&self, batch: Batch) -> Result<fjall::OwnedWriteBatch> {
+        let net = self.net_changes(batch)?;
+        let mut out = fjall::OwnedWriteBatch::with_capacity(self.database.clone(), net.len());
+        let mut shared_rows = BTreeMap::new();
+        for ((family, key), value) in net {
+            let keyspace = self.keyspace(family);
+            if !key::is_long(&key) {
+                match value {
+                    Some(value) => out.insert(keyspace, encode(&key), &value[..]),
+                    None => out.remove(keyspace, encode(&key)),
+                }
+                continue;
+            }
+            let row = match shared_rows.entry((family, encode(&key))) {
+                Entry::Occupied(row) => row.into_mut(),
+                Entry::Vacant(row) => {
+                    let stored = keyspace.get(encode(&key)).map_err(|e| self.error(e))?;
+                    row.insert(long_keys::decode(stored.as_deref().unwrap_or_default())?)
+                }
+            };
+            match value {
+                Some(value) => row.insert(long_keys::suffix(&key).to_vec(), value.to_vec()),
+                None => row.remove(long_keys::suffix(&key)),
+            };
+        }
+        for ((family, key), row) in shared_rows {
+            match row.is_empty() {
+                true => out.remove(self.keyspace(family), key),
+                false => out.insert(self.keyspace(family), key, long_keys::encode(&row)),
+            }
+        }
+        Ok(out)
     }
 
     /// Writes the contents of `snapshot` to a new database.
@@ -196,7 +236,7 @@ impl Backend for Engine {
     }
 
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
-        self.db.read(|| self.db.keyspace(family).get(encode(key)))
+        self.db.read(key, |key| self.db.keyspace(family).get(key))
     }
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
@@ -208,15 +248,7 @@ impl Backend for Engine {
 
     fn write(&self, batch: Batch) -> Result<()> {
         self.fail_stop.guard(|| {
-            let net = self.db.net_changes(batch).map_err(|e| self.diagnose(e))?;
-            let mut out = fjall::OwnedWriteBatch::with_capacity(self.db.database.clone(), net.len());
-            for ((family, key), value) in net {
-                let keyspace = self.db.keyspace(family);
-                match value {
-                    Some(value) => out.insert(keyspace, encode(&key), &value[..]),
-                    None => out.remove(keyspace, encode(&key)),
-                }
-            }
+            let out = self.db.prepare_write(batch).map_err(|e| self.diagnose(e))?;
             out.commit().map_err(|e| self.diagnose(runtime_error(e)))
         })
     }
@@ -302,7 +334,7 @@ struct OwnedSnapshot {
 impl Snapshot for OwnedSnapshot {
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
         self.db
-            .read(|| self.snapshot.get(self.db.keyspace(family), encode(key)))
+            .read(key, |key| self.snapshot.get(self.db.keyspace(family), key))
     }
 
     fn scan(

@@ -1,5 +1,8 @@
 //! Encoding of keys for fjall: a zero byte is appended. fjall does not allow empty keys; the byte makes every key
 //! non-empty. It keeps the order, because a prefix of a key still sorts first.
+//!
+//! A key that is too long for fjall is cut, and gets the byte 1. That is the key of its [shared row](crate::long_keys), which
+//! therefore sorts where the keys in it belong.
 
 use std::ops::Bound;
 
@@ -8,10 +11,16 @@ pub const BYTES_MAX: usize = u16::MAX as usize - 1;
 
 /// Encodes a key.
 pub fn encode(key: &[u8]) -> Vec<u8> {
-    let mut stored = Vec::with_capacity(key.len() + 1);
-    stored.extend_from_slice(key);
-    stored.push(0);
-    stored
+    [&key[..key.len().min(BYTES_MAX)], &[u8::from(is_long(key))]].concat()
+}
+
+pub fn is_long(key: &[u8]) -> bool {
+    key.len() > BYTES_MAX
+}
+
+/// Returns whether an encoded key is that of a row with long keys.
+pub fn is_shared(stored: &[u8]) -> bool {
+    stored.len() > BYTES_MAX && stored.ends_with(&[1])
 }
 
 /// Decodes a key.
@@ -22,7 +31,7 @@ pub fn decode(stored: &[u8]) -> &[u8] {
 /// Bounds of encoded keys.
 type EncodedBounds = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
-/// Encodes bounds. Returns `None` if no key can be within them.
+/// Encodes bounds. Returns `None` if no key can be within them. A shared row at a bound is within them.
 pub fn encode_bounds((low, high): (Bound<&[u8]>, Bound<&[u8]>)) -> Option<EncodedBounds> {
     // fjall panics if the lower bound is above the upper one.
     let is_empty = match (low, high) {
@@ -32,5 +41,9 @@ pub fn encode_bounds((low, high): (Bound<&[u8]>, Bound<&[u8]>)) -> Option<Encode
             low >= high
         }
     };
-    (!is_empty).then(|| (low.map(encode), high.map(encode)))
+    let encode = |bound: Bound<&[u8]>| match bound {
+        Bound::Excluded(key) if is_long(key) => Bound::Included(encode(key)),
+        bound => bound.map(encode),
+    };
+    (!is_empty).then(|| (encode(low), encode(high)))
 }

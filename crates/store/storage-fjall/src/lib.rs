@@ -9,7 +9,7 @@
 //! - There are no range tombstones. Deleting a range reads it and deletes each key.
 //! - There are no hard-linked checkpoints. A copy is written from a snapshot, row by row, in sorted order.
 //! - fjall trusts most of its files when it opens a store, so `integrity.rs` checks them first.
-//! - Keys have at most 65,534 bytes.
+//! - Keys of more than 65,534 bytes share rows, and are slow.
 
 mod cursor;
 mod directory;
@@ -18,6 +18,7 @@ mod error;
 mod integrity;
 mod journal;
 mod key;
+mod long_keys;
 mod options;
 
 pub use engine::open;

@@ -90,7 +90,7 @@ pub trait Backend: Send + Sync + 'static {
     /// less memory.
     fn reserve_memory(&self, _bytes: usize) {}
 
-    /// Returns the maximum length of a key in bytes. A longer key makes the write fail like a disk error does, so
+    /// Returns the maximum length of a key in bytes. A longer key may make the write fail like a disk error does, so
     /// callers must reject it before.
     fn key_bytes_max(&self) -> usize {
         u32::MAX as usize

@@ -4,7 +4,7 @@
 //! `store.N+1`, and one rename of the link `store` activates it. So a crash leaves one of the two in use, complete. The
 //! next conversion or start removes the other.
 
-use super::{EngineBug, Loader, check_key};
+use super::{EngineBug, Loader};
 use crate::data_dir::log::{Log, last_index};
 use crate::data_dir::open::State;
 use crate::data_dir::store::Store;
@@ -33,6 +33,8 @@ pub struct Converted {
     pub hash: u32,
     /// Size of all rows.
     pub bytes: u64,
+    /// Entries of the log that the store does not have yet. The next start applies those that are committed.
+    pub unapplied_entries: u64,
 }
 
 impl DataDir {
@@ -86,10 +88,11 @@ impl DataDir {
             return Ok(None);
         }
 
-        let converted = copy(disk, layout, &old, open_new, progress).inspect_err(|_| {
+        let mut converted = copy(disk, layout, &old, open_new, progress).inspect_err(|_| {
             // Frees the space, because the likely cause is a full disk. The next attempt removes it otherwise.
             let _ = disk.remove_tree(&unfinished);
         })?;
+        converted.unapplied_entries = usable.end() - old.applied.index.0;
         drop(old);
         activate(disk, layout, current)?;
         Ok(Some(converted))
@@ -104,7 +107,6 @@ const START_FIRST: &str =
 struct Summary {
     rows: u64,
     bytes: u64,
-    longest_key: usize,
     crc: u32,
 }
 
@@ -116,7 +118,6 @@ impl Summary {
             .fold(self.crc, crc32c::crc32c_append);
         self.rows += 1;
         self.bytes += (key.len() + value.len()) as u64;
-        self.longest_key = self.longest_key.max(key.len());
     }
 
     /// Returns the space for a store with these rows. It is unknown how well the engine compresses them.
@@ -157,7 +158,6 @@ fn copy(
 
     disk.create_dir(path)?;
     let new = open_new(path).at(path)?;
-    check_key(&*new, expected.longest_key).at(&old.path)?;
     let (copying, mut loader, mut bytes) = (progress("copying"), Loader::new(&*new), 0);
     let copied = needed.visit(&mut |family, key, value| {
         bytes += (key.len() + value.len()) as u64;
@@ -191,6 +191,7 @@ fn copy(
         revision: mvcc::Read::revision(&*view).0,
         hash,
         bytes: expected.bytes,
+        unapplied_entries: 0,
     })
 }
 

@@ -43,6 +43,7 @@ struct Loader<'a> {
     store: &'a dyn Backend,
     family: ColumnFamily,
     batch: Batch,
+    longest_key: usize,
 }
 
 impl<'a> Loader<'a> {
@@ -51,35 +52,34 @@ impl<'a> Loader<'a> {
             store,
             family: ColumnFamily::ALL[0],
             batch: Batch::new(),
+            longest_key: 0,
         }
     }
 
     fn push(&mut self, family: ColumnFamily, key: &[u8], value: &[u8]) -> Result<()> {
-        check_key(self.store, key.len())?;
         if family != self.family || self.batch.bytes() >= BATCH_BYTES {
             self.write()?;
             self.family = family;
         }
+        self.longest_key = self.longest_key.max(key.len());
         self.batch.put(family, key.to_vec(), value.to_vec());
         Ok(())
     }
 
     /// Writes the rows that wait.
     fn write(&mut self) -> Result<()> {
-        match self.batch.is_empty() {
-            true => Ok(()),
-            false => self.store.write(std::mem::take(&mut self.batch)),
+        if self.batch.is_empty() {
+            return Ok(());
         }
-    }
-}
-
-fn check_key(store: &dyn Backend, bytes: usize) -> Result<()> {
-    let (max, engine) = (store.key_bytes_max(), store.name().unwrap_or("this engine"));
-    match bytes > max {
-        true => Err(Error::Engine(format!(
-            "a stored key has {bytes} bytes, but {engine} allows {max}; delete the key and compact its history, or use \
-             another engine"
-        ))),
-        false => Ok(()),
+        // An engine may store keys beyond its limit, so only a failed write counts.
+        let (bytes, max) = (self.longest_key, self.store.key_bytes_max());
+        match self.store.write(std::mem::take(&mut self.batch)) {
+            Err(error) if bytes > max => Err(Error::Engine(format!(
+                "{error}; a stored key has {bytes} bytes, but {} allows {max}; delete the key and compact its history, or \
+                 use another engine",
+                self.store.name().unwrap_or("this engine")
+            ))),
+            written => written,
+        }
     }
 }

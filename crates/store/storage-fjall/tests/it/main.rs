@@ -54,21 +54,53 @@ fn fjall_survives_process_kills() {
     killed_while_writing(&SmallFjall, scratch.path(), "fjall_survives_process_kills");
 }
 
+/// Catches a key, a bound or a deletion beyond fjall's limit that stops the member, or disturbs the order of other keys.
 #[test]
-fn too_long_key_is_rejected_before_any_write() {
+fn keys_around_the_limit_behave_as_in_memory() {
+    use std::ops::Bound::{Excluded, Included, Unbounded};
+    const FAMILY: ColumnFamily = ColumnFamily::Current;
     let scratch = tempfile::tempdir().unwrap();
-    let store = open(&scratch.path().join("store"), Options::default()).unwrap();
-    let longest = vec![b'k'; store.key_bytes_max()];
-    let mut batch = Batch::new();
-    batch.put(ColumnFamily::Current, longest.clone(), "value");
-    store.write(batch).unwrap();
-    assert!(store.get(ColumnFamily::Current, &longest).unwrap().is_some());
-
-    let mut batch = Batch::new();
-    batch.put(ColumnFamily::Current, "short", "value");
-    batch.put(ColumnFamily::Current, [&longest[..], b"k"].concat(), "value");
-    store.write(batch).expect_err("one byte more");
-    assert!(store.get(ColumnFamily::Current, b"short").unwrap().is_none());
+    let fjall = open(&scratch.path().join("store"), Options::default()).unwrap();
+    let stores: [&dyn storage::Backend; 2] = [&*fjall, &storage::memory::MemoryBackend::new()];
+    let mut random = support::SplitMix64(1);
+    let prefix = vec![b'k'; fjall.key_bytes_max() - 2];
+    let key = |random: &mut support::SplitMix64| {
+        let end = Vec::from_iter((0..random.below(6)).map(|_| random.below(2) as u8));
+        [&prefix[..], &end].concat()
+    };
+    let mut long_rows = 0;
+    for step in 0..300u32 {
+        let keys = [(); 8].map(|()| key(&mut random));
+        let bounds = [&keys[5], &keys[6]]
+            .map(|key| [Included(&key[..]), Excluded(&key[..]), Unbounded][random.below(3) as usize]);
+        let [found, expected] = stores.map(|store| {
+            let mut batch = Batch::new();
+            batch.put(FAMILY, keys[0].clone(), step.to_string());
+            batch.put(FAMILY, keys[1].clone(), "");
+            batch.delete(FAMILY, keys[2].clone());
+            if step % 10 == 0 {
+                batch.delete_range(FAMILY, keys[3].clone(), keys[4].clone());
+            }
+            store.write(batch).unwrap();
+            let snapshot = store.snapshot().unwrap();
+            let own = |row: Option<(&[u8], &[u8])>| {
+                row.map(|(key, value)| (key[prefix.len()..].to_vec(), value.to_vec()))
+            };
+            let [mut forward, mut backward] = [(); 2].map(|()| snapshot.scan(FAMILY, bounds.into()).unwrap());
+            let mut rows = vec![own(forward.next().unwrap())];
+            forward.seek(&keys[7]).unwrap();
+            rows.extend(std::iter::from_fn(|| own(forward.next().unwrap())).map(Some));
+            rows.extend(std::iter::from_fn(|| own(backward.prev().unwrap())).map(Some));
+            (
+                rows,
+                store.get(FAMILY, &keys[7]).unwrap(),
+                snapshot.get(FAMILY, &keys[0]).unwrap(),
+            )
+        });
+        assert_eq!(found, expected, "step {step}");
+        long_rows += found.0.iter().flatten().filter(|(end, _)| end.len() > 2).count();
+    }
+    assert!(long_rows > 300, "{long_rows}");
 }
 
 #[test]

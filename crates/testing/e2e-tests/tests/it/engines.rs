@@ -143,7 +143,9 @@ async fn a_key_that_another_member_cannot_store_is_rejected() {
     cluster.assert_same_hash().await;
     cluster.members[1].stop().await;
     let (is_converted, said) = convert(&cluster.members[1].data_dir(), "fjall");
-    assert!(!is_converted && said.contains("but fjall allows 65534"), "{said}");
+    // A key that has passed must not stop a member with fjall.
+    assert!(is_converted, "{said}");
+    set_engine(&mut cluster.members[1], "fjall");
     cluster.members[1].start();
     cluster.assert_same_hash().await;
 }
