@@ -5,29 +5,56 @@ use crate::directory::{Directory, in_use, open_store, wait};
 use crate::{Result, cli, log, progress};
 use ctl::Failure;
 use data_dir::{DataDir, Disk, Error, Options, StoreOpener};
-use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
+use storage::Backend;
 
 pub fn run(flags: &cli::Convert, timeout: Duration) -> Result {
     let (data_dir, engine) = (&flags.member.data_dir, flags.storage_backend);
+    if !data_dir.join("member").is_dir() {
+        let data_dir = data_dir.display();
+        return Err(Failure::error(format!(
+            "{data_dir} is not a data directory: it has no directory named member"
+        )));
+    }
     if let Directory::Quorate(_) = Directory::find(data_dir)? {
         check_owner(&data_dir.join("member"))?;
     }
-    let options = Options {
-        data_dir,
-        wal_dir: flags.member.wal_dir.as_deref(),
-        open_store: Arc::new(open_store),
-        disk: Disk::default(),
+    let filled = Arc::new(OnceLock::new());
+    let open_new: StoreOpener = {
+        let filled = filled.clone();
+        Arc::new(move |path| {
+            engine
+                .open(path)
+                .inspect(|store| drop(filled.set(Arc::downgrade(store))))
+        })
     };
-    let open_new: StoreOpener = Arc::new(move |path| engine.open(path));
-    let converted = wait(timeout, || {
-        match DataDir::open(options.clone()).and_then(|dir| dir.convert(engine.name(), &open_new, step)) {
-            Err(Error::InUse(_)) => Ok(None),
-            converted => converted.map(Some).map_err(Failure::error),
-        }
+    let (data_dir, wal_dir) = (data_dir.clone(), flags.member.wal_dir.clone());
+    let converted = unless_stuck(&filled, move || {
+        let options = Options {
+            data_dir: &data_dir,
+            wal_dir: wal_dir.as_deref(),
+            open_store: Arc::new(open_store),
+            disk: Disk::default(),
+        };
+        let mut locked = &data_dir;
+        let converted = wait(timeout, || {
+            match DataDir::open(options.clone()).and_then(|dir| dir.convert(engine.name(), &open_new, step)) {
+                Err(Error::InUse(path)) => {
+                    locked = wal_dir
+                        .as_ref()
+                        .filter(|wal_dir| path.starts_with(wal_dir))
+                        .unwrap_or(&data_dir);
+                    Ok(None)
+                }
+                converted => converted.map(Some).map_err(Failure::error),
+            }
+        })?;
+        converted.ok_or_else(|| in_use(locked))
     })?;
     let backend = ("storage-backend", engine.name());
-    match converted.ok_or_else(|| in_use(data_dir))? {
+    match converted {
         Some(store) => log(
             "info",
             "converted the store; start the member with this --storage-backend",
@@ -36,11 +63,36 @@ pub fn run(flags: &cli::Convert, timeout: Duration) -> Result {
                 ("revision", &store.revision.to_string()),
                 ("hash", &store.hash.to_string()),
                 ("size", &ctl::go::bytes(store.bytes)),
+                ("entries-only-in-the-log", &store.unapplied_entries.to_string()),
             ],
         ),
         None => log("info", "the store already has this storage engine", &[backend]),
     }
     Ok(())
+}
+
+/// Runs `convert`, and fails if the store that it has `filled` stalls after an error. RocksDB would wait for ever for a full
+/// disk to have ample space again. A conversion may end at any moment, so the program simply exits.
+fn unless_stuck<T: Send + 'static>(
+    filled: &OnceLock<Weak<dyn Backend>>,
+    convert: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let (sender, receiver) = mpsc::channel();
+    std::thread::spawn(move || drop(sender.send(convert())));
+    loop {
+        match receiver.recv_timeout(Duration::from_secs(1)) {
+            Ok(result) => return result,
+            Err(RecvTimeoutError::Disconnected) => return Err(Failure::error("the conversion has failed")),
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+        let trouble = filled.get().and_then(Weak::upgrade).map(|store| store.trouble());
+        if trouble.is_some_and(|trouble| trouble.errors > 0 && trouble.is_stalled) {
+            return Err(Failure::error(
+                "the new store cannot be written, probably because the disk is full; the old store stays in use. Free some \
+                 space, and run the command again",
+            ));
+        }
+    }
 }
 
 /// Shows a step as a bar, or without a terminal as a line.
