@@ -17,6 +17,11 @@ async function write(path, request) {
   await api.write(`auth/${path}`, request);
 }
 
+/** @param {string} name Of a user or a role. */
+function aboutRoot(name) {
+  return name === 'root' ? 'While authentication is on, the cluster refuses to delete root.' : '';
+}
+
 /** @param {Values} values */
 function mismatch({ password, again }) {
   return password === again ? undefined : 'The two passwords differ.';
@@ -106,7 +111,7 @@ export function deleteUser(name) {
     action: 'Delete',
     done: 'deleted',
     isDangerous: true,
-    effect: () => ({ lines: ['All logins and watches of this user end. No key is deleted.', ownAccount(name)] }),
+    effect: () => ({ lines: ['All logins and watches of this user end. No key is deleted.', ownAccount(name), aboutRoot(name)] }),
     run: () => write('user/delete', { name }),
   };
 }
@@ -174,7 +179,7 @@ export function deleteRole(role, users) {
     action: 'Delete',
     done: 'deleted',
     isDangerous: true,
-    effect: () => ({ lines: ['Its users lose the permissions that no other role gives.', holders(role, users)] }),
+    effect: () => ({ lines: ['Its users lose the permissions that no other role gives.', holders(role, users), aboutRoot(role)] }),
     run: () => write('role/delete', { role }),
   };
 }
