@@ -28,8 +28,6 @@ seeded_bugs::declare! {
     }
 }
 
-/// Type of a raft entry with one configuration change.
-const CONF_CHANGE: u8 = 1;
 /// etcd's types of configuration changes.
 const ADD_VOTER: i32 = 0;
 const REMOVE: i32 = 1;
@@ -99,7 +97,7 @@ pub(crate) fn force_single_member(
     let mut group: Vec<Record<'_>> = entries
         .iter()
         .map(|(index, data)| Record::Entry {
-            kind: CONF_CHANGE,
+            kind: wal::Entry::CONF_CHANGE,
             index: *index,
             term,
             data,
@@ -113,7 +111,7 @@ pub(crate) fn force_single_member(
 
 /// Returns whether an entry removes a member.
 fn removes(entry: &wal::Entry, member: MemberId) -> bool {
-    entry.kind != 0
+    !entry.is_normal()
         && raft_engine::ConfChange::decode(entry.kind, entry.data.clone()).is_ok_and(|change| {
             change
                 .steps
@@ -152,7 +150,9 @@ fn known_members(recovered: &Recovered, commit: u64, cluster: &Cluster) -> impl 
     let added = recovered
         .entries
         .iter()
-        .filter(move |entry| entry.kind != 0 && entry.index <= commit && !ForceBug::KeepsAddedMember.is_on())
+        .filter(move |entry| {
+            !entry.is_normal() && entry.index <= commit && !ForceBug::KeepsAddedMember.is_on()
+        })
         .filter_map(|entry| raft_engine::ConfChange::decode(entry.kind, entry.data.clone()).ok())
         .flat_map(|change| change.steps)
         .filter(|step| step.kind != ChangeKind::Remove)

@@ -21,7 +21,7 @@ impl Revocations {
     pub fn add(&self, entries: &[wal::Entry], applied: u64) {
         for entry in entries
             .iter()
-            .filter(|entry| entry.kind == 0 && !is_write(&entry.data))
+            .filter(|entry| entry.is_normal() && !is_write(&entry.data))
         {
             if let Ok(Command {
                 request: Request::LeaseRevoke(request),

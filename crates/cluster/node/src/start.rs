@@ -254,7 +254,7 @@ fn archive_recovered(options: &Options, recovered: &Recovered, machine: &StateMa
         .map(|entry| AppliedEntry {
             index: LogIndex(entry.index),
             term: Term(entry.term),
-            command: (entry.kind == 0 && !entry.data.is_empty()).then(|| entry.data.clone()),
+            command: (entry.is_normal() && !entry.data.is_empty()).then(|| entry.data.clone()),
         })
         .collect();
     let revision = machine.applied_state().store.view().revision();

@@ -9,7 +9,7 @@ pub enum Record<'a> {
     /// A raft entry. Its index is at most one past the newest. A smaller one replaces the existing entry and all after
     /// it.
     Entry {
-        /// Raft's entry type: 0 for normal entries, 1 and 2 for configuration changes.
+        /// Raft's entry type: [`Entry::NORMAL`], [`Entry::CONF_CHANGE`] or [`Entry::CONF_CHANGE_V2`].
         kind: u8,
         /// Index in the raft log.
         index: u64,
@@ -25,7 +25,7 @@ pub enum Record<'a> {
 /// A raft entry that was read from the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Entry {
-    /// Raft's entry type: 0 for normal entries, 1 and 2 for configuration changes.
+    /// Raft's entry type: [`Entry::NORMAL`], [`Entry::CONF_CHANGE`] or [`Entry::CONF_CHANGE_V2`].
     pub kind: u8,
     /// Index in the raft log.
     pub index: u64,
@@ -33,6 +33,20 @@ pub struct Entry {
     pub term: u64,
     /// Opaque data.
     pub data: Bytes,
+}
+
+impl Entry {
+    /// Type of an entry with a command, or without data.
+    pub const NORMAL: u8 = 0;
+    /// Type of an entry with one configuration change.
+    pub const CONF_CHANGE: u8 = 1;
+    /// Type of an entry with several configuration changes, for joint consensus.
+    pub const CONF_CHANGE_V2: u8 = 2;
+
+    /// Returns whether the entry is not a configuration change.
+    pub fn is_normal(&self) -> bool {
+        self.kind == Entry::NORMAL
+    }
 }
 
 /// An index up to which the state is durable outside the log. Recovery returns the entries after the newest marker.

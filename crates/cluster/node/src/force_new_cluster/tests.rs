@@ -37,14 +37,17 @@ fn alphabet() -> Vec<(u8, Vec<u8>)> {
         member: change.member().0,
         context: change.encode(),
     };
-    let changes = changes.map(|change| (CONF_CHANGE, encode(change).encode_to_vec()));
+    let changes = changes.map(|change| (wal::Entry::CONF_CHANGE, encode(change).encode_to_vec()));
     [(0, b"write".to_vec())].into_iter().chain(changes).collect()
 }
 
 /// Applies the entries as a member does: a change that the rules reject has no effect.
 fn replay(first: &Cluster, entries: &[wal::Entry]) -> Cluster {
     let mut cluster = first.clone();
-    for entry in entries.iter().filter(|entry| entry.kind == CONF_CHANGE) {
+    for entry in entries
+        .iter()
+        .filter(|entry| entry.kind == wal::Entry::CONF_CHANGE)
+    {
         let change = ConfChange::decode(entry.data.clone()).unwrap();
         let kind = match change.kind {
             ADD_VOTER => membership::ChangeKind::AddVoter,

@@ -69,7 +69,7 @@ mod tests {
 
     fn entry(index: u64) -> Record<'static> {
         Record::Entry {
-            kind: 0,
+            kind: crate::Entry::NORMAL,
             index,
             term: 1,
             data: &[7; 200],
