@@ -29,3 +29,31 @@ impl From<mvcc::Error> for Error {
         }
     }
 }
+
+/// Result of a request to a [`Handle`](crate::Handle).
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Prefixes an error with the part that failed.
+pub(crate) fn fault<E: std::fmt::Display>(what: &'static str) -> impl Fn(E) -> Error {
+    move |error| Error::Fault(format!("{what}: {error}"))
+}
+
+/// Converts an error and all its causes to one message.
+pub(crate) fn error_chain(error: impl std::error::Error) -> Error {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(cause) = source {
+        text = format!("{text}: {cause}");
+        source = cause.source();
+    }
+    Error::Fault(text)
+}
+
+/// Converts a rejected proposal to the error that clients get.
+pub(crate) fn to_rejection(error: raft_engine::ProposeError) -> Rejection {
+    match error {
+        raft_engine::ProposeError::Overloaded => Rejection::TooManyRequests,
+        raft_engine::ProposeError::TooLarge => Rejection::RequestTooLarge,
+        _ => Rejection::Stopped,
+    }
+}

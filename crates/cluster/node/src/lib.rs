@@ -14,10 +14,10 @@
 //! ```text
 //!   caller                                   apply thread, on every member
 //!   check quota, size and load
-//!   register ID 17            (pending.rs)
-//!   propose {17, put a=1} ───── raft ─────▶  execute the put             (state_machine.rs)
+//!   register ID 17            (requests/pending.rs)
+//!   propose {17, put a=1} ───── raft ─────▶  execute the put             (engine/state_machine.rs)
 //!   wait                                     commit the batch
-//!                                            publish events to watchers  (effects.rs)
+//!                                            publish events to watchers  (engine/effects.rs)
 //!   response ◀── only where 17 is waiting ── send the result
 //! ```
 //!
@@ -30,7 +30,7 @@
 //! # Reads: this member
 //!
 //! Every member has all keys, but perhaps not the newest ones. A serializable read takes the current view of the store. A
-//! linearizable read first passes a *read barrier* (`requests.rs`):
+//! linearizable read first passes a *read barrier* (`requests/submit.rs`):
 //!
 //! ```text
 //!   applied here: 40       leader, confirmed by a majority: "committed is 42"       wait for 42, then read
@@ -55,88 +55,51 @@
 //! | --- | --- | --- |
 //! | the caller's | checks, small reads, and often the raft loop | block |
 //! | the engine's apply thread | all changes of the state, then their effects | wait or propose |
-//! | one for each job (`jobs.rs`) | lease expiry, compaction, flushes, watchers that are behind | |
-//! | tasks (`tasks.rs`) | requests of the member itself: its attributes, the cluster version | block |
+//! | one for each job (`jobs/`) | lease expiry, compaction, flushes, watchers that are behind | |
+//! | tasks (`tasks/`) | requests of the member itself: its attributes, the cluster version | block |
 //!
-//! Waking a thread costs more than a small request. Results therefore return in batches (`completion.rs`), and a
+//! Waking a thread costs more than a small request. Results therefore return in batches (`requests/completion.rs`), and a
 //! connection with many small requests uses [`PendingCalls`] instead of the handle's futures.
 //!
 //! # Start and end
 //!
-//! `start.rs` opens the log and the store, and the engine applies the entries that the store has not flushed. After a
+//! `lifecycle/start.rs` opens the log and the store, and the engine applies the entries that the store has not flushed. After a
 //! local fault, such as a failed write, the node fails all waiting requests and stops: another member has the data.
 
-mod caller;
-mod clock;
-mod completion;
-mod corruption;
-mod data_dir;
-mod effects;
-mod entry_traces;
+mod engine;
 mod error;
-mod force_new_cluster;
-mod growth;
 mod handle;
-mod held_writes;
-mod inner;
 mod integrity;
 mod jobs;
-mod leader_lease;
-mod leadership;
-mod lease_handover;
-mod log_archive;
+mod leases;
+mod lifecycle;
 mod metrics;
-mod observer;
 mod options;
-mod peers;
-mod pending;
-mod pending_calls;
-mod proposal;
-mod quotas;
-mod request_stats;
 mod requests;
-mod revocations;
-mod shared;
-mod single_threaded;
 mod space;
-mod start;
-mod state_machine;
+mod state;
 mod store;
 mod tasks;
-mod waiter;
 
-seeded_bugs::declare! {
-    /// Bugs that the simulator's runs with damaged files and its scenarios must find.
-    pub enum OverlapBug {
-        /// Two members stop for their repairs at the same time.
-        RepairsTogether,
-        /// A member with a hanging disk counts towards the quorum that remains during a repair.
-        HangingMemberCounts,
-        /// The store for a repair lacks writes that wait for the log of its source.
-        HeldWritesMissing,
-        /// The renewal of a lease waits for the state machine.
-        RenewalWaitsForStore,
-    }
-}
-
-pub use caller::Caller;
-pub use clock::{Environment, SystemEnvironment};
-pub use corruption::CorruptionChecks;
-pub use entry_traces::with_span;
-pub use error::Error;
-pub use handle::{Handle, KeyRead, MemberChange, MemberReplacer, NewestVersion, SnapshotSource, WeakHandle};
-pub use integrity::IntegrityBug;
+pub use error::{Error, Result};
+pub use handle::keys::{KeyRead, NewestVersion};
+pub use handle::maintenance::SnapshotSource;
+pub use handle::members::MemberChange;
+pub use handle::pending_calls::{CallResult, PendingCalls, ReadPermit};
+pub use handle::proposal::{EncodedRequest, Proposal};
+pub use handle::replacement::MemberReplacer;
+pub use handle::{Handle, WeakHandle};
+pub use integrity::hash_checks::CorruptionChecks;
+pub use integrity::{IntegrityBug, OverlapBug};
 pub use lease::Handover as LeaseHandover;
-pub use log_archive::{AppliedEntry, LogArchive};
-pub use options::{AutoCompaction, Bootstrap, Options, StoreOpener};
-pub use peers::{BoxFuture, Peers};
-pub use pending_calls::{CallResult, PendingCalls, ReadPermit};
-pub use proposal::{EncodedRequest, Proposal};
-pub use quotas::{Quota, QuotaScope};
-pub use request_stats::RequestStats;
-pub use single_threaded::SingleThreadedNode;
-pub use space::SpaceOptions;
+pub use lifecycle::single_threaded::SingleThreadedNode;
+pub use options::environment::{Environment, SystemEnvironment};
+pub use options::log_archive::{AppliedEntry, LogArchive};
+pub use options::peers::{BoxFuture, Peers};
+pub use options::{AutoCompaction, Bootstrap, Options, SpaceOptions, StoreOpener};
+pub use requests::caller::Caller;
+pub use requests::stats::RequestStats;
+pub use requests::traces::with_span;
+pub use space::quotas::{Quota, QuotaScope};
 
-/// Result of a request to a [`Handle`].
-pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub use mvcc::{FORMAT as STORE_FORMAT, downgrade as downgrade_store};

@@ -8,7 +8,7 @@ use apply::LeaseKeys;
 use lease::{Renewal, raise_ttl, ttl_min};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LeaseId, MemberId, Rejection, Request, Response};
-use seeded_bugs::SeededBug;
+use seeded_bugs::{SeededBug, seeded_bug};
 use std::time::Duration;
 
 /// Interval between two attempts to reach a leader, or to see an expired lease revoked.
@@ -235,10 +235,8 @@ impl Handle {
 
     /// Confirms that a quorum follows this member, because only the deadlines of the current leader are valid. Cheap
     /// while the leader lease lasts. Otherwise extends `leases` first, so that they do not end during the wait.
+    #[seeded_bug(SeededBug::RenewedWithoutLeadership, return Ok(()))]
     async fn confirm_leadership(&self, leases: &[LeaseId]) -> Result<()> {
-        if SeededBug::RenewedWithoutLeadership.is_on() {
-            return Ok(());
-        }
         let node = &self.node;
         if !node.leads() {
             return Err(Rejection::NotPrimaryLessor.into());
@@ -266,12 +264,10 @@ impl Handle {
 
     /// Waits until the revocations of `leases` up to the index `committed` are applied. Only the response of a renewal
     /// waits, so no lease ends meanwhile.
+    #[seeded_bug(OverlapBug::RenewalWaitsForStore, self.node.revocations.index_to_apply(..) => committed)]
     async fn wait_for_revocations(&self, leases: &[LeaseId], committed: u64) -> Result<()> {
         loop {
-            let index = match OverlapBug::RenewalWaitsForStore.is_on() {
-                true => committed,
-                false => self.node.revocations.index_to_apply(leases, committed),
-            };
+            let index = self.node.revocations.index_to_apply(leases, committed);
             // The index falls once the engine has handed out all committed entries.
             if let Ok(applied) = tokio::time::timeout(RETRY, self.node.wait_applied(index)).await {
                 return Ok(applied?);

@@ -11,9 +11,7 @@ use model::pb::etcdserverpb::downgrade_request::DowngradeAction;
 use model::pb::membershippb::DowngradeInfoSetRequest;
 use model::{LogIndex, MemberId, Rejection, Request, Response, Revision, Term};
 use mvcc::{HashKv, Read, View};
-use raft_engine::TransferError;
 use std::sync::Arc;
-use tokio::sync::oneshot;
 
 /// Data of a backup, as of one applied index.
 pub struct SnapshotSource {
@@ -224,23 +222,10 @@ impl Handle {
         if target == self.member_id() {
             return Ok(());
         }
-        let (sender, receiver) = oneshot::channel();
-        let done = Box::new(move |result: Result<(), TransferError>| {
-            let _ = sender.send(result);
-        });
         let term = self.node.engine.term();
-        self.node.engine.transfer_leader(target.0, done);
-        match tokio::time::timeout(self.node.request_timeout(), receiver).await {
-            Ok(Ok(Ok(()))) => {
-                self.node.hand_over_leases(term, target).await;
-                Ok(())
-            }
-            Ok(Ok(Err(TransferError::NotLeader))) => Err(Rejection::NotLeader.into()),
-            Ok(Ok(Err(TransferError::NotVoter))) => Err(Rejection::BadLeaderTransferee.into()),
-            Ok(Ok(Err(TransferError::Overloaded))) => Err(Rejection::TooManyRequests.into()),
-            Ok(Ok(Err(TransferError::Stopped)) | Err(_)) => Err(Rejection::Stopped.into()),
-            Ok(Ok(Err(_))) | Err(_) => Err(Rejection::LeaderTransferTimeout.into()),
-        }
+        self.node.transfer_leader(target).await?;
+        self.node.hand_over_leases(term, target).await;
+        Ok(())
     }
 
     /// Validates, enables or cancels a downgrade. Returns the cluster version as `major.minor`. Succeeds if there is no

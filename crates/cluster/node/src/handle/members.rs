@@ -1,7 +1,7 @@
 //! Membership changes: checked here so that they fail early, then proposed.
 
 use super::Handle;
-use crate::state_machine::encode_change;
+use crate::engine::state_machine::encode_change;
 use crate::{Caller, Error, Result};
 use membership::{Change, Member, QuorumCheck, learner_is_ready};
 use model::pb::etcdserverpb as pb;
@@ -143,7 +143,7 @@ impl Handle {
         failpoint::point!("memberBeforePropose");
         engine
             .propose_conf_change(proposal)
-            .map_err(crate::inner::to_rejection)?;
+            .map_err(crate::error::to_rejection)?;
         self.node.await_response(&mut pending, started).await?;
         failpoint::point!("memberAfterChange");
         let members = self.list_members();

@@ -3,8 +3,9 @@
 use super::IntegrityBug;
 use super::turns::{Turn, announcement};
 use crate::OverlapBug;
-use crate::inner::NodeInner;
-use crate::jobs::Job;
+use crate::jobs::job::Job;
+use crate::state::inner::NodeInner;
+use seeded_bugs::seeded_bug;
 use startup::repair::decide::{Reaction, Voters, react};
 use startup::repair::{Damage, Part};
 use std::sync::{Arc, Weak};
@@ -52,6 +53,9 @@ impl Monitor {
         self.counted = (store, now);
     }
 
+    #[seeded_bug(IntegrityBug::StopsWhileNeeded, is_up(voter.id) => true)]
+    #[seeded_bug(IntegrityBug::StopsWhileNeeded, node.engine.health().is_needed => false)]
+    #[seeded_bug(OverlapBug::HangingMemberCounts, node.engine.health().is_needed => false)]
     fn reaction(&self, part: Part) -> Reaction {
         let node = &self.node;
         let cluster = node.state.cluster();
@@ -61,32 +65,23 @@ impl Monitor {
                 .voters()
                 .filter(|voter| voter.id != node.member && !voter.client_urls.is_empty())
         };
-        let is_up =
-            |id| node.options.peers.connected_for(id).is_some() || IntegrityBug::StopsWhileNeeded.is_on();
-        let (all, mut up) = (
-            cluster.voters().count(),
-            others().filter(|voter| is_up(voter.id)).count(),
-        );
+        let is_up = |id| node.options.peers.connected_for(id).is_some();
+        let all = cluster.voters().count();
+        let mut up = others().filter(|voter| is_up(voter.id)).count();
         // A connected member may be paused, far behind, or have a hanging disk.
-        let is_checked = !IntegrityBug::StopsWhileNeeded.is_on() && !OverlapBug::HangingMemberCounts.is_on();
-        if node.engine.health().is_needed && is_checked {
+        if node.engine.health().is_needed {
             up = up.min(all / 2);
         }
-        react(
-            part,
-            Voters {
-                all,
-                others: others().count(),
-                up,
-            },
-        )
+        let others = others().count();
+        react(part, Voters { all, others, up })
     }
 
     /// Returns whether this member may stop now. Announces that it wants to, if no other member has.
+    #[seeded_bug(OverlapBug::RepairsTogether, return true)]
     fn has_turn(&self, now: Duration) -> bool {
         let node = &self.node;
         let is_voter = node.state.cluster().voters().any(|voter| voter.id == node.member);
-        if !is_voter || OverlapBug::RepairsTogether.is_on() {
+        if !is_voter {
             return true;
         }
         // Before that, the log may still replay an announcement of an earlier process.

@@ -2,37 +2,21 @@
 //! Converts them for such a version, and for members with another storage engine.
 
 use super::IntegrityBug;
-use crate::data_dir::link_tree;
-use crate::jobs::{Job, NEVER};
-use crate::shared::Shared;
+use super::state::Outgoing;
+use crate::jobs::job::{Job, NEVER};
+use crate::state::shared::Shared;
+use crate::store::data_dir::link_tree;
 use crate::{Error, Handle, OverlapBug, Result};
 use bytes::Bytes;
 use model::pb::etcdserverpb::AlarmRequest;
 use model::{MemberId, Request};
 use raft_engine::{Checkpoint, Transport};
+use seeded_bugs::seeded_bug;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::{Backend, Pace, Verified};
-
-/// A snapshot that waits for its verification.
-pub(crate) struct Outgoing {
-    to: u64,
-    message: Bytes,
-    checkpoint: Checkpoint,
-    store: Arc<dyn Backend>,
-    /// The receiver cannot read the format of the checkpoint.
-    needs_conversion: bool,
-    /// The receiver cannot open the files of this member's engine.
-    needs_rows: bool,
-}
-
-impl Outgoing {
-    pub fn receiver(&self) -> MemberId {
-        MemberId(self.to)
-    }
-}
 
 /// The engine's transport. Holds snapshots back until [`SnapshotSender`] has verified them.
 pub(crate) struct VerifyingTransport {
@@ -116,11 +100,11 @@ impl Shared {
 
     /// Sends a snapshot to a member that reads formats up to `format` and runs `engine`, after the verification and
     /// conversion it needs.
+    #[seeded_bug(IntegrityBug::DamageSent, snapshot.store.checkpoint_verifier().is_some() => false)]
     pub fn queue_snapshot(&self, mut snapshot: Outgoing, format: u8, engine: Option<&str>) {
         snapshot.needs_rows = needs_rows(&*snapshot.store, engine);
         snapshot.needs_conversion = format < self.state.store.format();
-        let needs_verification =
-            snapshot.store.checkpoint_verifier().is_some() && !IntegrityBug::DamageSent.is_on();
+        let needs_verification = snapshot.store.checkpoint_verifier().is_some();
         if !needs_verification && !snapshot.needs_conversion && !snapshot.needs_rows {
             return self
                 .options
@@ -209,9 +193,10 @@ impl Shared {
     }
 
     /// Returns whether a received snapshot lacks entries that this member has applied.
+    #[seeded_bug(startup::StartBug::LineageNotCompared, return Ok(false))]
     fn has_diverged_from(&self, dir: &Path) -> Result<bool, apply::Error> {
         let (own, _) = self.state.lineage(self.applied_index.get());
-        if own.head == 0 || startup::StartBug::LineageNotCompared.is_on() {
+        if own.head == 0 {
             return Ok(false);
         }
         let (_links, store) = self.open_linked(dir, "lineage")?;
@@ -258,10 +243,8 @@ impl Handle {
     /// Compares all checksums of a received snapshot, and its history with that of this member. Blocks. Call it before the
     /// engine gets the snapshot, because the engine gives up the log for it. Rows from another storage engine are replaced
     /// by the files of this member's.
+    #[seeded_bug(IntegrityBug::DamageInstalled, return Ok(()))]
     pub fn verify_received_snapshot(&self, dir: &Path) -> Result<()> {
-        if IntegrityBug::DamageInstalled.is_on() {
-            return Ok(());
-        }
         self.node.verify_received(dir).map_err(|error| {
             self.node.integrity.metrics.rejected_snapshots.inc();
             Error::Fault(match error {
@@ -292,6 +275,8 @@ impl Handle {
 
     /// Like [`Handle::store_for_repair`], for a member that has reported its storage engine. The copy needs
     /// [`startup::engines::import`].
+    #[seeded_bug(IntegrityBug::NoNewEntry, needs_new_entry => false)]
+    #[seeded_bug(OverlapBug::HeldWritesMissing, self.node.store.held.written(applied) => applied)]
     pub async fn store_for_repair_on(
         &self,
         engine: Option<String>,
@@ -303,7 +288,7 @@ impl Handle {
         if let Err(error) = self.node.check_undamaged() {
             return refuse(error.to_string());
         }
-        if needs_new_entry && !IntegrityBug::NoNewEntry.is_on() {
+        if needs_new_entry {
             // Lists the alarms. It changes nothing, and every version can apply it.
             self.node
                 .propose_internal(Request::Alarm(AlarmRequest::default()))
@@ -320,7 +305,7 @@ impl Handle {
         }
         // A copy lacks the writes that wait for this member's log. Another member may have a faster disk.
         let deadline = self.node.clock.now() + self.election_timeout();
-        while self.node.store.held.written(applied) < applied && !OverlapBug::HeldWritesMissing.is_on() {
+        while self.node.store.held.written(applied) < applied {
             if self.node.clock.now() >= deadline {
                 return refuse("the disk of its log is slow".to_owned());
             }

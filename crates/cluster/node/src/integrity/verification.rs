@@ -1,8 +1,9 @@
 //! Reads all files regularly, so that damage is found while other members still have the data.
 
 use super::IntegrityBug;
-use crate::jobs::{Job, NEVER};
-use crate::shared::Shared;
+use crate::jobs::job::{Job, NEVER};
+use crate::state::shared::Shared;
+use seeded_bugs::seeded_bug;
 use startup::repair::Part;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +54,7 @@ impl Verification {
                 self.node.wakeups.integrity.wake();
                 Err(reason)
             }
-            Err(error) => Err(crate::start::error_chain(error).to_string()),
+            Err(error) => Err(crate::error::error_chain(error).to_string()),
         }
     }
 
@@ -77,6 +78,8 @@ impl Verification {
 
 impl Job for Verification {
     /// Runs a whole pass. It ends early if the node stops.
+    #[seeded_bug(IntegrityBug::StoreNotVerified, self.report(Part::Store, self.verify_store(pace)) => true)]
+    #[seeded_bug(IntegrityBug::LogNotVerified, self.report(Part::Log, self.verify_log(pace)) => true)]
     fn turn(&mut self, now: Duration) -> Duration {
         let node = self.node.clone();
         let Some(&interval) = node.integrity.interval.get() else {
@@ -98,9 +101,8 @@ impl Job for Verification {
             bytes_per_second: self.is_paced.then_some(BYTES_PER_SECOND),
             pause: &pause,
         };
-        let store =
-            IntegrityBug::StoreNotVerified.is_on() || self.report(Part::Store, self.verify_store(pace));
-        let log = IntegrityBug::LogNotVerified.is_on() || self.report(Part::Log, self.verify_log(pace));
+        let store = self.report(Part::Store, self.verify_store(pace));
+        let log = self.report(Part::Log, self.verify_log(pace));
         let wait = if store && log {
             interval
         } else {

@@ -2,8 +2,8 @@
 //!
 //! The thread keeps its normal priority: it writes, and would block the store's other writers while it waits for a core.
 
-use super::Job;
-use crate::shared::Shared;
+use super::job::Job;
+use crate::state::shared::Shared;
 use model::Revision;
 use mvcc::{Progress, Read};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Defragments the store: on request, and once after the start if enough space can be freed.
 
-use super::{Job, NEVER};
-use crate::shared::Shared;
+use super::job::{Job, NEVER};
+use crate::state::shared::Shared;
 use mvcc::PurgeProgress;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Flushes the store periodically, so that the log can be truncated. Also removes replaced stores and expired tokens.
 
-use super::Job;
-use crate::shared::Shared;
+use super::job::Job;
+use crate::state::shared::Shared;
 use std::sync::Arc;
 use std::time::Duration;
 

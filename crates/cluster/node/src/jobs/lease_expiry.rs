@@ -1,11 +1,11 @@
 //! Revokes expired leases on the leader, through the log, and replicates remaining TTLs if enabled. This job owns the
 //! lessor's role, so that a promotion, which visits every lease, does not delay the raft thread.
 
-use super::Job;
-use crate::inner::NodeInner;
+use super::job::Job;
+use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb as pb;
 use model::{Command, LeaseId, Request};
-use seeded_bugs::SeededBug;
+use seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -74,12 +74,13 @@ impl LeaseExpiry {
     }
 
     /// Promotes or demotes the lessor after a change of role, and collects expired leases.
+    #[seeded_bug(
+        SeededBug::RevokeByFollower,
+        leading_term != self.primary_term => _ && leading_term.is_some()
+    )]
     fn expire(&mut self, now: Duration) -> Duration {
         let leading_term = self.node.leadership.leading_term();
         if leading_term != self.primary_term {
-            if SeededBug::RevokeByFollower.is_on() && leading_term.is_none() {
-                return self.collect(now, self.primary_term.unwrap_or_default());
-            }
             self.node.state.lessor.lock().demote();
             self.primary_term = leading_term.filter(|term| self.promote(*term));
         }
@@ -92,6 +93,7 @@ impl LeaseExpiry {
 
     /// Promotes the lessor once the entries of earlier terms are applied, so that every lease that the previous leader
     /// may still renew gets the extra time. Returns whether it has.
+    #[seeded_bug(SeededBug::PromotedWithoutGrace, node.options.election_timeout => Duration::ZERO)]
     fn promote(&mut self, term: u64) -> bool {
         let node = &self.node;
         let requested = self.promotion.take().filter(|(known, _)| *known == term);
@@ -105,10 +107,7 @@ impl LeaseExpiry {
             Ok(false) | Err(TryRecvError::Closed) => return false,
         }
         failpoint::point!("leaseBeforePromote");
-        let grace = match SeededBug::PromotedWithoutGrace.is_on() {
-            true => Duration::ZERO,
-            false => node.options.election_timeout,
-        };
+        let grace = node.options.election_timeout;
         node.state.lessor.lock().promote_in(term, node.clock.now(), grace);
         true
     }
@@ -151,6 +150,15 @@ impl LeaseExpiry {
     }
 
     /// Proposes the revocations if a quorum has confirmed that this member is still leader.
+    #[seeded_bug(SeededBug::RevokeByFollower, !leads => false)]
+    #[seeded_bug(
+        SeededBug::RevokeByFollower,
+        node.propose_as_leader(..) => return node.propose_and_forget(commands).unwrap_or(())
+    )]
+    #[seeded_bug(
+        SeededBug::RevokeForwarded,
+        node.propose_as_leader(..) => return node.propose_and_forget(commands).unwrap_or(())
+    )]
     fn propose(&mut self, pending: PendingRevocations, confirmed: bool) {
         let node = &self.node;
         self.last_batch = node.clock.now();
@@ -159,7 +167,7 @@ impl LeaseExpiry {
             node.extend_leader_lease(pending.requested_at);
         }
         let leads = leads && node.leadership.leading_term() == Some(pending.term);
-        if !leads && !SeededBug::RevokeByFollower.is_on() {
+        if !leads {
             return;
         }
         let expired_count = pending.expired.len() as u64;
@@ -182,10 +190,6 @@ impl LeaseExpiry {
         }
         // If this thread is paused here, the next leader may renew the leases: the commands must not be forwarded to
         // it.
-        if SeededBug::RevokeForwarded.is_on() || SeededBug::RevokeByFollower.is_on() {
-            let _ = node.propose_and_forget(commands);
-            return;
-        }
         failpoint::point!("leaseBeforeRevoke");
         match node.propose_as_leader(pending.term, commands) {
             Ok(()) => node.metrics.leases_expired.inc_by(expired_count),

@@ -1,8 +1,8 @@
 //! Raises the NOSPACE alarm after a write has exceeded the quota, and clears it when there is space again. Meanwhile it
 //! compacts the history for Kubernetes, which cannot do so itself.
 
-use super::{Job, NEVER};
-use crate::inner::NodeInner;
+use super::job::{Job, NEVER};
+use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
 use model::{MemberId, Request};

@@ -1,8 +1,8 @@
 //! Measures the usage of quotas after the start, and whenever their keys change.
 
-use super::Job;
-use crate::quotas::{Measurement, Step};
-use crate::shared::Shared;
+use super::job::Job;
+use crate::space::quotas::{Measurement, Step};
+use crate::state::shared::Shared;
 use std::sync::Arc;
 use std::time::Duration;
 

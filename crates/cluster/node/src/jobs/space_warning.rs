@@ -1,8 +1,8 @@
 //! Warns before the store reaches its quota, and names the prefixes that are written most.
 
-use super::Job;
-use crate::growth::{Growth, PrefixShare, most_written};
-use crate::shared::Shared;
+use super::job::Job;
+use crate::space::growth::{Growth, PrefixShare, most_written};
+use crate::state::shared::Shared;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,7 +1,7 @@
 //! Fills the row cache, frees the space of compacted history, and lets the engine tidy its files.
 
-use super::Job;
-use crate::shared::Shared;
+use super::job::Job;
+use crate::state::shared::Shared;
 use mvcc::PurgeProgress;
 use std::sync::Arc;
 use std::time::Duration;

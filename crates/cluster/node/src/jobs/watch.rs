@@ -1,7 +1,7 @@
 //! Sends history to unsynced watchers, and progress notifications. Wakes all streams after a change of users or roles.
 
-use super::Job;
-use crate::shared::Shared;
+use super::job::Job;
+use crate::state::shared::Shared;
 use auth::AuthSnapshot;
 use std::sync::Arc;
 use std::time::Duration;

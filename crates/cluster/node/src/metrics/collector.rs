@@ -1,105 +1,92 @@
 //! Metrics that are read from the node whenever the registry is gathered, so that they are always current.
 
-use crate::inner::NodeInner;
-use crate::quotas::StoreSpace;
+use super::table::metrics;
+use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::AlarmType;
 use model::{KeyRange, MemberId};
 use mvcc::Read;
+use prometheus::IntGauge;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{IntGauge, IntGaugeVec, Opts};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-macro_rules! gauges {
-    ($($field:ident $name:literal $help:literal;)*) => {
-        struct Gauges { $($field: IntGauge,)* }
-
-        impl Gauges {
-            fn new() -> prometheus::Result<Gauges> {
-                Ok(Gauges { $($field: IntGauge::new($name, $help)?,)* })
-            }
-
-            fn all(&self) -> impl Iterator<Item = &IntGauge> {
-                [$(&self.$field,)*].into_iter()
-            }
-        }
-    };
-}
-
-gauges! {
-    has_leader "etcd_server_has_leader" "1 while this member knows a leader.";
-    is_leader "etcd_server_is_leader" "1 while this member leads.";
-    is_learner "etcd_server_is_learner" "1 while this member is a learner.";
-    committed "etcd_server_proposals_committed_total" "Committed index.";
-    applied "etcd_server_proposals_applied_total" "Applied index.";
-    pending "etcd_server_proposals_pending" "Proposals of this member that wait to be applied.";
-    db_size "etcd_mvcc_db_total_size_in_bytes" "Size of the store that the quota is compared with, in bytes.";
-    db_in_use "etcd_mvcc_db_total_size_in_use_in_bytes" "The part of the store's size that holds data, in bytes.";
-    store_format "quorate_store_format" "Version of the format of the store.";
-    row_cache "quorate_row_cache_bytes" "Memory of the cache for the newest versions of keys.";
-    open_reads "etcd_mvcc_db_open_read_transactions" "Open read transactions: always 0, because reads use snapshots.";
-    revision "etcd_debugging_mvcc_current_revision" "Current revision of the keys.";
-    compacted "etcd_debugging_mvcc_compact_revision" "Compacted revision of the keys, -1 before the first compaction.";
-    keys "etcd_debugging_mvcc_keys_total" "Number of keys.";
-    pending_events "etcd_debugging_mvcc_pending_events_total" "Events that wait to be sent to watchers.";
-    slow_watchers "etcd_debugging_mvcc_slow_watcher_total" "Unsynced watchers.";
-    watch_streams "etcd_debugging_mvcc_watch_stream_total" "Open watch streams.";
-    watchers "etcd_debugging_mvcc_watcher_total" "Watchers.";
-    auth_revision "etcd_debugging_auth_revision" "Revision of users and roles.";
+metrics! {
+    struct Gauges {
+        /// 1 while this member knows a leader.
+        has_leader: IntGauge = "etcd_server_has_leader";
+        /// 1 while this member leads.
+        is_leader: IntGauge = "etcd_server_is_leader";
+        /// 1 while this member is a learner.
+        is_learner: IntGauge = "etcd_server_is_learner";
+        /// Committed index.
+        committed: IntGauge = "etcd_server_proposals_committed_total";
+        /// Applied index.
+        applied: IntGauge = "etcd_server_proposals_applied_total";
+        /// Proposals of this member that wait to be applied.
+        pending: IntGauge = "etcd_server_proposals_pending";
+        /// Size of the store that the quota is compared with, in bytes.
+        db_size: IntGauge = "etcd_mvcc_db_total_size_in_bytes";
+        /// The part of the store's size that holds data, in bytes.
+        db_in_use: IntGauge = "etcd_mvcc_db_total_size_in_use_in_bytes";
+        /// Version of the format of the store.
+        store_format: IntGauge = "quorate_store_format";
+        /// Memory of the cache for the newest versions of keys.
+        row_cache: IntGauge = "quorate_row_cache_bytes";
+        /// Open read transactions: always 0, because reads use snapshots.
+        open_reads: IntGauge = "etcd_mvcc_db_open_read_transactions";
+        /// Current revision of the keys.
+        revision: IntGauge = "etcd_debugging_mvcc_current_revision";
+        /// Compacted revision of the keys, -1 before the first compaction.
+        compacted: IntGauge = "etcd_debugging_mvcc_compact_revision";
+        /// Number of keys.
+        keys: IntGauge = "etcd_debugging_mvcc_keys_total";
+        /// Events that wait to be sent to watchers.
+        pending_events: IntGauge = "etcd_debugging_mvcc_pending_events_total";
+        /// Unsynced watchers.
+        slow_watchers: IntGauge = "etcd_debugging_mvcc_slow_watcher_total";
+        /// Open watch streams.
+        watch_streams: IntGauge = "etcd_debugging_mvcc_watch_stream_total";
+        /// Watchers.
+        watchers: IntGauge = "etcd_debugging_mvcc_watcher_total";
+        /// Revision of users and roles.
+        auth_revision: IntGauge = "etcd_debugging_auth_revision";
+        /// Events sent to watchers.
+        events: IntCounter = "etcd_debugging_mvcc_events_total";
+        /// 1 for the current cluster version, 0 for earlier ones.
+        cluster_version: IntGaugeVec = "etcd_cluster_version", ["cluster_version"];
+        /// 1 for every active alarm, by member and type.
+        alarms: IntGaugeVec = "etcd_debugging_server_alarms", ["server_id", "alarm_type"];
+    }
 }
 
 /// Collector of the gauges of a node. Returns nothing after the node is dropped.
 pub(crate) struct NodeCollector {
     node: Weak<NodeInner>,
     gauges: Gauges,
-    events: prometheus::IntCounter,
-    cluster_version: IntGaugeVec,
-    alarms: IntGaugeVec,
     seconds_until_full: IntGauge,
     quotas: QuotaGauges,
 }
 
-/// Usage and limits of the quotas for prefixes and users, by kind and name.
-struct QuotaGauges {
-    keys: IntGaugeVec,
-    keys_max: IntGaugeVec,
-    bytes: IntGaugeVec,
-    bytes_max: IntGaugeVec,
-    history: IntGaugeVec,
-    history_max: IntGaugeVec,
+metrics! {
+    /// Usage and limits of the quotas for prefixes and users, by kind and name.
+    struct QuotaGauges {
+        /// Keys that count for a quota.
+        keys: IntGaugeVec = "quorate_quota_keys", ["kind", "name"];
+        /// Maximum number of keys of a quota.
+        keys_max: IntGaugeVec = "quorate_quota_keys_limit", ["kind", "name"];
+        /// Bytes of the keys that count for a quota.
+        bytes: IntGaugeVec = "quorate_quota_bytes", ["kind", "name"];
+        /// Maximum size of a quota in bytes.
+        bytes_max: IntGaugeVec = "quorate_quota_bytes_limit", ["kind", "name"];
+        /// Bytes of the history of a quota's keys.
+        history: IntGaugeVec = "quorate_quota_history_bytes", ["kind", "name"];
+        /// Maximum size of a quota's history in bytes.
+        history_max: IntGaugeVec = "quorate_quota_history_bytes_limit", ["kind", "name"];
+    }
 }
 
 impl QuotaGauges {
-    fn new() -> prometheus::Result<QuotaGauges> {
-        let family = |name, help| IntGaugeVec::new(Opts::new(name, help), &["kind", "name"]);
-        Ok(QuotaGauges {
-            keys: family("quorate_quota_keys", "Keys that count for a quota.")?,
-            keys_max: family("quorate_quota_keys_limit", "Maximum number of keys of a quota.")?,
-            bytes: family("quorate_quota_bytes", "Bytes of the keys that count for a quota.")?,
-            bytes_max: family("quorate_quota_bytes_limit", "Maximum size of a quota in bytes.")?,
-            history: family(
-                "quorate_quota_history_bytes",
-                "Bytes of the history of a quota's keys.",
-            )?,
-            history_max: family(
-                "quorate_quota_history_bytes_limit",
-                "Maximum size of a quota's history in bytes.",
-            )?,
-        })
-    }
-
-    fn all(&self) -> [&IntGaugeVec; 6] {
-        [
-            &self.keys,
-            &self.keys_max,
-            &self.bytes,
-            &self.bytes_max,
-            &self.history,
-            &self.history_max,
-        ]
-    }
-
     fn sample(&self, node: &NodeInner) {
         let view = node.state.store.view();
         for (number, quota) in node.options.space.quotas.iter().enumerate() {
@@ -110,13 +97,11 @@ impl QuotaGauges {
                 self.bytes.with_label_values(&labels).set(usage.live.bytes);
                 self.history.with_label_values(&labels).set(usage.history);
             }
+            let history_max = quota.history_max(&node.options.space.quotas, node.store_space());
             for (limit, max) in [
                 (&self.keys_max, quota.keys_max),
                 (&self.bytes_max, quota.bytes_max),
-                (
-                    &self.history_max,
-                    quota.history_max(&node.options.space.quotas, StoreSpace::of(node)),
-                ),
+                (&self.history_max, history_max),
             ] {
                 if let Some(max) = max {
                     limit.with_label_values(&labels).set(max as i64);
@@ -131,24 +116,6 @@ impl NodeCollector {
         Ok(NodeCollector {
             node: Arc::downgrade(node),
             gauges: Gauges::new()?,
-            events: prometheus::IntCounter::new(
-                "etcd_debugging_mvcc_events_total",
-                "Events sent to watchers.",
-            )?,
-            cluster_version: IntGaugeVec::new(
-                Opts::new(
-                    "etcd_cluster_version",
-                    "1 for the current cluster version, 0 for earlier ones.",
-                ),
-                &["cluster_version"],
-            )?,
-            alarms: IntGaugeVec::new(
-                Opts::new(
-                    "etcd_debugging_server_alarms",
-                    "1 for every active alarm, by member and type.",
-                ),
-                &["server_id", "alarm_type"],
-            )?,
             seconds_until_full: IntGauge::new(
                 "quorate_store_full_seconds",
                 "Seconds until the store reaches its quota if it grows as in the last hour. Missing if it does not grow.",
@@ -185,45 +152,45 @@ impl NodeCollector {
         gauges.slow_watchers.set(number(watch_stats.slow_watchers));
         gauges.watch_streams.set(number(watch_stats.streams));
         gauges.watchers.set(number(watch_stats.watchers));
-        self.events
-            .inc_by(watch_stats.events.saturating_sub(self.events.get()));
+        gauges
+            .events
+            .inc_by(watch_stats.events.saturating_sub(gauges.events.get()));
         gauges.auth_revision.set(number(node.state.auth().revision()));
 
         if let Some(version) = node.state.cluster().version() {
             let version = version.major_minor();
-            if self
+            if gauges
                 .cluster_version
                 .get_metric_with_label_values(&[&version])
                 .is_ok_and(|set| set.get() == 0)
             {
                 // Earlier versions stay, with value 0.
-                for family in self.cluster_version.collect() {
+                for family in gauges.cluster_version.collect() {
                     for metric in family.get_metric() {
                         let earlier = metric.get_label()[0].value();
-                        self.cluster_version.with_label_values(&[earlier]).set(0);
+                        gauges.cluster_version.with_label_values(&[earlier]).set(0);
                     }
                 }
-                self.cluster_version.with_label_values(&[&version]).set(1);
+                gauges.cluster_version.with_label_values(&[&version]).set(1);
             }
         }
-        self.alarms.reset();
+        gauges.alarms.reset();
         for alarm in node.state.alarms().list(AlarmType::None as i32) {
             let kind = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
             let member = MemberId(alarm.member_id).to_string();
-            self.alarms.with_label_values(&[member.as_str(), kind]).set(1);
+            gauges.alarms.with_label_values(&[member.as_str(), kind]).set(1);
         }
     }
 }
 
 impl Collector for NodeCollector {
     fn desc(&self) -> Vec<&Desc> {
-        let mut all: Vec<&Desc> = self.gauges.all().flat_map(|gauge| gauge.desc()).collect();
-        all.extend(self.events.desc());
-        all.extend(self.cluster_version.desc());
-        all.extend(self.alarms.desc());
-        all.extend(self.seconds_until_full.desc());
-        all.extend(self.quotas.all().into_iter().flat_map(Collector::desc));
-        all
+        [
+            self.gauges.desc(),
+            self.seconds_until_full.desc(),
+            self.quotas.desc(),
+        ]
+        .concat()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -231,10 +198,7 @@ impl Collector for NodeCollector {
             return Vec::new();
         };
         self.sample(&node);
-        let mut all: Vec<MetricFamily> = self.gauges.all().flat_map(|gauge| gauge.collect()).collect();
-        all.extend(self.events.collect());
-        all.extend(self.cluster_version.collect());
-        all.extend(self.alarms.collect());
+        let mut all = self.gauges.collect();
         let seconds = node.seconds_until_full.load(Ordering::Relaxed);
         if seconds >= 0 {
             self.seconds_until_full.set(seconds);
@@ -242,7 +206,7 @@ impl Collector for NodeCollector {
         }
         if !node.options.space.quotas.is_empty() {
             self.quotas.sample(&node);
-            all.extend(self.quotas.all().into_iter().flat_map(Collector::collect));
+            all.extend(self.quotas.collect());
         }
         all
     }

@@ -9,6 +9,7 @@ use super::SpaceBug;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Request, Revision};
 use mvcc::{Read, Store};
+use seeded_bugs::seeded_bug;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The key by which API servers agree on the one that compacts. A proxy may put a namespace in front of it.
@@ -43,16 +44,18 @@ impl Compactor {
     ///
     /// Each step removes the older half of the revisions, so that watchers and paged lists keep as many as possible. The
     /// steps end when a quarter of the quota is free.
+    #[seeded_bug(SpaceBug::CompactsTooMuch, store.compaction_pending() => false)]
+    #[seeded_bug(SpaceBug::IgnoresCompactorKey, has_key => false)]
+    #[seeded_bug(SpaceBug::CompactsUnasked, self.announced.load(..) => true)]
     pub fn next_target(&self, store: &Store, quota: u64) -> mvcc::Result<Option<Revision>> {
         // The size is final only after the last compaction has ended. The view is older than this check, so that no
         // further compaction can be in it.
         let view = store.view();
-        let is_pending = store.compaction_pending() && !SpaceBug::CompactsTooMuch.is_on();
-        if is_pending || store.sizes().in_use <= quota - quota / 4 {
+        if store.compaction_pending() || store.sizes().in_use <= quota - quota / 4 {
             return Ok(None);
         }
-        let has_key = view.get(COMPACTOR_KEY)?.is_some() && !SpaceBug::IgnoresCompactorKey.is_on();
-        if !(has_key || self.announced.load(Ordering::Relaxed) || SpaceBug::CompactsUnasked.is_on()) {
+        let has_key = view.get(COMPACTOR_KEY)?.is_some();
+        if !(has_key || self.announced.load(Ordering::Relaxed)) {
             return Ok(None);
         }
         let (compacted, current) = (view.compacted().0.max(0), view.revision().0);

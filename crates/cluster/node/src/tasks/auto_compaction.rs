@@ -1,7 +1,7 @@
 //! Automatic compaction, on the leader.
 
 use crate::AutoCompaction;
-use crate::inner::NodeInner;
+use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{Rejection, Request, Revision};
 use mvcc::Read;

@@ -1,7 +1,7 @@
 //! Publishes the name and client URLs of this member through the log, once per start. The member then counts as
 //! started.
 
-use crate::inner::NodeInner;
+use crate::state::inner::NodeInner;
 use model::Request;
 use model::pb::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 //! A member changes to the newest format only when all others can read it, so a rolling upgrade can be abandoned until
 //! its last step. If an earlier version joins after that, its snapshots are converted.
 
-use crate::inner::NodeInner;
+use crate::state::inner::NodeInner;
 use model::MemberId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub(crate) async fn ask_receivers(node: Arc<NodeInner>) {
                 let answer = tokio::select! {
                     biased;
                     () = node.stopping() => None,
-                    answer = format_and_engine(&node, snapshot.receiver()) => answer,
+                    answer = format_and_engine(&node, MemberId(snapshot.to)) => answer,
                 };
                 // The engine counts a dropped checkpoint as a failed transfer.
                 if let Some((format, engine)) = answer {

@@ -1,6 +1,6 @@
 //! Announces traced requests to the other members, so that they add their spans to the trace.
 
-use crate::inner::NodeInner;
+use crate::state::inner::NodeInner;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;

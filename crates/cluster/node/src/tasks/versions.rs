@@ -1,7 +1,7 @@
 //! Maintains the cluster version on the leader. It is the lowest version of all members: raised after all members were
 //! upgraded, and lowered during a downgrade.
 
-use crate::inner::NodeInner;
+use crate::state::inner::NodeInner;
 use membership::{Downgrade, Version, decide_cluster_version, version_in_cluster};
 use model::Request;
 use model::pb::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};

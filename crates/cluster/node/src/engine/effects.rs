@@ -1,0 +1,239 @@
+//! Effects of applied entries on the rest of the node, and the one place that carries them out.
+
+use crate::AppliedEntry;
+use crate::requests::completion::{Completion, CompletionBatch};
+use crate::requests::pending::PendingRequest;
+use crate::requests::waiter::RequestResult;
+use crate::state::shared::Shared;
+use apply::{ApplyResult, ApplyStats};
+use membership::Cluster;
+use model::pb::etcdserverpb as pb;
+use model::{LogIndex, MemberId, Rejection, Request};
+use mvcc::{Read, RevisionChanges};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// Bytes applied since the last flush at which the next one is requested. More would lengthen recovery, which replays
+/// the log from the last flush on; less would create many small files.
+const FLUSH_BYTES: u64 = 64 << 20;
+
+/// Effects of an applied batch.
+#[derive(Default)]
+pub(crate) struct Effects {
+    /// Applied entries, if there is an archive for them.
+    pub entries: Vec<AppliedEntry>,
+    /// Results of the requests that callers on this member wait for.
+    pub responses: Vec<(PendingRequest, RequestResult)>,
+    /// Changes for watchers, by revision.
+    pub changes: Vec<Arc<RevisionChanges>>,
+    /// Applied index after the batch.
+    pub applied: LogIndex,
+    /// Size of the applied commands in bytes.
+    pub bytes: u64,
+    /// Executed operations, for metrics.
+    pub stats: ApplyStats,
+    /// A command exceeded the quota of this member: the NOSPACE alarm must be raised.
+    pub raise_no_space: bool,
+    /// History can be removed.
+    pub compact: bool,
+    /// The members, if they changed.
+    pub members: Option<MemberList>,
+}
+
+/// Members that this one connects to.
+pub(crate) struct MemberList {
+    pub members: Vec<pb::Member>,
+    /// This member was removed from the cluster.
+    pub is_removed: bool,
+}
+
+impl Effects {
+    /// Adds the effects of an applied command of `bytes` bytes.
+    pub fn add(
+        &mut self,
+        request: &Request,
+        bytes: u64,
+        applied: ApplyResult,
+        caller: Option<PendingRequest>,
+    ) {
+        let ApplyResult {
+            result,
+            over_quota,
+            response_dropped,
+        } = applied;
+        self.bytes += bytes;
+        self.raise_no_space |= over_quota;
+        self.compact |= matches!(request, Request::Compaction(_)) && result.is_ok();
+        if let Some(caller) = caller {
+            let result = match result {
+                Ok(_) if over_quota => Err(Rejection::NoSpace),
+                Ok(_) if response_dropped => Err(Rejection::ResponseDropped),
+                result => result,
+            };
+            self.responses.push((caller, result));
+        }
+    }
+}
+
+impl MemberList {
+    /// Returns the members in `cluster`. Until this member has applied its own addition, the list includes those given
+    /// at bootstrap: a new member must reach the others to receive the log.
+    pub fn new(cluster: &Cluster, applied: LogIndex, own: MemberId, initial: &[pb::Member]) -> MemberList {
+        let mut members: Vec<pb::Member> = cluster.members().map(membership::Member::to_pb).collect();
+        let is_joining = cluster.member(own).is_none() || applied.0 < initial.len() as u64;
+        if is_joining {
+            let unknown = initial
+                .iter()
+                .filter(|member| cluster.member(MemberId(member.id)).is_none());
+            members.extend(unknown.cloned());
+            members.retain(|member| !cluster.is_removed(MemberId(member.id)));
+        }
+        MemberList {
+            members,
+            is_removed: cluster.is_removed(own),
+        }
+    }
+}
+
+/// Carries out effects on the apply thread. Nothing here blocks or proposes: longer work is left to background jobs.
+pub(crate) struct EffectRunner {
+    node: Arc<Shared>,
+    completions: CompletionBatch,
+}
+
+impl EffectRunner {
+    pub fn new(node: Arc<Shared>) -> EffectRunner {
+        EffectRunner {
+            node,
+            completions: CompletionBatch::default(),
+        }
+    }
+
+    /// Carries out the effects of a committed batch. The results are sent last, so that a client that got a response can
+    /// read its write. Returns empty effects that reuse the memory for the next batch.
+    pub fn run(&mut self, effects: Effects) -> Effects {
+        let Effects {
+            mut entries,
+            mut responses,
+            changes,
+            applied,
+            bytes,
+            stats,
+            raise_no_space,
+            compact,
+            members,
+        } = effects;
+        let node = &self.node;
+        failpoint::point!("watchBeforePublish");
+        node.metrics.add_apply_stats(stats);
+        if let Some(members) = members {
+            self.announce(members);
+        }
+        node.hub.publish(changes);
+        failpoint::point!("watchAfterPublish");
+        node.applied_index.advance(applied.0);
+        for (caller, result) in responses.drain(..) {
+            self.completions
+                .add(caller.queue, Completion::Applied(caller.waiter, result));
+        }
+        failpoint::point!("applyBeforeAnswer");
+        self.completions.push_all();
+        if raise_no_space {
+            node.request_no_space_alarm();
+        }
+        if compact {
+            node.wakeups.compaction.wake();
+        }
+        if node.store.add_unflushed(bytes) >= FLUSH_BYTES {
+            node.wakeups.flush.request();
+        }
+        if let Some(archive) = &node.options.archive {
+            archive.append(
+                &entries,
+                node.state.store.view().revision(),
+                node.clock.time_of_day(),
+            );
+            entries.clear();
+        }
+        Effects {
+            entries,
+            responses,
+            ..Effects::default()
+        }
+    }
+
+    /// Reports the members to the connections and to the tasks that depend on them.
+    pub fn announce(&self, members: MemberList) {
+        let node = &self.node;
+        failpoint::point!("memberBeforeAnnounce");
+        node.options.peers.members_changed(&members.members);
+        node.notifiers.versions.notify_one();
+        if members.is_removed {
+            node.notifiers.removed.store(true, Ordering::Release);
+            node.notifiers.removal.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::requests::pending::PendingRequests;
+    use model::Response;
+    use std::time::Duration;
+
+    fn applied(result: RequestResult, over_quota: bool, response_dropped: bool) -> ApplyResult {
+        ApplyResult {
+            result,
+            over_quota,
+            response_dropped,
+        }
+    }
+
+    #[test]
+    fn a_put_over_the_quota_is_rejected_and_raises_the_alarm() {
+        let requests = PendingRequests::new(MemberId(1), Duration::ZERO);
+        let guard = requests.register(None, None);
+        let mut effects = Effects::default();
+        let put = Request::Put(pb::PutRequest::default());
+        effects.add(&put, 10, applied(Ok(Response::Done), false, false), None);
+        assert!(!effects.raise_no_space);
+        let caller = requests.take(guard.id);
+        effects.add(&put, 20, applied(Ok(Response::Done), true, false), caller);
+        assert!(effects.raise_no_space && !effects.compact);
+        assert_eq!(effects.bytes, 30);
+        let results: Vec<_> = effects.responses.into_iter().map(|(_, result)| result).collect();
+        assert_eq!(results, [Err(Rejection::NoSpace)]);
+    }
+
+    #[test]
+    fn only_a_successful_compaction_leaves_history_to_remove() {
+        let mut effects = Effects::default();
+        let request = Request::Compaction(pb::CompactionRequest::default());
+        effects.add(
+            &request,
+            1,
+            applied(Err(Rejection::Compacted), false, false),
+            None,
+        );
+        assert!(!effects.compact);
+        effects.add(&request, 1, applied(Ok(Response::Done), false, false), None);
+        assert!(effects.compact);
+    }
+
+    #[test]
+    fn a_joining_member_knows_the_initial_members() {
+        let member = |id| pb::Member {
+            id,
+            ..Default::default()
+        };
+        let list = MemberList::new(
+            &Cluster::new(model::ClusterId(1)),
+            LogIndex(0),
+            MemberId(1),
+            &[member(1), member(2)],
+        );
+        assert_eq!(list.members, [member(1), member(2)]);
+        assert!(!list.is_removed);
+    }
+}

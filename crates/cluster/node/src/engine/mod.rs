@@ -1,0 +1,5 @@
+//! The parts that the raft engine calls: the state machine with its effects, and the observer.
+
+mod effects;
+pub(crate) mod observer;
+pub(crate) mod state_machine;

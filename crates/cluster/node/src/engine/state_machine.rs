@@ -1,0 +1,390 @@
+//! The state machine driven by the raft engine: applies batches of committed entries and returns their effects.
+
+use super::effects::{EffectRunner, Effects, MemberList};
+use crate::AppliedEntry;
+use crate::requests::traces::AppliedRequest;
+use crate::state::shared::Shared;
+use crate::store::data_dir::DataDir;
+use apply::Client;
+use bytes::Bytes;
+use membership::{Change, ChangeKind};
+use model::{Command, LogIndex, MemberId, Rejection, Response, Term};
+use raft_engine::{
+    AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, EntryRange, MachineError, StateMachine,
+};
+use seeded_bugs::{SeededBug, seeded_bug};
+use std::collections::VecDeque;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Smaller groups have too few disk reads to overlap.
+const PREFETCH_ENTRIES_MIN: usize = 4;
+/// About as many cache misses as a processor can wait for at once.
+const DECODED_ENTRIES_MAX: usize = 16;
+
+/// The command of an entry, if it has one. An error is reported when the entry is applied.
+type DecodedEntry = Result<Option<Command>, apply::Error>;
+
+/// Replicated state of this member. Owned by the engine's apply thread.
+pub(crate) struct NodeStateMachine {
+    node: Arc<Shared>,
+    machine: apply::StateMachine,
+    data_dir: DataDir,
+    /// Effects of the current batch.
+    effects: Effects,
+    effect_runner: EffectRunner,
+    /// Traced requests of the current batch.
+    traced: Vec<AppliedRequest>,
+}
+
+impl NodeStateMachine {
+    pub fn new(node: Arc<Shared>, machine: apply::StateMachine, data_dir: DataDir) -> NodeStateMachine {
+        let applied = machine.applied().index.0;
+        // The initial state was read from disk, so it is durable.
+        node.store.set_durable(applied);
+        node.applied_index.advance(applied);
+        let state_machine = NodeStateMachine {
+            effect_runner: EffectRunner::new(node.clone()),
+            effects: Effects::default(),
+            traced: Vec::new(),
+            node,
+            machine,
+            data_dir,
+        };
+        state_machine.effect_runner.announce(state_machine.members());
+        state_machine
+    }
+
+    /// Decodes the first few commands of `entries`, and prepares their lookups.
+    fn decode_ahead(&self, entries: &[CommittedEntry], decoded: &mut VecDeque<DecodedEntry>) {
+        decoded.extend(entries.iter().take(DECODED_ENTRIES_MAX).map(|entry| match entry {
+            CommittedEntry::Command { index, data, .. } => {
+                apply::decode_entry(LogIndex(*index), data.clone())
+            }
+            CommittedEntry::Empty { .. } | CommittedEntry::ConfChange { .. } => Ok(None),
+        }));
+        self.machine.warm(decoded.iter().flatten().flatten());
+    }
+
+    /// `bytes` is the size of the entry.
+    fn apply_command(
+        &mut self,
+        index: u64,
+        term: u64,
+        command: Option<Command>,
+        bytes: u64,
+    ) -> Result<(), apply::Error> {
+        let (index, term) = (LogIndex(index), Term(term));
+        let Some(command) = command else {
+            return self.machine.skip(index, term);
+        };
+        // Readers load permissions and keys separately, and one of the two is published first. Committing a permission
+        // change alone ensures that no new keys can be read with the wrong permissions.
+        let commit_alone = command.request.changes_permissions();
+        if commit_alone {
+            self.commit_and_publish()?;
+        }
+        let caller = self.node.requests.take(command.id);
+        let started = self.node.clock.now();
+        if caller.is_some() {
+            self.node.apply_times.set(command.id, started);
+        }
+        if let Some(traces) = &self.node.entry_traces
+            && let Some(entry) = traces.take(command.id, started)
+        {
+            let index = index.0;
+            self.traced.push(AppliedRequest {
+                entry,
+                index,
+                started,
+            });
+        }
+        self.node.note_announcement(&command.request);
+        let client = match &caller {
+            Some(caller) => Client::Waits(caller.memory.as_deref()),
+            None => Client::None,
+        };
+        let applied = self.machine.apply(index, term, &command, client)?;
+        let took = self.node.clock.now().saturating_sub(started);
+        self.node
+            .metrics
+            .observe_apply(&command.request, &applied.result, took);
+        let threshold = self.node.options.slow_apply;
+        if took > threshold {
+            self.node.metrics.slow_applies.inc();
+            // Same text as in etcd, so that operators find it.
+            tracing::warn!(%index, ?took, "expected-duration" = ?threshold, "apply request took too long");
+        }
+        self.effects.add(&command.request, bytes, applied, caller);
+        if commit_alone {
+            self.commit_and_publish()?;
+        }
+        Ok(())
+    }
+
+    fn apply_conf_change(
+        &mut self,
+        index: u64,
+        term: u64,
+        change: raft_engine::ConfChange,
+        configuration: Option<Configuration>,
+    ) -> Result<ConfChangeResult, apply::Error> {
+        let result = self.try_change(LogIndex(index), Term(term), &change, configuration)?;
+        if let Some(caller) = self.node.requests.take(change.id) {
+            self.effects
+                .responses
+                .push((caller, result.map(|()| Response::Done)));
+        }
+        Ok(match result {
+            Ok(()) => ConfChangeResult::Accepted,
+            Err(_) => ConfChangeResult::Rejected,
+        })
+    }
+
+    fn try_change(
+        &mut self,
+        index: LogIndex,
+        term: Term,
+        change: &raft_engine::ConfChange,
+        configuration: Option<Configuration>,
+    ) -> Result<Result<(), Rejection>, apply::Error> {
+        let Some(configuration) = configuration else {
+            self.machine.skip(index, term)?;
+            return Ok(Err(Rejection::UnhealthyCluster));
+        };
+        let configuration = Bytes::from(configuration.encode());
+        let Some(step) = change.steps.first() else {
+            // Leaves a joint configuration; the set of members does not change.
+            self.machine.change_configuration(index, term, configuration)?;
+            return Ok(Ok(()));
+        };
+        // Skipping a change that other members can decode would result in another configuration.
+        let change = decode_change(step, &change.context)?;
+        let result = self.machine.change_members(index, term, &change, configuration)?;
+        match &result {
+            Ok(()) => tracing::info!(?change, "membership changed"),
+            Err(error) => tracing::warn!(?change, %error, "membership change rejected"),
+        }
+        Ok(result)
+    }
+
+    fn members(&self) -> MemberList {
+        let initial = self.node.options.bootstrap.members();
+        let applied = self.machine.applied().index;
+        MemberList::new(self.machine.cluster(), applied, self.node.member, initial)
+    }
+
+    /// Commits the batch to the store and returns its effects.
+    fn commit(&mut self) -> Result<Effects, apply::Error> {
+        let changes = self.machine.commit()?;
+        Ok(Effects {
+            changes,
+            applied: self.machine.applied().index,
+            stats: self.machine.take_stats(),
+            ..std::mem::take(&mut self.effects)
+        })
+    }
+
+    fn commit_and_publish(&mut self) -> Result<(), apply::Error> {
+        let effects = self.commit()?;
+        if let Some(traces) = &self.node.entry_traces
+            && !self.traced.is_empty()
+        {
+            traces.applied(&mut self.traced, &self.node.clock);
+        }
+        self.effects = self.effect_runner.run(effects);
+        Ok(())
+    }
+
+    fn apply_group(&mut self, group: Vec<CommittedEntry>) -> Result<ConfChangeResult, apply::Error> {
+        if group.len() >= PREFETCH_ENTRIES_MIN {
+            let commands = group.iter().filter_map(|entry| match entry {
+                CommittedEntry::Command { data, .. } => Some(data),
+                CommittedEntry::Empty { .. } | CommittedEntry::ConfChange { .. } => None,
+            });
+            self.machine.prefetch(commands);
+        }
+        let mut conf_change_result = ConfChangeResult::Accepted;
+        let (mut entries, mut decoded) = (group.into_iter(), VecDeque::new());
+        loop {
+            if decoded.is_empty() {
+                self.decode_ahead(entries.as_slice(), &mut decoded);
+            }
+            let Some((entry, command)) = entries.next().zip(decoded.pop_front()) else {
+                break;
+            };
+            let archived = self
+                .node
+                .options
+                .archive
+                .is_some()
+                .then(|| to_applied_entry(&entry));
+            match entry {
+                CommittedEntry::Command { index, term, data } => {
+                    self.apply_command(index, term, command?, data.len() as u64)?;
+                }
+                CommittedEntry::Empty { index, term } => self.machine.skip(LogIndex(index), Term(term))?,
+                CommittedEntry::ConfChange {
+                    index,
+                    term,
+                    change,
+                    configuration,
+                } => {
+                    conf_change_result = self.apply_conf_change(index, term, change, configuration)?;
+                    self.effects.members = Some(self.members());
+                }
+            }
+            self.effects.entries.extend(archived);
+        }
+        let started = self.node.clock.now();
+        self.commit_and_publish()?;
+        let took: Duration = self.node.clock.now().saturating_sub(started);
+        self.node.metrics.backend_commit.observe(took.as_secs_f64());
+        Ok(conf_change_result)
+    }
+}
+
+impl StateMachine for NodeStateMachine {
+    fn applied(&self) -> AppliedPosition {
+        let applied = self.machine.applied();
+        AppliedPosition {
+            index: applied.index.0,
+            term: applied.term.0,
+            configuration: Configuration::decode(&applied.configuration).unwrap_or_default(),
+        }
+    }
+
+    fn apply(&mut self, group: Vec<CommittedEntry>) -> Result<ConfChangeResult, MachineError> {
+        Ok(self.apply_group(group)?)
+    }
+
+    #[seeded_bug(SeededBug::LogReleasedEarly, return self.node.applied_index.get().0)]
+    fn durable(&self) -> u64 {
+        self.node.store.durable_index()
+    }
+
+    fn request_flush(&mut self) {
+        self.node.wakeups.flush.request();
+    }
+
+    fn can_hold_writes(&self) -> bool {
+        true
+    }
+
+    fn hold_writes(&mut self, group: EntryRange) {
+        self.node.store.held.hold(group);
+    }
+
+    fn release_writes(&mut self, durable: u64) -> Result<(), MachineError> {
+        Ok(self.node.store.held.release(durable)?)
+    }
+
+    fn checkpoint(&mut self, dir: &Path) -> Result<(), MachineError> {
+        let _timer = self.node.metrics.backend_snapshot.start_timer();
+        Ok(self.node.checkpoint(&self.node.store.backend(), dir)?)
+    }
+
+    #[seeded_bug(SeededBug::WatchNotRestored, self.node.hub.on_snapshot_installed() => ())]
+    fn install(&mut self, dir: &Path, snapshot: &AppliedPosition) -> Result<(), MachineError> {
+        let staged = self.data_dir.stage_snapshot(dir)?;
+        failpoint::point!("applyBeforeOpenSnapshot");
+        let backend = (self.node.options.open_store)(&staged)?;
+        // Same text as in etcd, here and in the engine, so that operators find it.
+        tracing::info!(index = snapshot.index, "applySnapshot: opened snapshot backend");
+        failpoint::point!("applyAfterOpenSnapshot");
+        let found = apply::ConsistentIndex::load(backend.snapshot()?.as_ref())?;
+        if (found.index.0, found.term.0) != (snapshot.index, snapshot.term) {
+            return Err(format!(
+                "snapshot of index {} and term {} contains a state of index {} and term {}",
+                snapshot.index, snapshot.term, found.index, found.term
+            )
+            .into());
+        }
+        let old = self.data_dir.activate(&staged)?;
+        failpoint::point!("applyBeforeRestore");
+        self.machine.restore(self.node.store.held.wrap(backend.clone()))?;
+        failpoint::point!("applyAfterRestore");
+        self.node.store.replace(backend, old);
+        self.node.store.set_durable(snapshot.index);
+        self.node
+            .integrity
+            .turns
+            .lock()
+            .on_other(None, self.node.clock.now());
+        self.node.hub.on_snapshot_installed();
+        self.node.applied_index.advance(snapshot.index);
+        self.effect_runner.announce(self.members());
+        Ok(())
+    }
+}
+
+fn to_applied_entry(entry: &CommittedEntry) -> AppliedEntry {
+    let (index, term, command) = match entry {
+        CommittedEntry::Command { index, term, data } => (index, term, Some(data.clone())),
+        CommittedEntry::Empty { index, term } | CommittedEntry::ConfChange { index, term, .. } => {
+            (index, term, None)
+        }
+    };
+    AppliedEntry {
+        index: LogIndex(*index),
+        term: Term(*term),
+        command,
+    }
+}
+
+fn decode_change(step: &raft_engine::ConfChangeStep, context: &[u8]) -> Result<Change, membership::Error> {
+    let kind = match step.kind {
+        raft_engine::ChangeKind::AddVoter => ChangeKind::AddVoter,
+        raft_engine::ChangeKind::AddLearner => ChangeKind::AddLearner,
+        raft_engine::ChangeKind::Remove => ChangeKind::Remove,
+        raft_engine::ChangeKind::Update => ChangeKind::Update,
+    };
+    Change::decode(kind, MemberId(step.member), context)
+}
+
+/// Encodes a membership change for the raft log.
+pub(crate) fn encode_change(id: u64, change: &Change) -> raft_engine::ConfChange {
+    let kind = match change.kind() {
+        ChangeKind::AddVoter => raft_engine::ChangeKind::AddVoter,
+        ChangeKind::AddLearner => raft_engine::ChangeKind::AddLearner,
+        ChangeKind::Remove => raft_engine::ChangeKind::Remove,
+        ChangeKind::Update => raft_engine::ChangeKind::Update,
+    };
+    raft_engine::ConfChange {
+        id,
+        steps: vec![raft_engine::ConfChangeStep {
+            kind,
+            member: change.member().0,
+        }],
+        context: change.encode(),
+        ..Default::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use membership::Member;
+
+    #[test]
+    fn membership_changes_survive_encoding() {
+        let member = |id, is_learner| Member {
+            id: MemberId(id),
+            peer_urls: vec!["http://a:1".into()],
+            is_learner,
+            name: String::new(),
+            client_urls: Vec::new(),
+        };
+        for change in [
+            Change::Add(member(7, false)),
+            Change::Add(member(7, true)),
+            Change::Promote(MemberId(7)),
+            Change::Remove(MemberId(7)),
+            Change::Update(MemberId(7), vec!["http://b:1".into()]),
+        ] {
+            let encoded = encode_change(1, &change);
+            assert_eq!(decode_change(&encoded.steps[0], &encoded.context), Ok(change));
+        }
+    }
+}

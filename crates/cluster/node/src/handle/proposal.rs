@@ -1,0 +1,67 @@
+//! Requests that their clients have encoded, on their way into the log.
+
+use super::Handle;
+use crate::{Caller, Result};
+use apply::{txn, txn_cost};
+use auth::Principal;
+use bytes::Bytes;
+use model::pb::etcdserverpb as pb;
+use model::{Command, DecodeError, Request, RequestKind};
+
+/// A decoded request of a client, and its log entry, which contains the request as the client has encoded it.
+pub struct EncodedRequest {
+    pub(crate) command: Command,
+    entry: Bytes,
+}
+
+/// A log entry that has passed all checks. See [`crate::PendingCalls::propose`].
+pub struct Proposal {
+    pub(crate) id: u64,
+    pub(crate) entry: Bytes,
+}
+
+impl EncodedRequest {
+    /// Returns the request.
+    pub fn request(&self) -> &Request {
+        &self.command.request
+    }
+}
+
+impl Handle {
+    /// Decodes a request. Returns `None` for a transaction that needs [`Handle::txn`]: it only reads, or it visits
+    /// ranges.
+    pub fn decode_request(
+        &self,
+        kind: RequestKind,
+        encoded: &[u8],
+        caller: &Caller,
+    ) -> Result<Option<EncodedRequest>, DecodeError> {
+        let header = pb::RequestHeader {
+            id: self.node.requests.next_id(),
+            username: caller.username.clone(),
+            auth_revision: caller.auth_revision,
+        };
+        let (command, entry) = Command::from_encoded_request(header, kind, encoded)?;
+        if let Request::Txn(txn) = &command.request
+            && (txn::is_read_only(txn) || txn_cost::ranges(txn) > 0)
+        {
+            return Ok(None);
+        }
+        Ok(Some(EncodedRequest { command, entry }))
+    }
+
+    /// Runs the checks of [`Handle::propose`]. The request must have passed [`apply::validate`].
+    pub fn check_request(&self, request: EncodedRequest) -> Result<Proposal> {
+        let command = &request.command;
+        let principal = Principal {
+            user: &command.username,
+            revision: command.auth_revision,
+        };
+        self.node.check_request(&command.request, principal)?;
+        self.node.check_entry(&request.entry)?;
+        Ok(Proposal {
+            id: request.command.id,
+            entry: request.entry,
+        })
+    }
+}

@@ -1,0 +1,134 @@
+//! Background jobs. Each is a [`Job`], which threads run in production and the simulator runs in tests.
+
+mod compaction;
+pub(crate) mod defragment;
+mod flush;
+pub(crate) mod job;
+mod lease_expiry;
+mod no_space_alarm;
+mod quota_usage;
+mod space_warning;
+mod upkeep;
+mod watch;
+
+use crate::integrity::monitor::Monitor;
+use crate::integrity::snapshots::SnapshotSender;
+use crate::integrity::verification::Verification;
+use crate::state::inner::NodeInner;
+use crate::state::shared::Shared;
+use job::{Job, NEVER, Wakeup};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A job and its schedule.
+pub(crate) struct ScheduledJob {
+    /// Name of the job's thread.
+    pub name: &'static str,
+    wakeup: Arc<Wakeup>,
+    next_turn: Duration,
+    job: Box<dyn Job>,
+}
+
+impl ScheduledJob {
+    fn new(name: &'static str, wakeup: &Arc<Wakeup>, job: impl Job + 'static) -> ScheduledJob {
+        ScheduledJob {
+            name,
+            wakeup: wakeup.clone(),
+            next_turn: Duration::ZERO,
+            job: Box::new(job),
+        }
+    }
+
+    /// Runs one turn if it is due or the job was woken.
+    pub fn run_if_due(&mut self, now: Duration) {
+        if self.wakeup.take() || now >= self.next_turn {
+            self.next_turn = self.job.turn(now);
+        }
+    }
+
+    /// Runs the job on this thread until the node stops.
+    pub fn run(mut self, node: &Shared) {
+        while !node.is_stopping() {
+            self.run_if_due(node.clock.now());
+            let wait = match self.next_turn {
+                NEVER => NEVER,
+                next => next.saturating_sub(node.clock.now()),
+            };
+            self.wakeup.wait(wait);
+        }
+    }
+}
+
+/// Returns all jobs of a node.
+pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
+    let wakeups = &node.wakeups;
+    let shared = &node.shared;
+    let leases = lease_expiry::LeaseExpiry::new(node.clone());
+    let compaction = compaction::Compaction::new(shared.clone());
+    let verification = Verification::new(shared.clone(), !node.single_threaded);
+    let mut jobs = vec![
+        ScheduledJob::new("leases", &wakeups.leases, leases),
+        ScheduledJob::new("watch", &wakeups.watch, watch::WatchCatchUp::new(shared.clone())),
+        ScheduledJob::new("compaction", &wakeups.compaction, compaction),
+        ScheduledJob::new("flush", &wakeups.flush, flush::Flush::new(shared.clone())),
+        ScheduledJob::new("upkeep", &wakeups.upkeep, upkeep::Upkeep::new(shared.clone())),
+        ScheduledJob::new("integrity", &wakeups.integrity, Monitor::new(node.clone())),
+        ScheduledJob::new("verification", &wakeups.verification, verification),
+        ScheduledJob::new("snapshots", &wakeups.snapshots, SnapshotSender(shared.clone())),
+    ];
+    if node.options.quota_bytes.is_some() || node.options.space.alarm_clear_delay.is_some() {
+        let job = no_space_alarm::NoSpaceAlarm::new(node.clone());
+        jobs.push(ScheduledJob::new("no-space-alarm", &wakeups.no_space, job));
+    }
+    if let (Some(quota), Some(percent)) = (node.options.quota_bytes, node.options.space.warning_percent) {
+        let job = space_warning::SpaceWarning::new(shared.clone(), quota, percent);
+        jobs.push(ScheduledJob::new("space-warning", &wakeups.space_warning, job));
+    }
+    if !node.options.space.quotas.is_empty() {
+        let job = quota_usage::QuotaMeasurement::new(shared.clone());
+        jobs.push(ScheduledJob::new("quota-usage", &wakeups.quota_usage, job));
+    }
+    if let Some(threshold) = node.options.defrag_threshold {
+        let job = defragment::DefragmentAtStart::new(shared.clone(), threshold);
+        jobs.push(ScheduledJob::new("defragment", &wakeups.defragment, job));
+    }
+    jobs
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use parking_lot::Mutex;
+
+    struct Recorder(Arc<Mutex<Vec<u64>>>);
+
+    impl Job for Recorder {
+        fn turn(&mut self, now: Duration) -> Duration {
+            self.0.lock().push(now.as_secs());
+            now + Duration::from_secs(10)
+        }
+    }
+
+    #[test]
+    fn a_turn_runs_when_due_and_after_a_wakeup() {
+        let (turns, wakeup) = (Arc::default(), Arc::<Wakeup>::default());
+        let mut job = ScheduledJob::new("test", &wakeup, Recorder(Arc::clone(&turns)));
+        for now in 1..=25 {
+            if now == 5 {
+                Wakeup::wake(&wakeup);
+            }
+            job.run_if_due(Duration::from_secs(now));
+        }
+        assert_eq!(*turns.lock(), [1, 5, 15, 25]);
+    }
+
+    #[test]
+    fn a_request_is_reported_once() {
+        let wakeup = Wakeup::default();
+        wakeup.wake();
+        assert!(!wakeup.take_request());
+        wakeup.request();
+        assert!(wakeup.take_request());
+        assert!(!wakeup.take_request());
+    }
+}

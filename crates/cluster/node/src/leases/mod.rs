@@ -1,0 +1,6 @@
+//! The rules by which a leader renews leases without the log, and passes their times to its successor. The requests are
+//! in `handle/leases.rs`, and the expiry is a job.
+
+mod handover;
+pub(crate) mod leader_lease;
+pub(crate) mod revocations;

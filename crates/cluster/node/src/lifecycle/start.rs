@@ -1,0 +1,307 @@
+//! Starts a node: opens the log and the store, then starts the raft engine, the jobs and the tasks.
+
+use super::force_new_cluster;
+use crate::engine::observer::RaftObserver;
+use crate::engine::state_machine::NodeStateMachine;
+use crate::error::{error_chain, fault};
+use crate::integrity::snapshots::VerifyingTransport;
+use crate::metrics::collector::NodeCollector;
+use crate::state::inner::NodeInner;
+use crate::state::shared::Shared;
+use crate::store::ActiveStore;
+use crate::store::data_dir::DataDir;
+use crate::store::held_writes::HeldWrites;
+use crate::{AppliedEntry, Bootstrap, Error, Handle, Options, Result, jobs, tasks};
+use apply::StateMachine;
+use membership::{Change, Member};
+use model::{ClusterId, LogIndex, MemberId, Term};
+use mvcc::Read;
+use raft_engine::Engine;
+use std::sync::Arc;
+use wal::{Metadata, Recovered, Wal};
+
+/// Maximum size in bytes of the applied entries kept for followers that lag, in memory and in the log that a start reads.
+const RETAINED_BYTES_MAX: u64 = 32 << 20;
+
+/// The opened WAL, and how this member joins the cluster.
+struct RaftLog {
+    wal: Wal,
+    recovered: Recovered,
+    bootstrap: raft_engine::Bootstrap,
+    member: MemberId,
+    cluster: ClusterId,
+}
+
+/// Opens the data directory and creates everything that a node needs before its raft engine starts.
+pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::EngineParts)> {
+    let data_dir = DataDir::prepare(&options.data_dir).map_err(fault("data directory"))?;
+    let mut log = open_log(&options, &data_dir)?;
+    let store = data_dir.store().map_err(fault("data directory"))?;
+    let backend = (options.open_store)(&store).map_err(fault("store"))?;
+    let held = Arc::new(HeldWrites::default());
+    let machine = StateMachine::open(held.wrap(backend.clone()), machine_options(&options, log.cluster))
+        .map_err(error_chain)?;
+    if options.force_new_cluster {
+        log = log.force_new_cluster(&options, &data_dir, &machine)?;
+    }
+    let state = machine.applied_state().clone();
+    archive_recovered(&options, &log.recovered, &machine);
+    let store = ActiveStore::new(backend, held);
+    let node = Shared::new(options, (log.member, log.cluster), state, store).map_err(fault("metrics"))?;
+    node.load_lease_times(machine.applied().index.0);
+    let node = Arc::new(node);
+    node.integrity.log_reader.get_or_init(|| log.wal.reader());
+    let state_machine = NodeStateMachine::new(node.clone(), machine, data_dir.clone());
+    let engine = raft_engine::EngineParts {
+        options: engine_options(&node, &data_dir),
+        bootstrap: log.bootstrap,
+        wal: log.wal,
+        recovered: Some(log.recovered),
+        machine: Box::new(state_machine),
+        transport: Arc::new(VerifyingTransport {
+            inner: node.options.transport.clone(),
+            node: Arc::downgrade(&node),
+        }),
+    };
+    Ok((node, engine))
+}
+
+impl Handle {
+    /// Opens or creates the data directory, starts all threads and returns without waiting for a leader. Reads from
+    /// disk. Must be called within a tokio runtime with time enabled, which runs the node's tasks and must outlive it.
+    pub fn start(options: Options) -> Result<Handle> {
+        let (shared, engine) = assemble(options)?;
+        let engine = Engine::start(engine).map_err(error_chain)?;
+        let node = Arc::new(NodeInner::new(shared, engine, false));
+        if let Err(error) = node.start_jobs().and_then(|()| node.start_tasks()) {
+            node.stop_background();
+            node.engine.stop();
+            return Err(error);
+        }
+        Ok(Handle { node })
+    }
+}
+
+impl NodeInner {
+    /// Starts a thread for each background job.
+    fn start_jobs(self: &Arc<Self>) -> Result<()> {
+        for job in jobs::all(self) {
+            let node = self.shared.clone();
+            let thread = std::thread::Builder::new()
+                .name(job.name.to_owned())
+                .spawn(move || job.run(&node))
+                .map_err(fault("thread"))?;
+            self.threads.lock().push(thread);
+        }
+        Ok(())
+    }
+
+    /// Starts the tasks, and adds the metrics that are read from the running node.
+    pub(crate) fn start_tasks(self: &Arc<Self>) -> Result<()> {
+        let collector = NodeCollector::new(self).map_err(fault("metrics"))?;
+        self.options
+            .registry
+            .register(Box::new(collector))
+            .map_err(fault("metrics"))?;
+        tasks::spawn_all(self);
+        Ok(())
+    }
+}
+
+impl RaftLog {
+    /// Rewrites the log so that this member is the only one left.
+    fn force_new_cluster(
+        mut self,
+        options: &Options,
+        data_dir: &DataDir,
+        machine: &StateMachine,
+    ) -> Result<RaftLog> {
+        if raft_engine::is_uninitialized(&self.recovered) {
+            return Err(Error::Fault(
+                "--force-new-cluster needs a data directory with data".to_owned(),
+            ));
+        }
+        force_new_cluster::force_single_member(
+            &mut self.wal,
+            &self.recovered,
+            self.member,
+            machine.cluster(),
+        )?;
+        // Releases the lock on the WAL.
+        drop(self);
+        open_log(options, data_dir)
+    }
+}
+
+fn open_log(options: &Options, data_dir: &DataDir) -> Result<RaftLog> {
+    let path = options.wal_dir.clone().unwrap_or_else(|| data_dir.wal());
+    let files = options.wal_files.as_ref();
+    let configured = || (options.bootstrap.member(), options.bootstrap.cluster());
+    let exists = match files {
+        Some(files) => Wal::exists_in(&**files),
+        None => Wal::exists(&path),
+    };
+    if !exists.map_err(error_chain)? {
+        let (member, cluster) = configured();
+        let metadata = Metadata {
+            member: member.0,
+            cluster: cluster.0,
+        };
+        // Reopening the new log gives all starts the same path.
+        let metadata = metadata.encode();
+        let created = match files {
+            Some(files) => Wal::create_in(files.clone(), &metadata, options.wal.clone()),
+            None => Wal::create(&path, &metadata, options.wal.clone()),
+        };
+        drop(created.map_err(error_chain)?);
+    }
+    let opened = match files {
+        Some(files) => Wal::open_in(files.clone(), options.wal.clone()),
+        None => Wal::open(&path, options.wal.clone()),
+    };
+    let (wal, recovered) = opened.map_err(error_chain)?;
+    if let Some(repair) = &recovered.torn_tail {
+        tracing::warn!(file = %repair.file, offset = repair.offset, what = %repair.reason, "truncated an incomplete write at the end of the WAL");
+    }
+    let metadata = Metadata::decode(&recovered.metadata)
+        .ok_or_else(|| Error::Fault("cannot decode the WAL metadata".to_owned()))?;
+    let uninitialized = raft_engine::is_uninitialized(&recovered);
+    let bootstrap = if uninitialized {
+        engine_bootstrap(&options.bootstrap)?
+    } else {
+        raft_engine::Bootstrap::Restart
+    };
+    if uninitialized && (metadata.member, metadata.cluster) != (configured().0.0, configured().1.0) {
+        return Err(Error::Fault(format!(
+            "data directory belongs to member {:x} of cluster {:x}",
+            metadata.member, metadata.cluster
+        )));
+    }
+    Ok(RaftLog {
+        wal,
+        recovered,
+        bootstrap,
+        member: MemberId(metadata.member),
+        cluster: ClusterId(metadata.cluster),
+    })
+}
+
+/// Adds the applied entries that are still in the log to the archive. They prove that the log continues the one in the
+/// backup, and the last ones before a crash may not have been uploaded.
+fn archive_recovered(options: &Options, recovered: &Recovered, machine: &StateMachine) {
+    let Some(archive) = &options.archive else { return };
+    let applied = machine.applied().index;
+    let entries = recovered.entries.iter().filter(|entry| entry.index <= applied.0);
+    let entries: Vec<AppliedEntry> = entries
+        .map(|entry| AppliedEntry {
+            index: LogIndex(entry.index),
+            term: Term(entry.term),
+            command: (entry.is_normal() && !entry.data.is_empty()).then(|| entry.data.clone()),
+        })
+        .collect();
+    let revision = machine.applied_state().store.view().revision();
+    archive.append(&entries, revision, options.environment.time_of_day());
+}
+
+/// Returns how the engine initializes an empty log. The log of a new cluster begins with the addition of each member,
+/// in the order of their ids, so that it is equal on all members.
+fn engine_bootstrap(bootstrap: &Bootstrap) -> Result<raft_engine::Bootstrap> {
+    let Bootstrap::New { members, .. } = bootstrap else {
+        return Ok(raft_engine::Bootstrap::Join);
+    };
+    let mut initial: Vec<raft_engine::Member> = members
+        .iter()
+        .map(|member| raft_engine::Member {
+            id: member.id,
+            context: addition(member).encode(),
+        })
+        .collect();
+    initial.sort_by_key(|member| member.id);
+    initial.dedup_by_key(|member| member.id);
+    if initial.len() != members.len() {
+        return Err(Error::Fault("two of the initial members have the same id".into()));
+    }
+    Ok(raft_engine::Bootstrap::New(initial))
+}
+
+fn addition(member: &model::pb::etcdserverpb::Member) -> Change {
+    Change::Add(Member {
+        id: MemberId(member.id),
+        peer_urls: member.peer_urls.clone(),
+        is_learner: false,
+        name: member.name.clone(),
+        client_urls: Vec::new(),
+    })
+}
+
+fn machine_options(options: &Options, cluster: ClusterId) -> apply::Options {
+    apply::Options {
+        cluster,
+        quota_bytes: options.quota_bytes,
+        mvcc: mvcc::Options {
+            compaction_hash: options.compaction_hash,
+            large_value_bytes: options.large_value_bytes,
+            row_cache_bytes: options.row_cache_bytes,
+            ..mvcc::Options::default()
+        },
+        lease: lease::Options {
+            checkpoint_interval: options.lease_checkpoints.then_some(CHECKPOINT_INTERVAL),
+            ttl_min: lease::ttl_min(options.election_timeout),
+            ..lease::Options::default()
+        },
+        tokens: options.tokens.clone(),
+        learners_max: options.learners_max,
+    }
+}
+
+/// Interval at which the remaining TTLs of long leases are replicated, if enabled.
+const CHECKPOINT_INTERVAL: std::time::Duration = std::time::Duration::from_secs(5 * 60);
+
+fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Options {
+    let options = &node.options;
+    let heartbeat = options.heartbeat.as_nanos().max(1);
+    let on_fault = {
+        let node = Arc::downgrade(node);
+        move |fault: raft_engine::Fault| {
+            if let Some(node) = node.upgrade() {
+                node.fail(with_deeper_causes(&fault));
+            }
+        }
+    };
+    let is_abandoned = {
+        let node = Arc::downgrade(node);
+        move |entry: &bytes::Bytes| {
+            node.upgrade()
+                .is_some_and(|node| node.requests.is_abandoned(entry))
+        }
+    };
+    // Election timeouts must differ between members and between boots, even if all machines are switched on at once.
+    let seed = options.environment.random() as u64;
+    raft_engine::Options {
+        heartbeat_interval: options.heartbeat,
+        clock: {
+            let environment = options.environment.clone();
+            Arc::new(move || environment.now())
+        },
+        election_ticks: (options.election_timeout.as_nanos() / heartbeat).max(2) as usize,
+        pre_vote: options.pre_vote,
+        initial_election_tick_advance: options.initial_election_tick_advance,
+        snapshot_count: options.snapshot_count,
+        log_retain_entries: options.snapshot_catchup_entries,
+        log_retain_bytes: RETAINED_BYTES_MAX,
+        request_timeout: node.request_timeout(),
+        is_abandoned: Arc::new(is_abandoned),
+        observer: Arc::new(RaftObserver::new(node)),
+        on_fault: Arc::new(on_fault),
+        ..raft_engine::Options::new(node.member.0, seed, data_dir.snapshots())
+    }
+}
+
+/// Returns the text of a fault, which names only its direct cause, with the causes of that.
+fn with_deeper_causes(fault: &raft_engine::Fault) -> String {
+    use std::error::Error as _;
+    let causes = std::iter::successors(fault.source(), |&cause| cause.source());
+    causes
+        .skip(1)
+        .fold(fault.to_string(), |text, cause| format!("{text}: {cause}"))
+}

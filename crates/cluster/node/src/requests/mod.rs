@@ -1,0 +1,10 @@
+//! A request on its way to the raft engine, and its result on the way back to the caller.
+
+pub(crate) mod caller;
+pub(crate) mod completion;
+pub(crate) mod pending;
+mod rpc_thread;
+pub(crate) mod stats;
+mod submit;
+pub(crate) mod traces;
+pub(crate) mod waiter;

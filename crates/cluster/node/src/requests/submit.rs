@@ -1,0 +1,296 @@
+//! Proposals and read barriers, and the errors of those that time out.
+
+use super::completion::CompletionQueue;
+use super::waiter::{ReadIndexResult, Waiter};
+use crate::error::to_rejection;
+use crate::space::recovery::announces_compaction;
+use crate::state::inner::NodeInner;
+use crate::{Caller, Error, Quota, RequestStats, Result};
+use apply::quota;
+use auth::Principal;
+use bytes::Bytes;
+use model::pb::etcdserverpb as pb;
+use model::{Command, MemberId, Rejection, Request, Response};
+use raft_engine::ReadError;
+use seeded_bugs::{SeededBug, seeded_bug};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// Read barriers that take longer count as slow.
+const SLOW_READ: Duration = Duration::from_millis(500);
+
+impl NodeInner {
+    /// Proposes a request of a client and waits for its result.
+    pub async fn propose(&self, request: Request, caller: &Caller) -> Result<Response> {
+        self.check_request(&request, caller.principal())?;
+        self.propose_as(request, caller).await
+    }
+
+    /// Runs the checks that precede the proposal of a client's request.
+    pub fn check_request(&self, request: &Request, principal: Principal<'_>) -> Result<()> {
+        self.require_voter()?;
+        let compacts = announces_compaction(request) && self.state.auth().require_root(principal).is_ok();
+        if compacts {
+            self.compactor.announce();
+        }
+        self.check_quota(request)?;
+        self.check_keys(request)?;
+        self.check_apply_lag()?;
+        let quotas = &self.options.space.quotas;
+        // Only a compaction frees the history of a quota.
+        match quotas.is_empty() || compacts {
+            true => Ok(()),
+            false => self.check_quotas(quotas, request, principal),
+        }
+    }
+
+    #[cold]
+    fn check_quotas(&self, quotas: &[Quota], request: &Request, principal: Principal<'_>) -> Result<()> {
+        let (auth, view) = (self.state.auth(), self.state.store.view());
+        let store = self.store_space();
+        self.quota_usage
+            .check(quotas, request, principal, &auth, &view, store)
+    }
+
+    /// Proposes a request of the member itself, with root permissions. Skips the checks of client requests, so it also
+    /// works on a learner and under load.
+    pub async fn propose_internal(&self, request: Request) -> Result<Response> {
+        let command = self.internal_command(request);
+        let caller = Caller {
+            username: command.username,
+            auth_revision: command.auth_revision,
+            memory: None,
+        };
+        self.propose_as(command.request, &caller).await
+    }
+
+    /// Like [`NodeInner::propose_internal`], but only while this member is leader of `term`.
+    pub async fn propose_internal_as_leader(&self, term: u64, request: Request) -> Result<Response> {
+        let mut pending = self.requests.register(None, None);
+        let command = Command {
+            id: pending.id,
+            ..self.internal_command(request)
+        };
+        let started = self.clock.now();
+        self.propose_as_leader(term, [command])?;
+        self.await_response(&mut pending, started).await
+    }
+
+    async fn propose_as(&self, request: Request, caller: &Caller) -> Result<Response> {
+        let queue = self.completion_queue();
+        let mut pending = self.requests.register(queue.clone(), caller.memory.clone());
+        let command = Command {
+            id: pending.id,
+            username: caller.username.clone(),
+            auth_revision: caller.auth_revision,
+            request,
+        };
+        let entry = command.encode();
+        drop(command);
+        self.check_entry(&entry)?;
+        let started = self.clock.now();
+        RequestStats::proposed(pending.id, started);
+        if let Some(traces) = &self.entry_traces {
+            traces.propose_in_task(pending.id, started);
+        }
+        match queue {
+            Some(queue) => queue.propose(pending.id, entry),
+            None => self.engine.propose(vec![entry]).map_err(to_rejection)?,
+        }
+        self.await_response(&mut pending, started).await
+    }
+
+    /// Waits for the result of a request proposed at `started`.
+    pub async fn await_response(
+        &self,
+        pending: &mut crate::requests::pending::RequestGuard<'_>,
+        started: Duration,
+    ) -> Result<Response> {
+        match tokio::time::timeout(self.request_timeout(), pending.result()).await {
+            Ok(Some(result)) => Ok(result?),
+            Ok(None) => Err(Rejection::Stopped.into()),
+            Err(_) => Err(self.proposal_timed_out(started)),
+        }
+    }
+
+    /// Rejects a log entry that is too large.
+    pub fn check_entry(&self, entry: &Bytes) -> Result<(), Rejection> {
+        match entry.len() > self.options.request_bytes_max {
+            true => Err(Rejection::RequestTooLarge),
+            false => Ok(()),
+        }
+    }
+
+    /// Rejects a write that would exceed the quota, before it is appended to the log.
+    fn check_quota(&self, request: &Request) -> Result<(), Rejection> {
+        let Some(quota) = self.options.quota_bytes else {
+            return Ok(());
+        };
+        let cost = quota::cost(request);
+        if cost == 0 || self.state.store.sizes().allocated + cost < quota {
+            return Ok(());
+        }
+        self.request_no_space_alarm();
+        Err(Rejection::NoSpace)
+    }
+
+    /// Rejects a key that the storage engine of a member cannot store: applying it would stop every member with that engine.
+    fn check_keys(&self, request: &Request) -> Result<(), Rejection> {
+        let max = self.key_bytes_max.load(std::sync::atomic::Ordering::Relaxed);
+        if max >= self.options.request_bytes_max.saturating_mul(2) {
+            // No request is long enough to contain such a key.
+            return Ok(());
+        }
+        match longest_row_key(request) > max {
+            true => Err(Rejection::RequestTooLarge),
+            false => Ok(()),
+        }
+    }
+
+    /// Counts a proposal that timed out, and returns the most likely reason.
+    pub fn proposal_timed_out(&self, started: Duration) -> Error {
+        self.metrics.proposals_failed.inc();
+        if self.leadership.leaderless_since(started) {
+            return Error::DeadlineExceeded;
+        }
+        if let Some(elected) = self.leadership.elected_at() {
+            let lost = elected.saturating_sub(2 * self.options.election_timeout);
+            if started > lost && started < elected {
+                return Rejection::TimeoutLeaderFailure.into();
+            }
+        }
+        let waited = self.clock.now().saturating_sub(started);
+        let connected = |member: MemberId| {
+            self.options
+                .peers
+                .connected_for(member)
+                .is_some_and(|connected| connected >= waited)
+        };
+        let reachable = match self.leader() {
+            None => true,
+            Some(leader) if leader == self.member => {
+                let cluster = self.state.cluster();
+                let voters = cluster.voters().count();
+                let reached = cluster
+                    .voters()
+                    .filter(|voter| voter.id == self.member || connected(voter.id))
+                    .count();
+                reached > voters / 2
+            }
+            Some(leader) => connected(leader),
+        };
+        match reachable {
+            true => Rejection::Timeout.into(),
+            false => Rejection::TimeoutConnectionLost.into(),
+        }
+    }
+
+    /// Waits until everything committed before the call is applied on this member.
+    #[seeded_bug(SeededBug::ReadWithoutBarrier, return Ok(()))]
+    pub async fn read_barrier(&self) -> Result<(), Rejection> {
+        let started = self.clock.now();
+        let (sender, receiver) = oneshot::channel();
+        self.request_read_index(self.completion_queue().as_deref(), Waiter::Task(sender));
+        let result = match tokio::time::timeout(self.request_timeout(), receiver).await {
+            Ok(result) => Some(result.unwrap_or(Err(ReadError::Stopped))),
+            Err(_) => None,
+        };
+        RequestStats::passed_barrier(self.clock.now());
+        self.end_read_barrier(started, result)
+    }
+
+    /// Requests a read index. `queue` is that of the current thread, if it has one.
+    pub fn request_read_index(&self, queue: Option<&CompletionQueue>, reader: Waiter<ReadIndexResult>) {
+        match queue {
+            Some(queue) => queue.read_index(reader),
+            None => self
+                .engine
+                .read_index(Box::new(move |result| reader.send(result))),
+        }
+    }
+
+    /// Returns the outcome of a read barrier that began at `started`. The result is `None` after the request timeout.
+    pub fn end_read_barrier(
+        &self,
+        started: Duration,
+        result: Option<ReadIndexResult>,
+    ) -> Result<(), Rejection> {
+        if self.clock.now().saturating_sub(started) > SLOW_READ {
+            self.metrics.slow_reads.inc();
+        }
+        match result {
+            Some(Ok(_)) => {
+                if self.leads() {
+                    self.extend_leader_lease(started);
+                }
+                Ok(())
+            }
+            Some(Err(ReadError::NoLeader)) => Err(Rejection::NoLeader),
+            Some(Err(ReadError::Overloaded)) => Err(Rejection::TooManyRequests),
+            Some(Err(ReadError::LeaderChanged | ReadError::TimedOut)) | None => Err(Rejection::Timeout),
+            Some(Err(_)) => Err(Rejection::Stopped),
+        }
+    }
+}
+
+/// Returns the length of the longest row key that a request may write.
+fn longest_row_key(request: &Request) -> usize {
+    /// Prefix of user and role names in the store of `auth`.
+    const NAME_PREFIX: usize = "user/".len();
+    match request {
+        Request::Put(put) => mvcc::row_key_bytes(&put.key),
+        Request::Txn(txn) => longest_in_txn(txn),
+        Request::AuthUserAdd(user) => NAME_PREFIX + user.name.len(),
+        Request::AuthRoleAdd(role) => NAME_PREFIX + role.name.len(),
+        _ => 0,
+    }
+}
+
+fn longest_in_txn(txn: &pb::TxnRequest) -> usize {
+    use pb::request_op::Request as Op;
+    let ops = txn.success.iter().chain(&txn.failure);
+    let lengths = ops.map(|op| match &op.request {
+        Some(Op::RequestPut(put)) => mvcc::row_key_bytes(&put.key),
+        Some(Op::RequestTxn(txn)) => longest_in_txn(txn),
+        _ => 0,
+    });
+    lengths.max().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn put(key: &'static [u8]) -> pb::PutRequest {
+        pb::PutRequest {
+            key: bytes::Bytes::from_static(key),
+            ..Default::default()
+        }
+    }
+
+    fn op(request: pb::request_op::Request) -> pb::RequestOp {
+        pb::RequestOp {
+            request: Some(request),
+        }
+    }
+
+    #[test]
+    fn the_longest_key_is_found_in_nested_transactions() {
+        // A key ends with a terminator of 2 bytes, followed by a revision of 16 bytes.
+        assert_eq!(longest_row_key(&Request::Put(put(b"abc"))), 3 + 18);
+        assert_eq!(longest_row_key(&Request::Put(put(b"a\0c"))), 4 + 18);
+        let inner = pb::TxnRequest {
+            failure: vec![op(pb::request_op::Request::RequestPut(put(b"abcdef")))],
+            ..Default::default()
+        };
+        let outer = pb::TxnRequest {
+            success: vec![
+                op(pb::request_op::Request::RequestPut(put(b"a"))),
+                op(pb::request_op::Request::RequestTxn(inner)),
+            ],
+            ..Default::default()
+        };
+        assert_eq!(longest_row_key(&Request::Txn(outer)), 6 + 18);
+        assert_eq!(longest_row_key(&Request::Range(pb::RangeRequest::default())), 0);
+    }
+}

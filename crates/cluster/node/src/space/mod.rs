@@ -1,0 +1,27 @@
+//! A store that fills up: quotas for prefixes and users, the forecast of growth, and the compaction of a full store.
+
+pub(crate) mod growth;
+pub(crate) mod quotas;
+pub(crate) mod recovery;
+
+seeded_bugs::declare! {
+    /// Bugs in quotas and in the recovery of a full store, which the model in `quotas/simulation.rs` must find.
+    pub enum SpaceBug {
+        /// The history of a quota has no limit.
+        HistoryUnlimited,
+        /// The history from before the start does not count.
+        HistoryNotMeasured,
+        /// Nothing is rejected until the usage is measured.
+        UnmeasuredIsUnlimited,
+        /// A full quota rejects every growth.
+        NoReserve,
+        /// Small writes can grow without a limit.
+        ReserveUnbounded,
+        /// A full store loses its history although no client compacts it.
+        CompactsUnasked,
+        /// A full store loses more history than necessary.
+        CompactsTooMuch,
+        /// A full store waits for the API server's next turn, although it has its key.
+        IgnoresCompactorKey,
+    }
+}

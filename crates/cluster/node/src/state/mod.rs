@@ -1,0 +1,6 @@
+//! The state that all parts of a node use: `shared` exists before the raft engine starts, and `inner` adds the engine.
+
+pub(crate) mod inner;
+mod leadership;
+mod password_queue;
+pub(crate) mod shared;

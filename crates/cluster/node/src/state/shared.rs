@@ -1,0 +1,206 @@
+//! State of a node apart from its raft engine. It exists before the engine starts, because the engine's apply thread
+//! and observer use it.
+
+use super::leadership::LeadershipState;
+use crate::integrity::state::Integrity;
+use crate::jobs::job::Wakeups;
+use crate::metrics::Metrics;
+use crate::options::environment::Clock;
+use crate::requests::pending::{AppliedIndexWaiters, PendingRequests};
+use crate::requests::stats::ApplyTimes;
+use crate::requests::traces::EntryTraces;
+use crate::space::quotas::{QuotaUsage, StoreSpace};
+use crate::space::recovery::Compactor;
+use crate::store::ActiveStore;
+use crate::{Error, Options, Result};
+use apply::AppliedState;
+use model::pb::etcdserverpb::AlarmType;
+use model::{ClusterId, MemberId, Rejection};
+use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+
+pub(crate) struct Shared {
+    pub options: Options,
+    pub member: MemberId,
+    pub cluster: ClusterId,
+    pub founding: OnceLock<u128>,
+    /// Message about peers with another history.
+    pub history_problem: parking_lot::Mutex<Option<String>>,
+    pub clock: Clock,
+    pub state: Arc<AppliedState>,
+    pub store: ActiveStore,
+    /// Longest row key that the storage engines of all members accept.
+    pub key_bytes_max: std::sync::atomic::AtomicUsize,
+    pub hub: ::watch::Hub,
+    pub requests: PendingRequests,
+    pub apply_times: Box<ApplyTimes>,
+    /// `None` if tracing is off.
+    pub entry_traces: Option<Arc<EntryTraces>>,
+    pub applied_index: AppliedIndexWaiters,
+    pub leadership: LeadershipState,
+    pub metrics: Metrics,
+    pub integrity: Integrity,
+    pub revocations: crate::leases::revocations::Revocations,
+    pub quota_usage: QuotaUsage,
+    pub compactor: Compactor,
+    /// Estimated seconds until the store reaches its quota; negative if unknown.
+    pub seconds_until_full: AtomicI64,
+    pub notifiers: Notifiers,
+    pub wakeups: Wakeups,
+}
+
+/// Lifecycle state, and events that tasks wait for.
+#[derive(Default)]
+pub(crate) struct Notifiers {
+    /// Set once this member's name and client URLs are published.
+    pub ready: watch::Sender<bool>,
+    /// Set when the node has stopped, with the reason.
+    pub stopped: watch::Sender<Option<Result<()>>>,
+    /// Set if this member was removed from the cluster.
+    pub removed: AtomicBool,
+    /// Set to stop the background jobs and tasks.
+    pub stopping: watch::Sender<bool>,
+    /// Requests a check of the cluster version: members changed, or this member became leader.
+    pub versions: Notify,
+    /// Wakes the task that waits for the removal of this member.
+    pub removal: Notify,
+    /// A snapshot waits until its receiver is asked for its format.
+    pub snapshots: Notify,
+}
+
+impl Shared {
+    /// Creates the state of member `member` on an opened store. Fails if the registry of `options` contains the metrics
+    /// of another node.
+    pub fn new(
+        options: Options,
+        (member, cluster): (MemberId, ClusterId),
+        state: Arc<AppliedState>,
+        store: ActiveStore,
+    ) -> prometheus::Result<Shared> {
+        let clock = Clock::start(options.environment.clone());
+        let wakeups = Wakeups::default();
+        let hub = ::watch::Hub::new(state.store.clone(), options.watch.clone());
+        hub.set_waker(wakeups.watch.clone().into());
+        Ok(Shared {
+            metrics: Metrics::register(&options, member)?,
+            integrity: Integrity::new(&options.registry)?,
+            leadership: LeadershipState::new(clock.clone()),
+            requests: PendingRequests::new(member, clock.time_of_day()),
+            apply_times: ApplyTimes::new(),
+            entry_traces: options
+                .tracer
+                .clone()
+                .map(|tracer| Arc::new(EntryTraces::new(tracer))),
+            applied_index: AppliedIndexWaiters::default(),
+            key_bytes_max: store.backend().key_bytes_max().into(),
+            store,
+            revocations: Default::default(),
+            quota_usage: QuotaUsage::default(),
+            compactor: Compactor::default(),
+            seconds_until_full: AtomicI64::new(-1),
+            notifiers: Notifiers::default(),
+            options,
+            member,
+            cluster,
+            founding: OnceLock::new(),
+            history_problem: parking_lot::Mutex::default(),
+            clock,
+            state,
+            hub,
+            wakeups,
+        })
+    }
+
+    /// Returns the maximum duration of a request, as in etcd: 5 s plus two election timeouts.
+    pub fn request_timeout(&self) -> Duration {
+        Duration::from_secs(5) + 2 * self.options.election_timeout
+    }
+
+    pub fn is_learner(&self) -> bool {
+        self.state
+            .cluster()
+            .member(self.member)
+            .is_some_and(|member| member.is_learner)
+    }
+
+    /// Rejects a request that a learner does not serve.
+    pub fn require_voter(&self) -> Result<(), Rejection> {
+        if self.is_learner() {
+            return Err(Rejection::NotSupportedForLearner);
+        }
+        Ok(())
+    }
+
+    /// Waits until `index` is applied on this member.
+    pub async fn wait_applied(&self, index: u64) -> Result<(), Rejection> {
+        match self.applied_index.wait(index) {
+            None => Ok(()),
+            Some(waiting) => waiting.await.map_err(|_| Rejection::Stopped),
+        }
+    }
+
+    pub fn store_space(&self) -> StoreSpace {
+        StoreSpace {
+            quota: self.options.quota_bytes,
+            in_use: self.state.store.sizes().in_use,
+        }
+    }
+
+    /// Returns whether the NOSPACE alarm of this member is active.
+    pub fn has_no_space_alarm(&self) -> bool {
+        let active = self.state.alarms().list(AlarmType::Nospace as i32);
+        active.iter().any(|alarm| alarm.member_id == self.member.0)
+    }
+
+    /// Requests the NOSPACE alarm for this member, unless it is active already. A background job proposes it.
+    pub fn request_no_space_alarm(&self) {
+        // Every write that is rejected before the alarm is applied gets here, but those after it need no thread.
+        if !self.has_no_space_alarm() {
+            self.wakeups.no_space.request();
+        }
+    }
+
+    /// Stops the node after an unrecoverable error: no further request is acknowledged.
+    pub fn fail(&self, error: String) {
+        tracing::error!(%error, "unrecoverable error; stopping this member");
+        self.finish(Err(Error::Fault(error)));
+        self.stop_background();
+        self.requests.fail_all();
+        self.applied_index.fail_all();
+    }
+
+    /// Marks the node as stopped. Only the first reason is kept.
+    pub fn finish(&self, reason: Result<()>) {
+        self.notifiers.stopped.send_if_modified(|stopped| {
+            let first = stopped.is_none();
+            if first {
+                *stopped = Some(reason);
+            }
+            first
+        });
+    }
+
+    /// Stops the background jobs and tasks, and ends all watch streams.
+    pub fn stop_background(&self) {
+        self.notifiers.stopping.send_replace(true);
+        self.wakeups.wake_all();
+        self.hub.close();
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        *self.notifiers.stopping.borrow()
+    }
+
+    /// Resolves when the background tasks must stop.
+    pub async fn stopping(&self) {
+        // The sender lives as long as `self`.
+        let _ = self
+            .notifiers
+            .stopping
+            .subscribe()
+            .wait_for(|stopping| *stopping)
+            .await;
+    }
+}

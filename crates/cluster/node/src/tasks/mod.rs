@@ -1,0 +1,23 @@
+//! Background work that waits for the network or for results of proposals: futures on the runtime of the caller, in
+//! production as in the simulator.
+
+mod auto_compaction;
+mod publish;
+mod removal;
+mod store_format;
+mod traces;
+mod versions;
+
+use crate::state::inner::NodeInner;
+use std::sync::Arc;
+
+/// Starts all tasks. Must be called within a tokio runtime.
+pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
+    tokio::spawn(publish::run(node.clone()));
+    tokio::spawn(versions::run(node.clone()));
+    tokio::spawn(auto_compaction::run(node.clone()));
+    tokio::spawn(removal::run(node.clone()));
+    tokio::spawn(store_format::upgrade(node.clone()));
+    tokio::spawn(store_format::ask_receivers(node.clone()));
+    tokio::spawn(traces::run(node.clone()));
+}
