@@ -4,6 +4,7 @@
 //! every hop, and TCP's 16-bit checksum misses about one corruption in 65,536.
 
 use api::quorate::peer::{RaftBatch, SnapshotBegin};
+use bytes::Bytes;
 
 /// CRC-32C over all parts, each prefixed with its length, so that moving bytes between parts changes the checksum.
 #[derive(Default)]
@@ -21,6 +22,13 @@ pub(crate) fn of_batch(batch: &RaftBatch) -> u32 {
     let mut sum = Checksum::default();
     batch.messages.iter().for_each(|message| sum.add(message));
     sum.0
+}
+
+/// Returns a batch with its checksum.
+pub(crate) fn batch(messages: Vec<Bytes>) -> RaftBatch {
+    let mut batch = RaftBatch { messages, crc: 0 };
+    batch.crc = of_batch(&batch);
+    batch
 }
 
 /// Computes [`SnapshotBegin::crc`].

@@ -1,6 +1,6 @@
 //! Identification of the sender and the recipient of each request, in gRPC metadata.
 
-use crate::outbox::sender_of;
+use crate::connection::outbox::sender_of;
 use bytes::Bytes;
 use model::{ClusterId, MemberId};
 use tonic::Status;

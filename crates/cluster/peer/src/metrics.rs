@@ -1,5 +1,7 @@
 //! Metrics of the traffic between members, with etcd's names.
 
+use api::quorate::peer::RaftBatch;
+use bytes::Bytes;
 use model::MemberId;
 use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
@@ -32,8 +34,15 @@ pub(crate) struct PeerMetrics {
 
 /// Metrics of the messages received from one member, with resolved labels.
 pub(crate) struct ReceiveMetrics {
-    pub(crate) received: IntCounter,
+    received: IntCounter,
     pub(crate) failures: IntCounter,
+}
+
+impl ReceiveMetrics {
+    pub(crate) fn count(&self, batch: &RaftBatch) {
+        let bytes: usize = batch.messages.iter().map(Bytes::len).sum();
+        self.received.inc_by(bytes as u64);
+    }
 }
 
 /// Metrics of snapshots in one direction.

@@ -10,12 +10,12 @@
 use super::receive::Partial;
 use super::send::{PartReader, blocking, list};
 use super::{CHUNK_BYTES_MAX, check_files};
-use crate::foundings::{STAGE, caller_of};
+use crate::http::foundings::{STAGE, caller_of};
 use crate::http::text;
 use crate::identity::{CLUSTER, CLUSTER_MISMATCH, MEMBER, REMOVED};
-use crate::peers::Shared;
-use crate::serve::ConnectionHandle;
-use crate::{Connector, Requests, checksum};
+use crate::server::connection_handle::ConnectionHandle;
+use crate::shared::Shared;
+use crate::{Connector, Requests, StoreRequest, checksum};
 use api::quorate::peer::snapshot_chunk::Part;
 use api::quorate::peer::{SnapshotBegin, SnapshotChunk};
 use bytes::{Buf, Bytes, BytesMut};
@@ -23,7 +23,7 @@ use http::header::HOST;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty, StreamBody};
 use hyper::body::{Frame, Incoming};
-use model::{ClusterId, MemberId};
+use model::ClusterId;
 use net::http1;
 use prost::Message;
 use startup::founding::Stage;
@@ -47,17 +47,6 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Timeout for the next data of the other side.
 const STALL: Duration = Duration::from_secs(30);
-
-/// The store that a member needs for its repair.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct StoreRequest {
-    /// The member.
-    pub member: MemberId,
-    /// Lowest applied index that the store may have.
-    pub index_min: u64,
-    /// Whether the store must contain an entry that is proposed after this request.
-    pub needs_new_entry: bool,
-}
 
 /// Reason why no store was fetched.
 #[derive(Debug, thiserror::Error)]
@@ -131,14 +120,8 @@ pub async fn fetch_store_on(
     let (_connection, body) = timeout(crate::http::TIMEOUT, exchange)
         .await
         .map_err(|_| failed("timed out"))??;
-    save(
-        Chunks {
-            body,
-            buffer: BytesMut::new(),
-        },
-        dir,
-    )
-    .await
+    let buffer = BytesMut::new();
+    save(Chunks { body, buffer }, dir).await
 }
 
 async fn save(mut chunks: Chunks, dir: &Path) -> Result<u64, FetchError> {
@@ -213,16 +196,12 @@ pub(crate) fn respond(
     let header = |name| request.headers().get(name)?.to_str().ok();
     let parsed = || {
         let (cluster, member) = caller_of(request.headers())?;
-        let index_min = header(INDEX_MIN)?.parse().ok()?;
-        let needs_new_entry = header(NEW_ENTRY)?.parse().ok()?;
-        Some((
-            cluster,
-            StoreRequest {
-                member,
-                index_min,
-                needs_new_entry,
-            },
-        ))
+        let wanted = StoreRequest {
+            member,
+            index_min: header(INDEX_MIN)?.parse().ok()?,
+            needs_new_entry: header(NEW_ENTRY)?.parse().ok()?,
+        };
+        Some((cluster, wanted))
     };
     let wanted = match parsed() {
         None => return refuse(StatusCode::BAD_REQUEST, "a header is missing or invalid"),

@@ -2,7 +2,7 @@
 
 use super::{check_files, file_path};
 use crate::identity::Sender;
-use crate::peers::Shared;
+use crate::shared::Shared;
 use crate::{Requests, checksum};
 use api::quorate::peer::snapshot_chunk::Part;
 use api::quorate::peer::{SnapshotBegin, SnapshotChunk, SnapshotData, SnapshotProgress};
@@ -215,7 +215,8 @@ async fn run(
         return Err(Status::internal("snapshot state lost"));
     };
     let inbox = shared
-        .inbox()
+        .inbox
+        .get()
         .ok_or_else(|| Status::unavailable("raft is not started yet"))?;
     failpoint::point!("snapshotBeforeFinish");
     let finished = tokio::task::spawn_blocking(move || partial.finish()).await;

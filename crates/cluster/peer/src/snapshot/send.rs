@@ -2,8 +2,9 @@
 
 use super::{CHUNK_BYTES_MAX, PART_BYTES_MAX};
 use crate::checksum;
-use crate::connection::{PeerConnection, chain, connect};
-use crate::peers::Shared;
+use crate::connection::peer::PeerConnection;
+use crate::connection::{chain, connect};
+use crate::shared::Shared;
 use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::snapshot_chunk::Part;
 use api::quorate::peer::{SnapshotBegin, SnapshotChunk, SnapshotData, SnapshotFile, SnapshotProgress};

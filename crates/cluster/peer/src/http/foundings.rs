@@ -8,18 +8,17 @@
 //! All other requests between members carry the sender's stage and the number of its process in headers. They are checked
 //! once for each request, and therefore not for each raft message.
 
-use crate::http::{TIMEOUT, call, raw_json, text};
+use super::{call, raw_json, read_body, text};
 use crate::identity::{CLUSTER, MEMBER};
-use crate::peers::Shared;
-use crate::{Connector, Error, Peers};
+use crate::shared::Shared;
+use crate::{Connector, Error};
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
 use model::{ClusterId, MemberId};
 use startup::founding::{Stage, Status};
 use startup::{Profile, Supervisor};
-use std::sync::Arc;
 use tokio::sync::watch;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
@@ -87,20 +86,8 @@ pub async fn founding_of(
     }
 }
 
-impl Peers {
-    /// Restricts the transport to members of one founding. Call it before any member is added. Later calls have no effect.
-    pub fn attach_founding(&self, founding: Arc<dyn Founding>) {
-        let _ = self.shared().founding.set(founding);
-    }
-
-    /// Returns whether this member waits for its founding, and therefore must not take part in raft.
-    pub fn is_new(&self) -> bool {
-        self.shared().stage() == Some(Stage::New)
-    }
-}
-
 impl Shared {
-    fn stage(&self) -> Option<Stage> {
+    pub(crate) fn stage(&self) -> Option<Stage> {
         self.founding.get().map(|founding| *founding.stage().borrow())
     }
 
@@ -182,12 +169,8 @@ pub(crate) async fn respond(request: Request<Incoming>, shared: &Shared) -> Resp
     };
     let mut theirs = None;
     if request.method() == Method::POST {
-        let body = Limited::new(request.into_body(), STATUS_BYTES_MAX).collect();
-        let body = tokio::time::timeout(TIMEOUT, body)
-            .await
-            .ok()
-            .and_then(Result::ok);
-        theirs = body.and_then(|body| Profile::from_json(&body.to_bytes()));
+        let body = read_body(request, STATUS_BYTES_MAX).await;
+        theirs = body.and_then(|body| Profile::from_json(&body));
         if theirs.is_none() {
             return text(StatusCode::BAD_REQUEST, "invalid founding status\n");
         }

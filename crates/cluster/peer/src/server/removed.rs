@@ -5,7 +5,7 @@
 //! this member's profile instead, and record it.
 
 use crate::Requests;
-use crate::foundings::{PROCESS, caller_of};
+use crate::http::foundings::{PROCESS, caller_of};
 use crate::http::text;
 use crate::identity::{Identity, REMOVED};
 use bytes::Bytes;

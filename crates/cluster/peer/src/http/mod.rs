@@ -1,10 +1,16 @@
 //! etcd's HTTP endpoints on peer URLs (`/version`, `/members`, `/health`, ...): server side and client side.
 
+pub(crate) mod foundings;
+pub(crate) mod join;
+pub(crate) mod probe;
+
+use crate::handlers::requests::STORE_FORMAT_WITHOUT_PATH;
 use crate::{Connector, Error, Requests, StoreEngine, Versions};
 use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE, HOST};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::Incoming;
 use model::ClusterId;
 use model::pb::etcdserverpb as pb;
 use net::http1;
@@ -17,8 +23,6 @@ const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
 const STORE_ENGINE_PATH: &str = "/quorate/store-engine";
 const STORE_FORMAT_PATH: &str = "/quorate/store-format";
-/// Format of the versions that do not serve this path.
-pub(crate) const STORE_FORMAT_WITHOUT_PATH: u8 = 2;
 
 /// Largest accepted response body: far above that of any member.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -133,30 +137,23 @@ pub(crate) fn respond(
         STORE_ENGINE_PATH => json(&requests.store_engine()),
         STORE_FORMAT_PATH => json(&requests.store_format()),
         "/version" => json(&requests.versions()),
-        "/members" => json(
-            &requests
-                .members()
-                .into_iter()
-                .map(Member::from_pb)
-                .collect::<Vec<_>>(),
-        ),
+        "/members" => raw_json(members_to_json(requests.members())),
         "/health" if requests.healthy() => json(&serde_json::json!({"health": "true"})),
         "/health" => {
             let mut response = json(&serde_json::json!({"health": "false"}));
             *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
             response
         }
-        "/downgrade/enabled" => text(
-            StatusCode::OK,
-            if requests.downgrade_enabled() {
-                "true"
-            } else {
-                "false"
-            },
-        ),
+        "/downgrade/enabled" => text(StatusCode::OK, requests.downgrade_enabled().to_string()),
         _ => text(StatusCode::NOT_FOUND, "404 page not found\n"),
     };
     with_cluster_id(response, cluster)
+}
+
+/// Reads the body of a request. Returns `None` if it is too large, too slow or incomplete.
+pub(crate) async fn read_body(request: Request<Incoming>, bytes_max: usize) -> Option<Bytes> {
+    let body = Limited::new(request.into_body(), bytes_max).collect();
+    Some(tokio::time::timeout(TIMEOUT, body).await.ok()?.ok()?.to_bytes())
 }
 
 /// Adds the header that every response on a peer URL has.

@@ -6,11 +6,8 @@
 //! reports `done`. Snapshots use separate connections, so that raft messages do not queue behind them.
 
 pub(crate) mod fetch;
-mod receive;
-mod send;
-
-pub(crate) use receive::{Receiver, receive};
-pub(crate) use send::send;
+pub(crate) mod receive;
+pub(crate) mod send;
 
 use api::quorate::peer::SnapshotFile;
 use std::path::{Component, Path, PathBuf};

@@ -4,15 +4,12 @@
 //! receiver writes one byte each second, to show that it is alive. The gRPC stream stays open next to it. That one
 //! carries rejections, and the messages if the upgrade fails.
 
-mod receive;
-mod send;
-
-pub(crate) use receive::accept;
-pub(crate) use send::{DirectSender, connect, run};
+pub(crate) mod receive;
+pub(crate) mod send;
 
 /// Path of the upgrade request.
 pub(crate) const PATH: &str = "/quorate/raft";
 /// Value of its `Upgrade` header.
-const PROTOCOL: &str = "quorate-raft/1";
+pub(super) const PROTOCOL: &str = "quorate-raft/1";
 /// Bytes before each batch.
 const PREFIX_LEN: usize = 4;

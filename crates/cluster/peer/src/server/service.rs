@@ -1,50 +1,37 @@
 //! gRPC service for other members.
 
+use super::connection_handle::ConnectionHandle;
 use crate::Requests;
-use crate::connection::BATCH_TIMEOUT;
+use crate::calls::traces;
+use crate::connection::routes::{Routes, responses};
+use crate::connection::{BATCH_TIMEOUT, dial};
 use crate::identity::{REMOVED, Sender};
-use crate::peers::Shared;
-use crate::routes::{Routes, responses};
-use crate::serve::ConnectionHandle;
-use crate::snapshot::receive;
-use crate::traces;
+use crate::shared::Shared;
+use crate::snapshot::receive::receive;
+use api::quorate::peer::lease_handover_server::LeaseHandover;
 use api::quorate::peer::peer_server::Peer;
 use api::quorate::peer::{
-    LeaseKeepAlivesRequest, LeaseKeepAlivesResponse, MemberStatusRequest, ProbeRequest, ProbeResponse,
-    RaftBatch, SnapshotChunk, SnapshotProgress, TraceAnnouncement, TraceAnnouncementResponse,
+    HandOverRequest, HandOverResponse, LeaseKeepAlivesRequest, LeaseKeepAlivesResponse, MemberStatusRequest,
+    ProbeRequest, ProbeResponse, RaftBatch, RemainingTime, SnapshotChunk, SnapshotProgress,
+    TraceAnnouncement, TraceAnnouncementResponse,
 };
 use futures::stream::BoxStream;
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::console::v1::MemberStatus;
-use model::{ClusterId, Rejection};
+use model::{LeaseId, Rejection};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::oneshot;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 /// Service on the peer listener.
 #[derive(Clone)]
 pub(crate) struct Service {
-    shared: Arc<Shared>,
-    requests: Arc<dyn Requests>,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) requests: Arc<dyn Requests>,
 }
 
 impl Service {
-    pub(crate) fn new(shared: Arc<Shared>, requests: Arc<dyn Requests>) -> Self {
-        Self { shared, requests }
-    }
-
-    pub(crate) fn shared(&self) -> &Arc<Shared> {
-        &self.shared
-    }
-
-    pub(crate) fn requests(&self) -> &dyn Requests {
-        &*self.requests
-    }
-
-    pub(crate) fn cluster(&self) -> ClusterId {
-        self.shared.identity.cluster
-    }
-
     /// Checks the sender of a request and marks its connection as authenticated.
     pub(crate) fn authenticate<T>(&self, request: &Request<T>) -> Result<Sender, Status> {
         let sender = self.shared.identity.check(request.metadata())?;
@@ -82,7 +69,7 @@ impl Peer for Service {
     ) -> Result<Response<Self::RaftStream>, Status> {
         let sender = self.authenticate(&request)?;
         tracing::debug!(peer = %sender.member, version = sender.version, "peer connected");
-        self.shared.on_contact(sender.member, sender.peer_urls.clone());
+        dial::on_contact(&self.shared, sender.member, sender.peer_urls.clone());
         let (member, (end, ended)) = (sender.member, oneshot::channel());
         let service = self.clone();
         let metrics = self.shared.metrics.source(sender.member);
@@ -95,8 +82,7 @@ impl Peer for Service {
                 };
                 match batch {
                     Ok(Some(batch)) => {
-                        let bytes: usize = batch.messages.iter().map(bytes::Bytes::len).sum();
-                        metrics.received.inc_by(bytes as u64);
+                        metrics.count(&batch);
                         if let Err(status) = service.step(&sender, [batch]) {
                             break Some(status);
                         }
@@ -138,7 +124,7 @@ impl Peer for Service {
     async fn probe(&self, request: Request<ProbeRequest>) -> Result<Response<ProbeResponse>, Status> {
         self.authenticate(&request)?;
         let mut response = Response::new(ProbeResponse {});
-        crate::clock_drift::stamp(response.metadata_mut());
+        crate::connection::clock_drift::stamp(response.metadata_mut());
         Ok(response)
     }
 
@@ -208,7 +194,23 @@ impl Peer for Service {
     }
 }
 
-pub(crate) fn into_response<T>(result: Result<T, Rejection>) -> Result<Response<T>, Status> {
+#[tonic::async_trait]
+impl LeaseHandover for Service {
+    async fn hand_over(
+        &self,
+        request: Request<HandOverRequest>,
+    ) -> Result<Response<HandOverResponse>, Status> {
+        self.authenticate(&request)?;
+        let HandOverRequest { term, leases } = request.into_inner();
+        let decode = |lease: RemainingTime| (LeaseId(lease.id), Duration::from_millis(lease.milliseconds));
+        let accepted = self
+            .requests
+            .inherit_leases(term, leases.into_iter().map(decode).collect());
+        into_response(accepted.map(|accepted| HandOverResponse { accepted }))
+    }
+}
+
+fn into_response<T>(result: Result<T, Rejection>) -> Result<Response<T>, Status> {
     match result {
         Ok(message) => Ok(Response::new(message)),
         Err(rejection) => Err(Status::new(

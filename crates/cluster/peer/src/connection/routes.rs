@@ -4,18 +4,16 @@
 //! certificate. etcd keeps working then, as its streams are opened by the receiver. Here, the response stream takes
 //! over.
 
-use crate::connection::{PeerConnection, batch};
-use crate::metrics::ReceiveMetrics;
-use crate::peers::Shared;
+use super::batch;
+use super::peer::PeerConnection;
 use api::quorate::peer::RaftBatch;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use model::MemberId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{oneshot, watch};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// State of the routes to one member.
 #[derive(Default)]
@@ -104,37 +102,4 @@ pub(crate) fn responses(
             }
         };
     futures::stream::unfold((reverse_stream, Some(end)), next).boxed()
-}
-
-/// Receives raft messages from the response stream of this member's own stream.
-pub(crate) struct ReverseReceiver<'a> {
-    from: MemberId,
-    shared: &'a Shared,
-    metrics: ReceiveMetrics,
-}
-
-impl<'a> ReverseReceiver<'a> {
-    pub(crate) fn new(from: MemberId, shared: &'a Shared) -> Self {
-        let metrics = shared.metrics.source(from);
-        Self {
-            from,
-            shared,
-            metrics,
-        }
-    }
-
-    /// Steps a batch into raft. Messages that raft rejects are dropped, as on any route: raft resends what matters.
-    /// Returns an error if the connection must be reopened.
-    pub(crate) fn receive(&self, batch: RaftBatch) -> Result<(), Status> {
-        let bytes: usize = batch.messages.iter().map(Bytes::len).sum();
-        self.metrics.received.inc_by(bytes as u64);
-        let result = self.shared.step(self.from, [batch]);
-        if result.is_err() {
-            self.metrics.failures.inc();
-        }
-        result.or_else(|status| match status.code() {
-            Code::DataLoss => Err(status),
-            _ => Ok(()),
-        })
-    }
 }

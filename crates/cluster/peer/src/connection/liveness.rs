@@ -4,8 +4,8 @@
 //! connection in either direction, and all its URLs refuse. A machine that is off, frozen or cut off refuses nothing, and
 //! is left to the election timeout.
 
-use crate::connection::PeerConnection;
-use crate::peers::Shared;
+use super::peer::PeerConnection;
+use crate::shared::Shared;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,9 +4,9 @@ use super::{PREFIX_LEN, PROTOCOL};
 use crate::ConnectionHandle;
 use crate::connection::{BATCH_INTERVAL, BATCH_TIMEOUT};
 use crate::identity::Sender;
-use crate::service::Service;
+use crate::server::service::Service;
 use api::quorate::peer::RaftBatch;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BytesMut};
 use http::header::{CONNECTION, UPGRADE};
 use http::{HeaderValue, Request, Response, StatusCode};
 use hyper::body::Incoming;
@@ -46,7 +46,7 @@ pub(crate) fn accept(service: Service, mut request: Request<Incoming>) -> Respon
     connection.continue_with(Box::pin(async move {
         let Err(error) = receive(&service, &sender, upgrade).await;
         if error.kind() != io::ErrorKind::UnexpectedEof {
-            service.shared().metrics.source(sender.member).failures.inc();
+            service.shared.metrics.source(sender.member).failures.inc();
         }
         match error.kind() {
             io::ErrorKind::InvalidData => {
@@ -68,18 +68,16 @@ pub(crate) fn accept(service: Service, mut request: Request<Incoming>) -> Respon
 
 async fn receive(service: &Service, sender: &Sender, upgrade: OnUpgrade) -> io::Result<Infallible> {
     let mut socket = TokioIo::new(upgrade.await.map_err(io::Error::other)?);
-    let metrics = service.shared().metrics.source(sender.member);
+    let metrics = service.shared.metrics.source(sender.member);
     let mut interval = tokio::time::interval(BATCH_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last_batch = Instant::now();
     let mut input = BytesMut::new();
     let mut batches = Vec::new();
     loop {
-        while let Some(batch) = next_batch(&mut input, service.shared().message_bytes_max)? {
+        while let Some(batch) = next_batch(&mut input, service.shared.message_bytes_max)? {
             last_batch = Instant::now();
-            metrics
-                .received
-                .inc_by(batch.messages.iter().map(Bytes::len).sum::<usize>() as u64);
+            metrics.count(&batch);
             batches.push(batch);
         }
         // All frames of one read share a turn of the raft loop.

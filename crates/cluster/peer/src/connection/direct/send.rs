@@ -1,14 +1,10 @@
 //! The sending side. The raft loop writes small batches to an idle socket itself, and a task writes all others.
 
-use super::{PATH, PREFIX_LEN, PROTOCOL};
-use crate::connection::{BATCH_INTERVAL, BATCH_TIMEOUT, PeerConnection};
-use crate::peers::Shared;
+use super::PREFIX_LEN;
+use crate::connection::peer::PeerConnection;
+use crate::connection::{BATCH_INTERVAL, BATCH_TIMEOUT};
 use crate::{BoxIo, checksum};
-use api::quorate::peer::RaftBatch;
 use bytes::{Buf, BufMut, Bytes};
-use http::Request;
-use http::header::{CONNECTION, HOST, UPGRADE};
-use model::MemberId;
 use parking_lot::Mutex;
 use prost::Message;
 use std::convert::Infallible;
@@ -18,7 +14,6 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncReadExt, AsyncWrite, ReadHalf, WriteHalf};
 use tokio::time::MissedTickBehavior;
-use tonic::metadata::MetadataMap;
 
 /// Largest batch that the raft loop writes itself. Copying and encrypting more would delay it longer than a wake-up.
 const INLINE_BYTES_MAX: usize = 2 << 10;
@@ -62,8 +57,7 @@ impl DirectSender {
 impl Writer {
     fn begin(&mut self, peer: &PeerConnection, messages: Vec<Bytes>) {
         peer.count_sent(&messages);
-        let mut batch = RaftBatch { messages, crc: 0 };
-        batch.crc = checksum::of_batch(&batch);
+        let batch = checksum::batch(messages);
         let len = batch.encoded_len();
         let mut frame = Vec::with_capacity(PREFIX_LEN + len);
         frame.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
@@ -87,24 +81,6 @@ impl Writer {
         }
         Poll::Ready(Ok(()))
     }
-}
-
-/// Opens a direct stream. Fails with an older member, and behind a proxy that does not pass upgrades on.
-pub(crate) async fn connect(shared: &Shared, to: MemberId, url: &str) -> io::Result<BoxIo> {
-    let socket = shared
-        .connector
-        .connect(url.parse().map_err(io::Error::other)?)
-        .await?;
-    let request = Request::get(PATH)
-        .header(HOST, "peer")
-        .header(CONNECTION, "upgrade")
-        .header(UPGRADE, PROTOCOL);
-    let mut request = request.body(()).map_err(io::Error::other)?;
-    let mut identity = MetadataMap::new();
-    shared.add_sender_headers(&mut identity, to);
-    request.headers_mut().extend(identity.into_headers());
-    let socket = net::http1::upgrade(socket, request).await;
-    Ok(Box::new(socket.map_err(io::Error::other)?))
 }
 
 /// Sends the member's messages until the connection fails. Without a connection, it never completes.

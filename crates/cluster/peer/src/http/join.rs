@@ -6,21 +6,20 @@
 //! GET  /members/heard    to such a process: the clusters whose members have called it
 //! ```
 
-use crate::foundings::caller_of;
-use crate::http::{TIMEOUT, call, json, text};
+use super::foundings::caller_of;
+use super::{TIMEOUT, call, json, read_body, text};
 use crate::identity::{URLS, URLS_MAX};
-use crate::{Connector, Error, IncomingConnection, Requests};
+use crate::{Connector, Error, IncomingConnection, JoinRequest, JoinResponse, Requests};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use http::{HeaderMap, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use model::ClusterId;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use startup::{Caller, Lobby};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -37,37 +36,6 @@ const HEARD_MAX: usize = 64;
 const REQUEST_BYTES_MAX: usize = 4 << 10;
 /// Connections that a process without a member serves at the same time.
 const CONNECTIONS_MAX: usize = 64;
-
-/// A request of a new member. The sender repeats it until it is accepted.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum JoinRequest {
-    /// A process with an empty data directory asks to become a learner.
-    Admit {
-        /// Its `--initial-cluster-token`.
-        token: String,
-        /// Its peer URLs.
-        peer_urls: Vec<String>,
-        /// Random number that it serves at these URLs, see [`serve_nonce`].
-        nonce: u64,
-    },
-    /// The learner with this ID asks to become a voter.
-    Promote(u64),
-    /// The initial member with this ID asks whether it may start with an empty log. Every member responds to this.
-    Bootstrap(u64),
-}
-
-/// Response to a [`JoinRequest`].
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum JoinResponse {
-    /// The sender is now the member with this ID.
-    Accepted(u64),
-    /// The request cannot be fulfilled now, for this reason.
-    Wait(String),
-    /// Another member decides.
-    NotLeader,
-}
 
 /// Sends a request to the member at a peer URL.
 pub async fn request_join(
@@ -195,12 +163,8 @@ async fn serve_without_member(
 
 /// Handles `POST /members/join`.
 pub(crate) async fn respond(request: Request<Incoming>, requests: &dyn Requests) -> Response<Full<Bytes>> {
-    let body = Limited::new(request.into_body(), REQUEST_BYTES_MAX).collect();
-    let body = tokio::time::timeout(TIMEOUT, body)
-        .await
-        .ok()
-        .and_then(Result::ok);
-    match body.and_then(|body| serde_json::from_slice(&body.to_bytes()).ok()) {
+    let body = read_body(request, REQUEST_BYTES_MAX).await;
+    match body.and_then(|body| serde_json::from_slice(&body).ok()) {
         Some(request) => json(&requests.join(request).await),
         None => text(StatusCode::BAD_REQUEST, "invalid join request\n"),
     }

@@ -1,56 +1,15 @@
-//! Handlers for messages and requests from other members.
+//! The handler for requests from other members, and the arguments and results that are not protobuf messages.
 
-use crate::{JoinRequest, JoinResponse, StoreRequest};
-use bytes::Bytes;
 use distributed_tracing::TracedRequest;
 use model::pb::etcdserverpb as pb;
 use model::pb::quorate::console::v1::MemberStatus;
 use model::{MemberId, Rejection};
-use raft_engine::{Checkpoint, StepError};
+use raft_engine::Checkpoint;
 use serde::{Deserialize, Serialize};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-/// Receives raft messages and delivery reports; implemented by [`raft_engine::Handle`]. No method may block.
-pub trait Inbox: Send + Sync + 'static {
-    /// Steps messages whose sender was checked. Stops at the first one that is rejected and drops those after it.
-    fn step_all(&self, messages: Vec<Bytes>) -> Result<(), StepError>;
-    /// Installs a snapshot that was received, verified and synced to `dir`. Takes ownership of the directory.
-    fn install_snapshot(&self, message: Bytes, dir: PathBuf) -> Result<(), StepError>;
-    /// Reports that messages to the member were lost.
-    fn report_unreachable(&self, id: MemberId);
-    /// Reports that the process of the member seems to be gone.
-    fn report_down(&self, _id: MemberId) {}
-    /// Reports whether the snapshot sent to the member arrived.
-    fn report_snapshot(&self, id: MemberId, ok: bool);
-    /// Appends an entry without effect if this member is the leader.
-    fn append_empty_entry(&self) {}
-}
-
-impl Inbox for raft_engine::Handle {
-    fn step_all(&self, messages: Vec<Bytes>) -> Result<(), StepError> {
-        raft_engine::Handle::step_all(self, messages)
-    }
-
-    fn install_snapshot(&self, message: Bytes, dir: PathBuf) -> Result<(), StepError> {
-        raft_engine::Handle::install_snapshot(self, message, dir)
-    }
-
-    fn report_unreachable(&self, id: MemberId) {
-        raft_engine::Handle::report_unreachable(self, id.0);
-    }
-
-    fn report_down(&self, id: MemberId) {
-        raft_engine::Handle::report_down(self, id.0);
-    }
-
-    fn report_snapshot(&self, id: MemberId, ok: bool) {
-        raft_engine::Handle::report_snapshot(self, id.0, ok);
-    }
-
-    fn append_empty_entry(&self) {
-        raft_engine::Handle::append_empty_entry(self);
-    }
-}
+/// Format of the versions that do not serve `/quorate/store-format`.
+pub(crate) const STORE_FORMAT_WITHOUT_PATH: u8 = 2;
 
 /// Handles requests from other members. Implemented by the node.
 #[tonic::async_trait]
@@ -125,7 +84,7 @@ pub trait Requests: Send + Sync + 'static {
 
     /// Returns the newest format of the store that this member can read.
     fn store_format(&self) -> u8 {
-        crate::http::STORE_FORMAT_WITHOUT_PATH
+        STORE_FORMAT_WITHOUT_PATH
     }
 
     /// Returns the response to `GET /members`: the members as this one knows them.
@@ -166,4 +125,46 @@ pub struct Versions {
     /// Quorate's own version; empty for etcd.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub quorate: String,
+}
+
+/// A request of a new member. The sender repeats it until it is accepted.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JoinRequest {
+    /// A process with an empty data directory asks to become a learner.
+    Admit {
+        /// Its `--initial-cluster-token`.
+        token: String,
+        /// Its peer URLs.
+        peer_urls: Vec<String>,
+        /// Random number that it serves at these URLs, see [`serve_nonce`](crate::serve_nonce).
+        nonce: u64,
+    },
+    /// The learner with this ID asks to become a voter.
+    Promote(u64),
+    /// The initial member with this ID asks whether it may start with an empty log. Every member responds to this.
+    Bootstrap(u64),
+}
+
+/// Response to a [`JoinRequest`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JoinResponse {
+    /// The sender is now the member with this ID.
+    Accepted(u64),
+    /// The request cannot be fulfilled now, for this reason.
+    Wait(String),
+    /// Another member decides.
+    NotLeader,
+}
+
+/// The store that a member needs for its repair.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StoreRequest {
+    /// The member.
+    pub member: MemberId,
+    /// Lowest applied index that the store may have.
+    pub index_min: u64,
+    /// Whether the store must contain an entry that is proposed after this request.
+    pub needs_new_entry: bool,
 }

@@ -1,9 +1,9 @@
 //! Finds out what runs at a peer URL: a process without data, a member of any version, or etcd.
 
-use crate::foundings::PATH;
-use crate::http::{exchange, is_not_found};
+use super::foundings::PATH;
+use super::join::HEARD_PATH;
+use super::{exchange, is_not_found};
 use crate::identity::{CLUSTER, MEMBER, URLS};
-use crate::join::HEARD_PATH;
 use crate::{Connector, Error, nonce_of};
 use bytes::Bytes;
 use membership::Member;

@@ -1,0 +1,237 @@
+//! Unary requests to other members.
+
+pub(crate) mod traces;
+
+use crate::connection::chain;
+use crate::{Connector, Error, Peers, StoreEngine, Versions, http};
+use api::quorate::peer::lease_handover_client::LeaseHandoverClient;
+use api::quorate::peer::peer_client::PeerClient;
+use api::quorate::peer::{HandOverRequest, LeaseKeepAlivesRequest, MemberStatusRequest, RemainingTime};
+use distributed_tracing::TracedRequest;
+use futures::stream::{FuturesOrdered, StreamExt};
+use model::pb::etcdserverpb as pb;
+use model::pb::quorate::console::v1::MemberStatus;
+use model::{LeaseId, MemberId, Rejection};
+use std::time::Duration;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Response, Status};
+
+/// Concurrent calls that replace one batch of keep-alives. A connection has 256 streams, which other calls need too.
+const SINGLE_KEEP_ALIVES_MAX: usize = 32;
+
+impl Peers {
+    /// Renews leases at `leader`, in order. Returns the TTLs of the first ones, at least of one.
+    pub async fn keep_alives(&self, leader: MemberId, ids: Vec<i64>) -> Result<Vec<i64>, Error> {
+        let request = LeaseKeepAlivesRequest { ids: ids.clone() };
+        let response = self.ask(leader, request, async |mut client, request| {
+            match client.lease_keep_alives(request).await {
+                // Not remembered, because the leader can restart with another version at any time.
+                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
+                response => Ok(response?.map(Some)),
+            }
+        });
+        match response.await? {
+            Some(response) => Ok(response.ttls),
+            None => self.keep_alives_singly(leader, ids).await,
+        }
+    }
+
+    /// Renews the first leases with one call each, for a leader that does not serve batches.
+    async fn keep_alives_singly(&self, leader: MemberId, mut ids: Vec<i64>) -> Result<Vec<i64>, Error> {
+        ids.truncate(SINGLE_KEEP_ALIVES_MAX);
+        let calls = ids
+            .into_iter()
+            .map(|id| self.keep_alive(leader, pb::LeaseKeepAliveRequest { id }));
+        let mut responses: FuturesOrdered<_> = calls.collect();
+        let mut ttls = Vec::new();
+        while let Some(response) = responses.next().await {
+            match response {
+                Ok(response) => ttls.push(response.ttl),
+                Err(error) if ttls.is_empty() => return Err(error),
+                // The caller asks again, beginning with this one.
+                Err(_) => break,
+            }
+        }
+        Ok(ttls)
+    }
+
+    /// Renews one lease at `leader`. A leader of release 5c7bd85 serves only [`Peers::keep_alives`].
+    pub async fn keep_alive(
+        &self,
+        leader: MemberId,
+        request: pb::LeaseKeepAliveRequest,
+    ) -> Result<pb::LeaseKeepAliveResponse, Error> {
+        self.ask(leader, request, async |mut client, request| {
+            client.lease_keep_alive(request).await
+        })
+        .await
+    }
+
+    /// Queries `leader` for the remaining time to live of a lease.
+    pub async fn time_to_live(
+        &self,
+        leader: MemberId,
+        request: pb::LeaseTimeToLiveRequest,
+    ) -> Result<pb::LeaseTimeToLiveResponse, Error> {
+        self.ask(leader, request, async |mut client, request| {
+            client.lease_time_to_live(request).await
+        })
+        .await
+    }
+
+    /// Promotes a learner at `leader`.
+    pub async fn promote(
+        &self,
+        leader: MemberId,
+        request: pb::MemberPromoteRequest,
+    ) -> Result<pb::MemberPromoteResponse, Error> {
+        self.ask(leader, request, async |mut client, request| {
+            client.member_promote(request).await
+        })
+        .await
+    }
+
+    /// Queries a member for the hash of its keys.
+    pub async fn hash_kv(
+        &self,
+        id: MemberId,
+        request: pb::HashKvRequest,
+    ) -> Result<pb::HashKvResponse, Error> {
+        self.ask(id, request, async |mut client, request| {
+            client.hash_kv(request).await
+        })
+        .await
+    }
+
+    /// Queries a member for its state, as the console shows it.
+    pub async fn status(&self, id: MemberId) -> Result<MemberStatus, Error> {
+        self.ask(id, MemberStatusRequest {}, async |mut client, request| {
+            client.member_status(request).await
+        })
+        .await
+    }
+
+    /// Announces traced requests to a member.
+    pub async fn announce_traces(&self, id: MemberId, requests: Vec<TracedRequest>) -> Result<(), Error> {
+        let announcement = traces::encode(&requests);
+        let announced = self.ask(id, announcement, async |mut client, request| {
+            client.announce_traces(request).await
+        });
+        announced.await.map(drop)
+    }
+
+    /// Sends the remaining times that the leader of `term` has promised. Returns whether `to` leads in the next term,
+    /// and has used them.
+    pub async fn hand_over_leases(
+        &self,
+        to: MemberId,
+        term: u64,
+        leases: Vec<(LeaseId, Duration)>,
+    ) -> Result<bool, Error> {
+        let encode = |(id, remaining): (LeaseId, Duration)| RemainingTime {
+            id: id.0,
+            milliseconds: remaining.as_nanos().div_ceil(1_000_000) as u64,
+        };
+        let leases = leases.into_iter().map(encode).collect();
+        let response = self.call(to, HandOverRequest { term, leases }, async |channel, request| {
+            LeaseHandoverClient::new(channel).hand_over(request).await
+        });
+        Ok(response.await?.accepted)
+    }
+
+    /// Queries a member for its versions, over a separate connection.
+    pub async fn version_of(&self, id: MemberId) -> Result<Versions, Error> {
+        self.try_urls(id, |connector, url| async move {
+            http::version_of(connector, &url).await
+        })
+        .await
+    }
+
+    /// Queries a member for the newest format of the store that it can read, over a separate connection.
+    pub async fn store_format_of(&self, id: MemberId) -> Result<u8, Error> {
+        self.try_urls(id, |connector, url| async move {
+            http::store_format_of(connector, &url).await
+        })
+        .await
+    }
+
+    /// Queries a member for its storage engine, over a separate connection. Earlier versions report none.
+    pub async fn store_engine_of(&self, id: MemberId) -> Result<Option<StoreEngine>, Error> {
+        self.try_urls(id, |connector, url| async move {
+            http::store_engine_of(connector, &url).await
+        })
+        .await
+    }
+
+    /// Sends an HTTP request to one URL of a member after the other. Returns the first response, or the last error.
+    async fn try_urls<'a, T, F: Future<Output = Result<T, Error>>>(
+        &'a self,
+        id: MemberId,
+        request: impl Fn(&'a dyn Connector, String) -> F,
+    ) -> Result<T, Error> {
+        let peer = self.shared.peer(id).ok_or(Error::UnknownMember(id))?;
+        let mut result = Err(Error::UnknownMember(id));
+        for url in peer.urls() {
+            result = request(&*self.shared.connector, url).await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+
+    /// Calls a unary method of the service `Peer`.
+    async fn ask<Q, A>(
+        &self,
+        id: MemberId,
+        message: Q,
+        call: impl AsyncFnOnce(PeerClient<Channel>, Request<Q>) -> Result<Response<A>, Status>,
+    ) -> Result<A, Error> {
+        let limit = self.shared.message_bytes_max;
+        self.call(id, message, async |channel, request| {
+            call(PeerClient::new(channel).max_decoding_message_size(limit), request).await
+        })
+        .await
+    }
+
+    /// Sends a unary request over the connection used for raft messages.
+    async fn call<Q, A>(
+        &self,
+        id: MemberId,
+        message: Q,
+        call: impl AsyncFnOnce(Channel, Request<Q>) -> Result<Response<A>, Status>,
+    ) -> Result<A, Error> {
+        let peer = self.shared.peer(id).ok_or(Error::UnknownMember(id))?;
+        let unreachable = |reason: String| Error::Unreachable {
+            peer: id.to_string(),
+            reason,
+        };
+        let channel = peer
+            .channel()
+            .ok_or_else(|| unreachable("not connected".to_owned()))?;
+        let mut request = Request::new(message);
+        self.shared.add_sender_headers(request.metadata_mut(), id);
+        match tokio::time::timeout(self.shared.request_timeout, call(channel, request)).await {
+            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Err(status)) => Err(match rejection(&status) {
+                Some(rejection) => rejection.into(),
+                None if matches!(status.code(), Code::Unavailable | Code::Cancelled) => {
+                    unreachable(chain(&status))
+                }
+                None => Error::Unexpected {
+                    peer: id.to_string(),
+                    reason: chain(&status),
+                },
+            }),
+            Err(_) => Err(Error::TimedOut { peer: id.to_string() }),
+        }
+    }
+}
+
+/// Returns the rejection that a status stands for.
+fn rejection(status: &Status) -> Option<Rejection> {
+    Rejection::ALL
+        .iter()
+        .copied()
+        .find(|rejection| rejection.message() == status.message())
+}

@@ -1,0 +1,310 @@
+//! The task that connects to one member, reconnects whenever the connection is lost, and sends raft messages on it.
+
+use super::direct::{PATH, PROTOCOL};
+use super::peer::PeerConnection;
+use super::{BATCH_TIMEOUT, batch, connect, direct};
+use crate::BoxIo;
+use crate::identity::{CLUSTER_MISMATCH, REMOVED};
+use crate::metrics::ReceiveMetrics;
+use crate::shared::Shared;
+use api::quorate::peer::peer_client::PeerClient;
+use api::quorate::peer::{ProbeRequest, RaftBatch};
+use futures::stream::{BoxStream, Stream};
+use futures::{FutureExt, StreamExt};
+use http::header::{CONNECTION, HOST, UPGRADE};
+use model::MemberId;
+use std::convert::Infallible;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status, Streaming};
+
+/// Interval between measurements of the round-trip time.
+const ROUND_TRIP_INTERVAL: Duration = Duration::from_secs(5);
+/// Bounds of the exponential backoff between attempts. Short, because an election may be waiting for this member.
+const BACKOFF_MIN: Duration = Duration::from_millis(25);
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
+/// A connection that lasted this long resets the backoff.
+const STABLE_AFTER: Duration = Duration::from_secs(1);
+/// Pause after the peer rejected this member, which does not change within seconds.
+const REJECTED_PAUSE: Duration = Duration::from_secs(5);
+/// Members known only from their own announcement: more than a cluster has.
+const SELF_ANNOUNCED_MAX: usize = 16;
+
+/// Starts to connect to a member, or updates the URLs of a known one.
+pub(crate) fn add(shared: &Arc<Shared>, id: MemberId, urls: Vec<String>, self_announced: bool) {
+    if id == shared.identity.member || *shared.stopped.borrow() {
+        return;
+    }
+    let mut peers = shared.peers.write();
+    match peers.get(&id.0) {
+        Some(peer) if self_announced => peer.retry_now(),
+        Some(peer) => peer.update(urls),
+        None if self_announced
+            && peers.values().filter(|peer| peer.is_self_announced()).count() >= SELF_ANNOUNCED_MAX => {}
+        None => {
+            let peer = Arc::new(PeerConnection::new(
+                id,
+                urls,
+                self_announced,
+                shared.metrics.peer(id),
+            ));
+            let task = shared.runtime.spawn(run(peer.clone(), shared.clone()));
+            *peer.task.lock() = Some(task.abort_handle());
+            peers.insert(id.0, peer);
+        }
+    }
+}
+
+/// Called when a member has connected to this one. It may be unknown yet: a leader must receive responses even if
+/// the entry that adds it is among those that it is about to send.
+pub(crate) fn on_contact(shared: &Arc<Shared>, id: MemberId, urls: Vec<String>) {
+    add(shared, id, urls, true);
+}
+
+async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
+    if shared.founded().now_or_never().is_none() {
+        shared.founded().await;
+        // Requests for votes from that time would compete with each other.
+        peer.outbox.clear();
+    }
+    let mut backoff = support::Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
+    for attempt in 0.. {
+        let (url, version) = peer.target(attempt);
+        let Some(url) = url else {
+            peer.retry.notified().await;
+            continue;
+        };
+        let end = run_stream(&peer, &shared, &url, version).await;
+        let was_connected = matches!(end, StreamEnd::Lost { .. });
+        let pause = match end {
+            StreamEnd::UrlsChanged => continue,
+            StreamEnd::Lost { stable: true } => {
+                backoff.reset();
+                backoff.pause()
+            }
+            StreamEnd::Lost { stable: false } | StreamEnd::Unreachable => backoff.pause(),
+            StreamEnd::Rejected => REJECTED_PAUSE,
+        };
+        peer.metrics.send_failures.inc();
+        let has_reverse_stream = peer.routes.has_reverse_stream();
+        if !has_reverse_stream {
+            peer.outbox.clear();
+        }
+        // Messages in flight are lost, even if there is another route for those that follow.
+        if was_connected || !has_reverse_stream {
+            shared.report_unreachable(peer.id);
+        }
+        if was_connected {
+            tokio::spawn(crate::connection::liveness::check(peer.clone(), shared.clone()));
+        }
+        tokio::select! {
+            () = tokio::time::sleep(pause) => {}
+            () = peer.retry.notified() => {}
+        }
+    }
+}
+
+enum StreamEnd {
+    /// The URLs changed.
+    UrlsChanged,
+    /// The connection was lost; `stable` if it had lasted for [`STABLE_AFTER`].
+    Lost {
+        stable: bool,
+    },
+    Unreachable,
+    Rejected,
+}
+
+async fn run_stream(peer: &Arc<PeerConnection>, shared: &Shared, url: &str, version: u64) -> StreamEnd {
+    let opened = tokio::time::timeout(shared.connect_timeout, open(peer, shared, url)).await;
+    let (channel, mut response, direct) = match opened {
+        Ok(Ok(opened)) => opened,
+        Ok(Err(OpenError::Rejected(status))) => return on_rejection(peer, shared, url, &status),
+        Ok(Err(OpenError::Unreachable(reason))) => {
+            peer.log_unreachable(url, &reason);
+            return StreamEnd::Unreachable;
+        }
+        Err(_) => {
+            tracing::debug!(peer = %peer.id, url, "timed out connecting to peer");
+            return StreamEnd::Unreachable;
+        }
+    };
+    tracing::info!(peer = %peer.id, url, direct = direct.is_some(), "peer became active");
+    // Bitnami's start script waits for this text of etcd.
+    tracing::info!("remote-peer-id" = %peer.id, "established TCP streaming connection with remote peer");
+    let since = Instant::now();
+    peer.connected(channel.clone(), since);
+    let mut probing = pin!(probe(peer, shared, channel));
+    let mut direct = pin!(direct::send::run(peer, direct));
+    let received = shared.metrics.source(peer.id);
+    let mut last_received = since;
+    let end = loop {
+        tokio::select! {
+            error = &mut direct => break Some(Status::unavailable(error.to_string())),
+            never = &mut probing => match never {},
+            response = tokio::time::timeout_at(last_received + BATCH_TIMEOUT, response.message()) => match response {
+                Ok(Ok(Some(batch))) => {
+                    last_received = Instant::now();
+                    if let Err(status) = receive_reverse(shared, peer.id, &received, batch) {
+                        break Some(status);
+                    }
+                }
+                Ok(Ok(None)) => break None,
+                Ok(Err(status)) => break Some(status),
+                Err(_) => break Some(Status::deadline_exceeded("timed out waiting for raft messages")),
+            },
+            () = peer.outbox.overflowed() => shared.report_unreachable(peer.id),
+            () = peer.retry.notified() => {
+                if peer.urls_version() != version {
+                    peer.disconnected();
+                    return StreamEnd::UrlsChanged;
+                }
+            }
+        }
+    };
+    peer.disconnected();
+    match end {
+        Some(status) if is_rejection(&status) => on_rejection(peer, shared, url, &status),
+        end => {
+            let reason = end.map_or_else(
+                || "stream closed by peer".to_owned(),
+                |status| status.message().to_owned(),
+            );
+            tracing::warn!(peer = %peer.id, url, reason, "peer became inactive");
+            StreamEnd::Lost {
+                stable: since.elapsed() >= STABLE_AFTER,
+            }
+        }
+    }
+}
+
+/// Steps a batch from the response stream into raft. Messages that raft rejects are dropped, as on any route: raft resends
+/// what matters. Returns an error if the connection must be reopened.
+fn receive_reverse(
+    shared: &Shared,
+    from: MemberId,
+    metrics: &ReceiveMetrics,
+    batch: RaftBatch,
+) -> Result<(), Status> {
+    metrics.count(&batch);
+    let result = shared.step(from, [batch]).inspect_err(|_| metrics.failures.inc());
+    result.or_else(|status| match status.code() {
+        Code::DataLoss => Err(status),
+        _ => Ok(()),
+    })
+}
+
+/// Measures the round-trip time to the member periodically.
+async fn probe(peer: &PeerConnection, shared: &Shared, channel: Channel) -> Infallible {
+    let mut client = PeerClient::new(channel);
+    loop {
+        tokio::time::sleep(ROUND_TRIP_INTERVAL).await;
+        let mut request = Request::new(ProbeRequest {});
+        shared.add_sender_headers(request.metadata_mut(), peer.id);
+        let sent = Instant::now();
+        if let Ok(Ok(response)) = tokio::time::timeout(ROUND_TRIP_INTERVAL, client.probe(request)).await {
+            peer.metrics.round_trip.observe(sent.elapsed().as_secs_f64());
+            crate::connection::clock_drift::check(peer.id, response.metadata(), sent.elapsed());
+        }
+    }
+}
+
+enum OpenError {
+    Unreachable(String),
+    Rejected(Status),
+}
+
+/// Connects and opens the stream of raft messages. Returns once the peer has accepted this member.
+async fn open(
+    peer: &Arc<PeerConnection>,
+    shared: &Shared,
+    url: &str,
+) -> Result<(Channel, Streaming<RaftBatch>, Option<BoxIo>), OpenError> {
+    let direct = tokio::time::timeout(shared.connect_timeout / 2, open_direct(shared, peer.id, url));
+    let (channel, direct) = tokio::join!(connect(&shared.connector, url, shared.connect_timeout), direct);
+    // The gRPC stream reports every error that matters.
+    let direct = direct.ok().and_then(Result::ok);
+    let channel = channel.map_err(|error| OpenError::Unreachable(error.to_string()))?;
+    let mut request = Request::new(match direct {
+        Some(_) => Batches::empty(),
+        None => Batches::new(peer.clone()),
+    });
+    shared.add_sender_headers(request.metadata_mut(), peer.id);
+    let mut client = PeerClient::new(channel.clone()).max_decoding_message_size(shared.message_bytes_max);
+    match client.raft(request).await {
+        Ok(response) => Ok((channel, response.into_inner(), direct)),
+        Err(status) if is_rejection(&status) => Err(OpenError::Rejected(status)),
+        Err(status) => Err(OpenError::Unreachable(status.message().to_owned())),
+    }
+}
+
+/// Opens a direct stream. Fails with an older member, and behind a proxy that does not pass upgrades on.
+async fn open_direct(shared: &Shared, to: MemberId, url: &str) -> io::Result<BoxIo> {
+    let socket = shared
+        .connector
+        .connect(url.parse().map_err(io::Error::other)?)
+        .await?;
+    let request = http::Request::get(PATH)
+        .header(HOST, "peer")
+        .header(CONNECTION, "upgrade")
+        .header(UPGRADE, PROTOCOL);
+    let mut request = request.body(()).map_err(io::Error::other)?;
+    let mut identity = MetadataMap::new();
+    shared.add_sender_headers(&mut identity, to);
+    request.headers_mut().extend(identity.into_headers());
+    let socket = net::http1::upgrade(socket, request).await;
+    Ok(Box::new(socket.map_err(io::Error::other)?))
+}
+
+/// Stream of batches from the outbox. A named type around the boxed stream, because inside a call to tonic the compiler
+/// no longer knows that the box borrows nothing.
+struct Batches(BoxStream<'static, RaftBatch>);
+
+impl Batches {
+    fn empty() -> Self {
+        Self(
+            futures::stream::repeat(())
+                .then(|()| batch(std::future::pending()))
+                .boxed(),
+        )
+    }
+
+    fn new(peer: Arc<PeerConnection>) -> Self {
+        let next = |peer: Arc<PeerConnection>| async move {
+            let batch = batch(peer.messages()).await;
+            Some((batch, peer))
+        };
+        Self(futures::stream::unfold(peer, next).boxed())
+    }
+}
+
+impl Stream for Batches {
+    type Item = RaftBatch;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<RaftBatch>> {
+        self.0.as_mut().poll_next(context)
+    }
+}
+
+fn is_rejection(status: &Status) -> bool {
+    matches!(status.code(), Code::FailedPrecondition | Code::InvalidArgument)
+}
+
+fn on_rejection(peer: &PeerConnection, shared: &Shared, url: &str, status: &Status) -> StreamEnd {
+    if status.message() == REMOVED {
+        shared.removed.send_replace(true);
+    } else if status.message() == CLUSTER_MISMATCH {
+        // Bitnami's start script looks for this field of etcd.
+        let error = "cluster ID mismatch";
+        tracing::warn!(peer = %peer.id, url, cluster = %shared.identity.cluster, error, "{CLUSTER_MISMATCH}");
+    } else {
+        tracing::warn!(peer = %peer.id, url, reason = status.message(), "peer rejected this member");
+    }
+    StreamEnd::Rejected
+}

@@ -1,0 +1,166 @@
+//! State of the connection to one member.
+
+use super::direct::send::DirectSender;
+use super::outbox::Outbox;
+use super::routes::Routes;
+use crate::metrics::PeerMetrics;
+use bytes::Bytes;
+use model::MemberId;
+use parking_lot::Mutex;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
+use tonic::transport::Channel;
+
+/// Connection to one other member.
+pub(crate) struct PeerConnection {
+    pub(crate) id: MemberId,
+    pub(crate) outbox: Outbox,
+    pub(crate) direct: DirectSender,
+    pub(super) metrics: PeerMetrics,
+    state: Mutex<State>,
+    /// Ends the backoff: the URLs changed, or the peer is probably reachable again.
+    pub(super) retry: Notify,
+    pub(crate) routes: Routes,
+    pub(super) task: Mutex<Option<AbortHandle>>,
+    /// Task that sends a snapshot to the member.
+    pub(crate) snapshot: Mutex<Option<AbortHandle>>,
+}
+
+#[derive(Default)]
+struct State {
+    urls: Vec<String>,
+    /// Number of changes to the URLs.
+    version: u64,
+    /// Whether the URLs come from the member itself, not from the cluster's membership.
+    self_announced: bool,
+    connection: Option<Connection>,
+    /// Last logged reason why the member could not be reached.
+    last_error: String,
+}
+
+struct Connection {
+    channel: Channel,
+    since: Instant,
+}
+
+impl PeerConnection {
+    pub(super) fn new(id: MemberId, urls: Vec<String>, self_announced: bool, metrics: PeerMetrics) -> Self {
+        Self {
+            id,
+            outbox: Outbox::default(),
+            direct: DirectSender::default(),
+            metrics,
+            state: Mutex::new(State {
+                urls,
+                self_announced,
+                ..State::default()
+            }),
+            retry: Notify::new(),
+            routes: Routes::default(),
+            task: Mutex::new(None),
+            snapshot: Mutex::new(None),
+        }
+    }
+
+    pub(crate) fn update(&self, urls: Vec<String>) {
+        let mut state = self.state.lock();
+        state.self_announced = false;
+        if state.urls != urls {
+            state.urls = urls;
+            state.version += 1;
+            self.retry.notify_one();
+        }
+    }
+
+    /// Ends the backoff if the member is not connected. Called when the member has contacted this one.
+    pub(crate) fn retry_now(&self) {
+        if self.state.lock().connection.is_none() {
+            self.retry.notify_one();
+        }
+    }
+
+    pub(crate) fn urls(&self) -> Vec<String> {
+        self.state.lock().urls.clone()
+    }
+
+    pub(crate) fn is_self_announced(&self) -> bool {
+        self.state.lock().self_announced
+    }
+
+    pub(crate) fn connected_for(&self) -> Option<Duration> {
+        Some(self.state.lock().connection.as_ref()?.since.elapsed())
+    }
+
+    pub(crate) fn channel(&self) -> Option<Channel> {
+        Some(self.state.lock().connection.as_ref()?.channel.clone())
+    }
+
+    pub(crate) fn stop(&self) {
+        for task in [&self.task, &self.snapshot] {
+            if let Some(task) = task.lock().take() {
+                task.abort();
+            }
+        }
+        self.disconnected();
+        self.outbox.clear();
+    }
+
+    /// Logs why the member cannot be reached: as a warning if the reason is new, otherwise at debug level.
+    pub(super) fn log_unreachable(&self, url: &str, reason: &str) {
+        let mut state = self.state.lock();
+        let last_error = format!("{url}: {reason}");
+        if state.last_error == last_error {
+            drop(state);
+            tracing::debug!(peer = %self.id, url, error = reason, "peer is not reachable");
+            return;
+        }
+        state.last_error = last_error;
+        drop(state);
+        tracing::warn!(peer = %self.id, url, error = reason, "peer is not reachable");
+    }
+
+    pub(super) fn connected(&self, channel: Channel, since: Instant) {
+        let mut state = self.state.lock();
+        state.last_error.clear();
+        state.connection = Some(Connection { channel, since });
+        drop(state);
+        self.routes.set_connected(true);
+        self.metrics.active.set(1);
+    }
+
+    pub(super) fn disconnected(&self) {
+        if self.state.lock().connection.take().is_some() {
+            self.routes.set_connected(false);
+            self.metrics.active.set(0);
+            self.metrics.disconnected.inc();
+        }
+    }
+
+    /// Waits for messages and returns up to one batch of them. Supports only one caller at a time.
+    pub(crate) async fn messages(&self) -> Vec<Bytes> {
+        let messages = self.outbox.batch().await;
+        self.count_sent(&messages);
+        messages
+    }
+
+    pub(crate) fn count_sent(&self, messages: &[Bytes]) {
+        let bytes: usize = messages.iter().map(Bytes::len).sum();
+        self.metrics.sent.inc_by(bytes as u64);
+    }
+
+    /// Returns the number of changes to the URLs.
+    pub(super) fn urls_version(&self) -> u64 {
+        self.state.lock().version
+    }
+
+    /// Returns the URL for an attempt to connect, and [`PeerConnection::urls_version`].
+    pub(super) fn target(&self, attempt: usize) -> (Option<String>, u64) {
+        let state = self.state.lock();
+        let url = attempt
+            .checked_rem(state.urls.len())
+            .map(|index| state.urls[index].clone());
+        (url, state.version)
+    }
+}
