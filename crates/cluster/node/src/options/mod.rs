@@ -1,6 +1,7 @@
 //! Settings of a node.
 
 pub(crate) mod environment;
+mod for_tests;
 pub(crate) mod log_archive;
 pub(crate) mod peers;
 

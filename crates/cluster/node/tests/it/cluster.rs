@@ -1,10 +1,9 @@
 //! Clusters on memory stores, with real WALs in a temporary directory.
 
 use crate::net::{Link, Net};
-use auth::Tokens;
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, MemberId, Request, Response};
-use node::{AutoCompaction, Bootstrap, Caller, Handle, Options, StoreOpener};
+use node::{Bootstrap, Caller, Handle, Options, StoreOpener};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::ops::Bound;
@@ -105,51 +104,17 @@ impl Cluster {
         let data_dir = self.dir_of(id);
         std::fs::create_dir_all(&data_dir).unwrap();
         let mut options = Options {
-            data_dir,
-            wal_dir: None,
-            wal_files: None,
-            environment: Arc::new(node::SystemEnvironment),
             name: format!("m{id}"),
             client_urls: vec![format!("http://client-{id}:2379")],
-            bootstrap,
-            force_new_cluster: false,
-            heartbeat: Duration::from_millis(20),
             election_timeout: Duration::from_millis(300),
-            initial_election_tick_advance: true,
-            pre_vote: true,
-            snapshot_count: 10_000,
-            flush_age: Duration::from_secs(60),
-            snapshot_catchup_entries: 5_000,
-            request_bytes_max: 1_572_864,
-            txn_keys_max: 1_000_000,
-            slow_apply: Duration::from_millis(100),
-            quota_bytes: None,
-            space: node::SpaceOptions::default(),
-            learners_max: 1,
-            strict_reconfig_check: true,
-            keep_cluster_version: false,
-            auto_compaction: AutoCompaction::Off,
-            compaction_batch: 1000,
-            compaction_pause: Duration::from_millis(1),
-            defrag_threshold: None,
             compaction_hash: false,
             large_value_bytes: Some(1),
-            row_cache_bytes: 1 << 20,
-            watch: watch::Options::default(),
-            lease_checkpoints: false,
-            version: "3.7.1".to_owned(),
-            tokens: Arc::new(Tokens::open("simple", Duration::from_secs(300)).unwrap()),
-            bcrypt_cost: 4,
             wal: wal::Options {
                 fsync: false,
                 ..wal::Options::default()
             },
             open_store: self.stores.opener(),
-            peers: link.clone(),
-            transport: link,
-            archive: None,
-            tracer: None,
-            registry: prometheus::Registry::new(),
+            ..Options::for_tests(data_dir, bootstrap, link)
         };
         adjust(&mut options);
         let node = Handle::start(options).unwrap();

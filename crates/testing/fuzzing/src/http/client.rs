@@ -4,12 +4,11 @@ use bytes::Bytes;
 use gateway::{Accept, AllowedProtocols, Listener};
 use model::pb::etcdserverpb as pb;
 use model::{ClusterId, LeaseId, MemberId, Rejection};
-use node::{AutoCompaction, Bootstrap, BoxFuture, Handle, Peers};
+use node::{Bootstrap, BoxFuture, Handle, Peers};
 use raft_engine::{Checkpoint, Transport};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use storage::memory::MemoryBackend;
 use tokio::net::{UnixListener, UnixStream};
 
 /// Connects to the gateway. The first call starts it, and it runs until the process ends.
@@ -51,58 +50,19 @@ async fn start() -> PathBuf {
 
 fn options(data_dir: PathBuf, registry: prometheus::Registry) -> node::Options {
     let id = MemberId(1);
+    let bootstrap = Bootstrap::New {
+        member: id,
+        cluster: ClusterId(1),
+        members: vec![pb::Member {
+            id: id.0,
+            name: "one".into(),
+            peer_urls: vec!["http://127.0.0.1:2380".into()],
+            ..Default::default()
+        }],
+    };
     node::Options {
-        data_dir,
-        wal_dir: None,
-        wal_files: None,
-        environment: Arc::new(node::SystemEnvironment),
-        name: "one".into(),
-        client_urls: vec!["http://127.0.0.1:2379".into()],
-        bootstrap: Bootstrap::New {
-            member: id,
-            cluster: ClusterId(1),
-            members: vec![pb::Member {
-                id: id.0,
-                name: "one".into(),
-                peer_urls: vec!["http://127.0.0.1:2380".into()],
-                ..Default::default()
-            }],
-        },
-        force_new_cluster: false,
-        heartbeat: Duration::from_millis(20),
-        election_timeout: Duration::from_millis(200),
-        initial_election_tick_advance: true,
-        pre_vote: true,
-        snapshot_count: 10_000,
-        flush_age: Duration::from_secs(60),
-        snapshot_catchup_entries: 5_000,
-        request_bytes_max: 1536 * 1024,
-        txn_keys_max: 1_000_000,
-        slow_apply: Duration::from_millis(100),
-        quota_bytes: None,
-        space: node::SpaceOptions::default(),
-        learners_max: 1,
-        strict_reconfig_check: true,
-        keep_cluster_version: false,
-        auto_compaction: AutoCompaction::Off,
-        compaction_batch: 1000,
-        compaction_pause: Duration::from_millis(1),
-        defrag_threshold: None,
-        compaction_hash: true,
-        large_value_bytes: None,
-        row_cache_bytes: 1 << 20,
-        watch: watch::Options::default(),
-        lease_checkpoints: false,
-        version: "3.7.1".into(),
-        tokens: Arc::new(auth::Tokens::open("simple", Duration::from_secs(300)).expect("simple tokens")),
-        bcrypt_cost: 4,
-        wal: wal::Options::default(),
-        open_store: Arc::new(|path| Ok(Arc::new(MemoryBackend::open(path)?) as Arc<dyn storage::Backend>)),
-        peers: Arc::new(NoPeers),
-        transport: Arc::new(NoPeers),
-        archive: None,
-        tracer: None,
         registry,
+        ..node::Options::for_tests(data_dir, bootstrap, Arc::new(NoPeers))
     }
 }
 

@@ -146,37 +146,20 @@ impl Machine {
             .start_paused(true)
             .build()
             .map_err(|error| node::Error::Fault(error.to_string()))?;
-        let tokens = auth::Tokens::open("simple", Duration::from_secs(300));
-        let tokens = tokens.map_err(|error| node::Error::Fault(error.to_string()))?;
         let stores = self.stores.clone();
         let mut options = Options {
-            data_dir: self.dir.clone(),
-            wal_dir: None,
             wal_files: Some(Arc::new(self.disk.clone())),
             name: format!("m{}", self.id),
             client_urls: vec![format!("http://m{}:2379", self.id)],
-            bootstrap: self.bootstrap.clone(),
-            force_new_cluster: false,
             heartbeat: Duration::from_nanos(config.heartbeat),
             election_timeout: Duration::from_nanos(config.election),
-            initial_election_tick_advance: true,
             pre_vote: config.pre_vote,
             snapshot_count: config.snapshot_count,
             flush_age: Duration::from_nanos(config.flush_age),
             snapshot_catchup_entries: config.catch_up_entries,
             request_bytes_max: 1 << 20,
-            txn_keys_max: 1_000_000,
-            slow_apply: Duration::from_millis(100),
-            quota_bytes: None,
-            space: node::SpaceOptions::default(),
-            learners_max: 1,
-            strict_reconfig_check: true,
-            keep_cluster_version: false,
-            auto_compaction: node::AutoCompaction::Off,
             compaction_batch: config.compaction_batch,
             compaction_pause: Duration::from_millis(10),
-            defrag_threshold: None,
-            compaction_hash: true,
             // Half of the seeds store their small values the way that large ones are stored.
             large_value_bytes: Some(if config.compaction_batch < 100 { 1 } else { 30 }),
             // From a cache that the first keys outgrow to one that holds all of them.
@@ -189,20 +172,14 @@ impl Machine {
             },
             lease_checkpoints: config.lease_checkpoints,
             version: VERSION.to_owned(),
-            tokens: Arc::new(tokens),
-            bcrypt_cost: 4,
             wal: wal::Options {
                 segment_bytes: config.segment_bytes,
                 background: false,
                 fsync: true,
             },
             open_store: Arc::new(move |dir: &Path| crate::world::bit_rot::open(&stores, dir)),
-            peers: transport.clone(),
-            transport: transport.clone(),
             environment: self.clock.clone(),
-            archive: None,
-            tracer: None,
-            registry: prometheus::Registry::new(),
+            ..Options::for_tests(self.dir.clone(), self.bootstrap.clone(), transport.clone())
         };
         let started = {
             let _guard = runtime.enter();
