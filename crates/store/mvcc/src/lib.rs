@@ -64,14 +64,14 @@
 //! | a key at an old revision | `versions` | key, then newest first | nothing yet: it has every eighth version |
 //!
 //! A read at an old revision scans `current` too. Only for a key that has changed since does it read `log`, where
-//! each record names the version that it replaced. `versions` has shortcuts into these chains (`key_history.rs`). Unlike
-//! etcd, the store needs no index of all keys in memory, and a start does not have to build one. `format.rs` has the
+//! each record names the version that it replaced. `versions` has shortcuts into these chains (`history/chains.rs`). Unlike
+//! etcd, the store needs no index of all keys in memory, and a start does not have to build one. `format/mod.rs` has the
 //! bytes of each row.
 //!
-//! Three structures in memory make reads faster without changing their results. `row_cache.rs` keeps the rows of
-//! `current`. `count_index.rs` keeps the number of keys in each chunk of the key space, because every page of a list
-//! reports how many keys the whole range has. `count_history.rs` keeps copies of these numbers for old revisions.
-//! `history_index.rs` keeps the links of the chains.
+//! Three structures in memory make reads faster without changing their results. `row_cache/` keeps the rows of
+//! `current`. `counts/index.rs` keeps the number of keys in each chunk of the key space, because every page of a list
+//! reports how many keys the whole range has. `counts/copies.rs` keeps copies of these numbers for old revisions.
+//! `history/index/` keeps the links of the chains.
 //!
 //! # Compaction
 //!
@@ -81,70 +81,40 @@
 //! of changes and not on the number of keys. [`Store::purge_step`] then frees the space in `log`, by rewriting only the
 //! files that are mostly obsolete.
 
-mod browse;
 mod bugs;
 mod change;
-mod error;
-mod kv;
-mod read;
-mod read_memory;
-
-mod store;
-mod tx;
-mod view;
-mod writer;
-
-mod encoded_range;
-mod format;
-mod key_history;
-mod meta;
-mod old_versions;
-mod overlay;
-mod prefetched;
-mod range;
-mod reader;
-mod row_cache;
-mod version_key;
-
-mod count_history;
-mod count_index;
-mod count_index_rows;
-mod page_count_cache;
-mod range_count;
-mod scan_cost;
-mod usage;
-
 mod compaction;
-mod downgrade;
-mod export;
-mod hash;
+mod counts;
+mod error;
+mod format;
 mod history;
-mod history_index;
-mod history_size;
-mod import;
-mod purge;
-mod retained;
-mod revision_set;
-mod verify;
+mod maintenance;
+mod options;
+mod read;
+mod row_cache;
+mod store;
+mod write;
 
-pub use browse::{FoundVersion, FullVersion, HistoryPart};
 pub use bugs::MvccBug;
 pub use change::{KeyChange, RevisionChanges};
-pub use compaction::{FinishedCompaction, Progress};
-pub use downgrade::{downgrade, format_of};
-pub use encoded_range::EncodedRange;
+pub use compaction::purge::PurgeProgress;
+pub use compaction::retained::NeededRows;
+pub use compaction::step::{FinishedCompaction, Progress};
+pub use counts::usage::{Usage, UsageChanges};
 pub use error::{Error, Result};
-pub use hash::HashKv;
-pub use history::ChangesLimit;
-pub use kv::Kv;
-pub use meta::{FORMAT, FORMAT_INITIAL};
-pub use purge::PurgeProgress;
-pub use read::Read;
-pub use read_memory::{MeteredView, ReadMemory};
-pub use retained::NeededRows;
-pub use store::{Options, Sizes, Store};
-pub use tx::Tx;
-pub use usage::{Usage, UsageChanges};
-pub use version_key::row_key_bytes;
-pub use view::{RangeChunk, View};
-pub use writer::Writer;
+pub use format::kv::Kv;
+pub use format::meta::{FORMAT, FORMAT_INITIAL};
+pub use format::sizes::Sizes;
+pub use format::version_key::row_key_bytes;
+pub use history::events::ChangesLimit;
+pub use maintenance::downgrade::{downgrade, format_of};
+pub use maintenance::hash_cache::HashKv;
+pub use options::Options;
+pub use read::browse::{FoundVersion, FullVersion, HistoryPart};
+pub use read::encoded_range::EncodedRange;
+pub use read::metered_view::MeteredView;
+pub use read::view::{RangeChunk, View};
+pub use read::{Read, ReadMemory};
+pub use store::Store;
+pub use write::tx::Tx;
+pub use write::writer::Writer;

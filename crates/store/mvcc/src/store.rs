@@ -1,15 +1,17 @@
 //! Handle to the store, shared by readers and background work.
 
-use crate::compaction::Waiters;
-use crate::count_history::CountHistory;
-use crate::count_index::KeyCountIndex;
-use crate::hash::HashCache;
-use crate::history_index::HistoryIndex;
-use crate::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
-use crate::page_count_cache::PageCountCache;
-use crate::purge::Purger;
-use crate::row_cache::{CacheLoader, CachedBackend};
-use crate::{Error, Result, View, Writer, count_index_rows};
+use crate::compaction::purge::Purger;
+use crate::compaction::waiters::Waiters;
+use crate::counts::copies::CountHistory;
+use crate::counts::index::KeyCountIndex;
+use crate::counts::index_rows;
+use crate::counts::page_cache::PageCountCache;
+use crate::format::meta::{CompactionProgress, STORE_META_KEY, StoreMeta};
+use crate::history::index::HistoryIndex;
+use crate::maintenance::hash_cache::HashCache;
+use crate::row_cache::CachedBackend;
+use crate::row_cache::load::CacheLoader;
+use crate::{Error, Options, Result, Sizes, View, Writer};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use model::Revision;
@@ -17,38 +19,6 @@ use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use storage::{Backend, Batch, ColumnFamily};
-
-/// Size from which storing a value twice, and again with each compaction of its key, costs more than an extra lookup
-/// for each read.
-const LARGE_VALUE_BYTES: u32 = 2 << 10;
-
-/// Tuning options.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Options {
-    /// Keys per chunk of the key count index, which is in memory. Counting reads a chunk or two; smaller chunks take
-    /// more memory. `None` lets the size grow with the store, from 32 to 512: 128 at a million keys.
-    pub chunk_keys: Option<u32>,
-    /// Size from which values are stored in the log only, so that each key in a response needs a lookup there. `None`
-    /// means 2 KiB. May change each time the store is opened.
-    pub large_value_bytes: Option<u32>,
-    /// Whether each compaction computes etcd's compaction hash, which costs a pass over all live keys.
-    pub compaction_hash: bool,
-    /// Memory for the newest version of every key, without large values. A store that needs more caches its lowest keys.
-    /// The index of the history may take an eighth more. See [`Store::cache_step`]. May change each time the store is opened.
-    pub row_cache_bytes: usize,
-}
-
-impl Options {
-    /// Returns the keys per chunk of the count index.
-    pub(crate) fn keys_per_chunk(&self, counts: &KeyCountIndex) -> u64 {
-        let chosen = self.chunk_keys.map(|keys| u64::from(keys.max(1)));
-        chosen.unwrap_or_else(|| (counts.total().isqrt() / 8).clamp(32, 512))
-    }
-
-    pub(crate) fn large_value(&self) -> usize {
-        self.large_value_bytes.unwrap_or(LARGE_VALUE_BYTES) as usize
-    }
-}
 
 /// Handle to the store: newest view, compaction, hashes, sizes. All clones refer to the same store.
 #[derive(Clone)]
@@ -92,37 +62,6 @@ pub(crate) struct WriterState {
     /// Pins of the views before the last compaction step.
     pub older_views: Vec<Weak<()>>,
     can_purge: bool,
-}
-
-/// Sizes in bytes, like those of etcd's database file; see [`Store::sizes`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Sizes {
-    /// Size that the quota limits. Grows with every revision and shrinks by [`Store::reset_allocated_size`].
-    pub allocated: u64,
-    /// Part of `allocated` that holds data. Shrinks when compaction removes versions.
-    pub in_use: u64,
-}
-
-impl Sizes {
-    /// Sizes of an etcd without keys: the pages of a new bbolt file.
-    const EMPTY: Sizes = Sizes {
-        allocated: 20 << 10,
-        in_use: 16 << 10,
-    };
-    /// Overhead of each version: its key in bbolt (17), the element's header (16), unfilled pages.
-    const VERSION_BYTES: u64 = 48;
-
-    /// Returns the accounted size of a version with a KeyValue of this length.
-    pub(crate) fn of_version(kv_len: u64) -> u64 {
-        kv_len + Sizes::VERSION_BYTES
-    }
-
-    pub(crate) fn new(allocated: u64, in_use: u64) -> Sizes {
-        Sizes {
-            allocated: Sizes::EMPTY.allocated + allocated.max(in_use),
-            in_use: Sizes::EMPTY.in_use + in_use,
-        }
-    }
 }
 
 impl Store {
@@ -178,7 +117,7 @@ impl Store {
     }
 
     /// Lets the next commit change the store to [`FORMAT`](crate::FORMAT), which makes writes and compactions cheaper.
-    /// Earlier versions open such a store only after [`downgrade`](crate::downgrade). Its space is freed by
+    /// Earlier versions open such a store only after [`downgrade`](crate::maintenance::downgrade). Its space is freed by
     /// [`Store::purge_step`].
     pub fn allow_newest_format(&self, allowed: bool) {
         self.shared.allows_newest_format.store(allowed, Ordering::Relaxed);
@@ -241,7 +180,7 @@ impl WriterState {
                 "compaction progress is beyond the compacted revision".into(),
             ));
         }
-        let counts = KeyCountIndex::new(count_index_rows::load(&*snapshot)?);
+        let counts = KeyCountIndex::new(index_rows::load(&*snapshot)?);
         let can_purge = backend.extents(ColumnFamily::Log)?.is_some();
         let backend = CachedBackend::open(backend, options)?;
         let pin = Arc::new(());

@@ -6,15 +6,16 @@
 
 use super::table::{End, Entry, Table};
 use super::{CachedBackend, ROWS_PER_LOCK};
-use crate::format::{LogRow, Row, log_revision, row_with_value};
-use crate::kv::Fields;
-use crate::reader::read_from_log;
-use crate::revision_set::RevisionSetBuilder;
+use crate::compaction::revision_set::RevisionSetBuilder;
+use crate::format::kv::Fields;
+use crate::format::{ALL_ROWS, LogRow, Row, log_revision, row_with_value};
+use crate::read::version::read_from_log;
 use crate::store::Shared;
 use crate::{MvccBug, Result, Store};
 use bytes::Bytes;
 use model::RevisionKey;
 use parking_lot::RwLock;
+use seeded_bugs::seeded_bug;
 use std::ops::Bound;
 use storage::{Batch, ColumnFamily, Snapshot};
 
@@ -116,6 +117,7 @@ impl Shared {
 
 impl CachedBackend {
     /// Extends the cache by the next rows that fit. Returns whether it has changed.
+    #[seeded_bug(MvccBug::LoadedRowsBackdated, self.batch => 0)]
     fn load_rows(&mut self, table: &RwLock<Table>, lacking: &mut RevisionSetBuilder) -> Result<bool> {
         let End::Before(start) = table.read().end().clone() else {
             return Ok(false);
@@ -125,11 +127,7 @@ impl CachedBackend {
         if room == 0 {
             return Ok(false);
         }
-        let written = if MvccBug::LoadedRowsBackdated.is_on() {
-            0
-        } else {
-            self.batch
-        };
+        let written = self.batch;
         let snapshot = self.engine.snapshot()?;
         let mut cursor = snapshot.scan(ColumnFamily::Current, (Bound::Included(&start), Bound::Unbounded))?;
         let (mut entries, mut end) = (Vec::new(), End::Unbounded);
@@ -206,7 +204,7 @@ impl CachedBackend {
 
 /// Adds the values at `positions`, which are in order, to the cached rows that still lack them.
 fn load_values(snapshot: &dyn Snapshot, table: &RwLock<Table>, positions: &[RevisionKey]) -> Result<()> {
-    let mut log = snapshot.scan(ColumnFamily::Log, (Bound::Unbounded, Bound::Unbounded))?;
+    let mut log = snapshot.scan(ColumnFamily::Log, ALL_ROWS)?;
     let (mut wanted, mut passed) = (positions, PASSED_RECORDS_MAX);
     while let Some(next) = wanted.first() {
         if passed == PASSED_RECORDS_MAX {

@@ -2,7 +2,7 @@
 
 use super::ROWS_PER_LOCK;
 use super::table::{End, Entry, Page, Table};
-use crate::reader::Bounds;
+use crate::read::version::Bounds;
 use bytes::Bytes;
 use parking_lot::RwLock;
 use std::ops::{Bound, Range};

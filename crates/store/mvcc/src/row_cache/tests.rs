@@ -1,7 +1,7 @@
 //! The cache against the engine behind it, with pages of four rows.
 
 use crate::format::Row;
-use crate::reader::read_from_log;
+use crate::read::version::read_from_log;
 use crate::{Options, Store, Writer};
 use bytes::Bytes;
 use model::KeyRange;

@@ -1,0 +1,261 @@
+//! The two rows that hold the state of the store and the progress of its compaction.
+
+use crate::{Error, Result};
+use bytes::{BufMut, Bytes, BytesMut};
+use model::{Revision, RevisionKey};
+use storage::{ColumnFamily, Snapshot};
+
+/// Key of [`StoreMeta`] in the meta family.
+pub(crate) const STORE_META_KEY: &[u8] = b"mvcc/head";
+/// Key of [`CompactionProgress`] in the meta family.
+pub(crate) const COMPACTION_PROGRESS_KEY: &[u8] = b"mvcc/sweep";
+
+/// Newest format of the store; see format/mod.rs.
+pub const FORMAT: u8 = 3;
+/// Format of a new store, until [`crate::Store::allow_newest_format`].
+pub const FORMAT_INITIAL: u8 = 2;
+/// Oldest format version that can be read. Its rows are valid in this version too.
+const FORMAT_OLDEST: u8 = 1;
+
+/// Revisions and sizes of the store. The writer stores them in every batch with changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct StoreMeta {
+    /// Newest revision. Stored rather than derived from the newest key, which may be compacted away (etcd #17780).
+    pub revision: Revision,
+    /// Oldest readable revision.
+    pub compacted: Revision,
+    /// Value of `compacted` before the last compaction.
+    pub previous: Revision,
+    /// Bytes of all versions ever written.
+    pub written: u64,
+    /// Maximum of the bytes in use since the last defragmentation.
+    pub allocated: u64,
+    /// The last revision that was written in format 2; `None` while the store has that format.
+    pub upgraded_at: Option<Revision>,
+}
+
+/// Progress of compaction, written with the removals of each step.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct CompactionProgress {
+    /// Revision up to which all obsolete versions are removed.
+    pub finished: Revision,
+    /// The compaction in progress.
+    pub job: Option<CompactionJob>,
+    /// Bytes of all versions ever removed.
+    pub reclaimed: u64,
+}
+
+/// A compaction in progress.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct CompactionJob {
+    pub target: Revision,
+    /// First log record that is not processed yet.
+    pub next: RevisionKey,
+}
+
+impl Default for StoreMeta {
+    fn default() -> StoreMeta {
+        StoreMeta {
+            revision: Revision::EMPTY_STORE,
+            compacted: Revision::NEVER_COMPACTED,
+            previous: Revision::NEVER_COMPACTED,
+            written: 0,
+            allocated: 0,
+            upgraded_at: None,
+        }
+    }
+}
+
+impl Default for CompactionProgress {
+    fn default() -> CompactionProgress {
+        CompactionProgress {
+            finished: Revision::NEVER_COMPACTED,
+            job: None,
+            reclaimed: 0,
+        }
+    }
+}
+
+impl StoreMeta {
+    pub fn load(snapshot: &dyn Snapshot) -> Result<StoreMeta> {
+        let row = snapshot.get(ColumnFamily::Meta, STORE_META_KEY)?;
+        row.map_or_else(|| Ok(StoreMeta::default()), |row| StoreMeta::decode(&row))
+    }
+
+    pub fn format(&self) -> u8 {
+        self.upgraded_at.map_or(FORMAT_INITIAL, |_| FORMAT)
+    }
+
+    /// Returns whether the changes of `revision` were written in format 2, with a row in `versions` for each.
+    pub fn is_dense(&self, revision: Revision) -> bool {
+        self.upgraded_at.is_none_or(|last| revision <= last)
+    }
+
+    pub fn encode(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(49);
+        out.put_u8(self.format());
+        out.put_i64(self.revision.0);
+        out.put_i64(self.compacted.0);
+        out.put_i64(self.previous.0);
+        out.put_u64(self.written);
+        out.put_u64(self.allocated);
+        if let Some(revision) = self.upgraded_at {
+            out.put_i64(revision.0);
+        }
+        out.freeze()
+    }
+
+    pub fn decode(row: &[u8]) -> Result<StoreMeta> {
+        let (format, numbers) = row.split_first().ok_or_else(corrupt)?;
+        if !(FORMAT_OLDEST..=FORMAT).contains(format) {
+            return Err(Error::Format {
+                found: (*format).into(),
+                known: FORMAT.into(),
+            });
+        }
+        let (numbers, upgraded_at) = match *format {
+            FORMAT => {
+                let (numbers, last) = numbers.split_last_chunk().ok_or_else(corrupt)?;
+                (numbers, Some(Revision(i64::from_be_bytes(*last))))
+            }
+            _ => (numbers, None),
+        };
+        let [revision, compacted, previous, written, allocated] = numbers_of(numbers)?;
+        let (revision, compacted) = (revision as i64, compacted as i64);
+        Ok(StoreMeta {
+            // A store written by a tool may have only a compacted revision.
+            revision: Revision(revision.max(compacted)),
+            compacted: Revision(compacted),
+            previous: Revision(previous as i64),
+            written,
+            allocated,
+            upgraded_at,
+        })
+    }
+}
+
+impl CompactionProgress {
+    pub fn load(snapshot: &dyn Snapshot) -> Result<CompactionProgress> {
+        let row = snapshot.get(ColumnFamily::Meta, COMPACTION_PROGRESS_KEY)?;
+        row.map_or_else(
+            || Ok(CompactionProgress::default()),
+            |row| CompactionProgress::decode(&row),
+        )
+    }
+
+    /// Returns the first log record whose replaced version is not removed.
+    pub fn first_unprocessed(&self) -> RevisionKey {
+        let main = Revision(self.finished.0.saturating_add(1).max(0));
+        let after_finished = RevisionKey { main, sub: 0 };
+        self.job
+            .map_or(after_finished, |job| job.next.max(after_finished))
+    }
+
+    /// Returns whether the deletion at `at` is removed, with its tombstone in `current` if that still existed.
+    pub fn has_removed_delete(&self, at: RevisionKey) -> bool {
+        let by_job = |job: CompactionJob| at < job.next && at.main < job.target;
+        at.main < self.finished || self.job.is_some_and(by_job)
+    }
+
+    pub fn encode(&self) -> Bytes {
+        let mut out = BytesMut::with_capacity(40);
+        let job = self.job.unwrap_or(CompactionJob {
+            target: Revision(0),
+            next: RevisionKey::default(),
+        });
+        out.put_i64(self.finished.0);
+        out.put_i64(job.target.0);
+        out.put_i64(job.next.main.0);
+        out.put_i64(job.next.sub);
+        out.put_u64(self.reclaimed);
+        out.freeze()
+    }
+
+    pub fn decode(row: &[u8]) -> Result<CompactionProgress> {
+        let [finished, target, main, sub, reclaimed] = numbers_of(row)?;
+        let job = CompactionJob {
+            target: Revision(target as i64),
+            next: RevisionKey {
+                main: Revision(main as i64),
+                sub: sub as i64,
+            },
+        };
+        Ok(CompactionProgress {
+            finished: Revision(finished as i64),
+            job: (job.target.0 != 0).then_some(job),
+            reclaimed,
+        })
+    }
+}
+
+fn numbers_of<const N: usize>(row: &[u8]) -> Result<[u64; N]> {
+    let (numbers, rest) = row.as_chunks::<8>();
+    let numbers: &[[u8; 8]; N] = numbers.try_into().map_err(|_| corrupt())?;
+    if !rest.is_empty() {
+        return Err(corrupt());
+    }
+    Ok(numbers.map(u64::from_be_bytes))
+}
+
+fn corrupt() -> Error {
+    Error::Corrupt("meta row has the wrong length".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_read_back() {
+        let meta = StoreMeta {
+            revision: Revision(9),
+            compacted: Revision(-1),
+            previous: Revision(-1),
+            written: 1 << 40,
+            allocated: 7,
+            upgraded_at: None,
+        };
+        for upgraded_at in [None, Some(Revision(4))] {
+            let meta = StoreMeta { upgraded_at, ..meta };
+            assert_eq!(StoreMeta::decode(&meta.encode()).unwrap(), meta);
+        }
+        let next = RevisionKey {
+            main: Revision(3),
+            sub: 4,
+        };
+        for job in [
+            None,
+            Some(CompactionJob {
+                target: Revision(8),
+                next,
+            }),
+        ] {
+            let compaction = CompactionProgress {
+                finished: Revision(2),
+                job,
+                reclaimed: 5,
+            };
+            assert_eq!(
+                CompactionProgress::decode(&compaction.encode()).unwrap(),
+                compaction
+            );
+        }
+    }
+
+    #[test]
+    fn unknown_formats_are_rejected() {
+        let mut row = StoreMeta::default().encode().to_vec();
+        row[0] = FORMAT + 1;
+        assert!(matches!(
+            StoreMeta::decode(&row),
+            Err(Error::Format { found: 4, known: 3 })
+        ));
+        assert!(matches!(StoreMeta::decode(&row[..9]), Err(Error::Format { .. })));
+        row[0] = 0;
+        assert!(matches!(StoreMeta::decode(&row), Err(Error::Format { .. })));
+        row[0] = FORMAT_OLDEST;
+        assert_eq!(StoreMeta::decode(&row).unwrap(), StoreMeta::default());
+        row[0] = FORMAT;
+        assert!(matches!(StoreMeta::decode(&row[..9]), Err(Error::Corrupt(_))));
+    }
+}

@@ -1,0 +1,7 @@
+//! Old versions: the chains that lead to them, an index of these chains in memory, and the events for watchers.
+
+pub(crate) mod chains;
+pub(crate) mod events;
+pub(crate) mod index;
+pub(crate) mod old_versions;
+mod size;

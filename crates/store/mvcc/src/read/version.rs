@@ -1,0 +1,153 @@
+//! Versions that a read has found, and the order and the memory in which a scan collects them.
+
+use crate::format::kv::Fields;
+use crate::format::{LogRow, Row};
+use crate::{Error, Result};
+use bytes::{Bytes, BytesMut};
+use model::{Revision, RevisionKey};
+use std::ops::{Bound, Deref};
+use storage::{ColumnFamily, Cursor, Snapshot};
+
+/// Large values that are looked up together. The engine holds all of them in memory.
+pub(crate) const LOG_LOOKUPS_MAX: usize = 16;
+
+pub(crate) type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
+
+/// Order of a scan over keys.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Order {
+    Ascending,
+    Descending,
+}
+
+impl Order {
+    /// Returns the next row of a cursor in this order.
+    pub fn advance(self, cursor: &mut dyn Cursor) -> storage::Result<Option<(&[u8], &[u8])>> {
+        match self {
+            Order::Ascending => cursor.next(),
+            Order::Descending => cursor.prev(),
+        }
+    }
+}
+
+/// A live version that a read has found.
+pub(crate) struct VersionRef<'a> {
+    bytes: VersionBytes<'a>,
+    /// If `bytes` lacks the value: the snapshot whose log has the full version, and its length.
+    separated: Option<(&'a dyn Snapshot, u32)>,
+    /// Sub revision of the change that wrote it.
+    pub sub: i64,
+}
+
+/// An encoded version, in borrowed or shared memory.
+pub(crate) enum VersionBytes<'a> {
+    /// In the engine's memory, valid until the scan continues.
+    Borrowed(&'a [u8]),
+    Shared(Bytes),
+}
+
+impl<'a> VersionRef<'a> {
+    pub fn shared(kv: Bytes, sub: i64) -> VersionRef<'static> {
+        VersionRef {
+            bytes: VersionBytes::Shared(kv),
+            separated: None,
+            sub,
+        }
+    }
+
+    /// Returns the version in a live `row` of `current`. `kv` has the bytes of `row.kv`.
+    #[inline]
+    pub fn of_row(kv: VersionBytes<'a>, row: &Row<'_>, snapshot: &'a dyn Snapshot) -> VersionRef<'a> {
+        VersionRef {
+            bytes: kv,
+            separated: row.separated_kv_len.map(|len| (snapshot, len)),
+            sub: row.sub,
+        }
+    }
+
+    /// Returns the version, possibly without its value.
+    pub fn head(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Returns the length of the version with its value.
+    pub fn full_len(&self) -> usize {
+        self.separated.map_or(self.head().len(), |(_, len)| len as usize)
+    }
+
+    /// Returns the version with its value. Reads the log for a large value.
+    pub fn full(self) -> Result<VersionBytes<'a>> {
+        if let Some((snapshot, _)) = self.separated {
+            let at = RevisionKey {
+                main: Revision(Fields::parse(self.head())?.modified),
+                sub: self.sub,
+            };
+            return read_from_log(snapshot, at).map(VersionBytes::Shared);
+        }
+        Ok(self.bytes)
+    }
+
+    /// Returns the version with its value, in memory that outlives the scan.
+    pub fn into_bytes(self, arena: &mut Arena) -> Result<Bytes> {
+        Ok(match self.full()? {
+            VersionBytes::Borrowed(kv) => arena.copy(kv),
+            VersionBytes::Shared(kv) => kv,
+        })
+    }
+}
+
+impl Deref for VersionBytes<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            VersionBytes::Borrowed(kv) => kv,
+            VersionBytes::Shared(kv) => kv,
+        }
+    }
+}
+
+/// Buffer that copies many small byte strings into few allocations.
+#[derive(Default)]
+pub(crate) struct Arena(BytesMut);
+
+impl Arena {
+    const CHUNK_BYTES: usize = 32 << 10;
+    /// The first chunk is small, because most responses are.
+    const FIRST_CHUNK_BYTES: usize = 1 << 10;
+
+    pub fn copy(&mut self, bytes: &[u8]) -> Bytes {
+        self.join([bytes])
+    }
+
+    pub fn join<const N: usize>(&mut self, parts: [&[u8]; N]) -> Bytes {
+        let len = parts.iter().map(|part| part.len()).sum();
+        if self.0.capacity() < len {
+            if len >= Self::CHUNK_BYTES / 4 {
+                return parts.concat().into();
+            }
+            let chunk = if self.0.is_empty() && self.0.capacity() == 0 {
+                Self::FIRST_CHUNK_BYTES
+            } else {
+                Self::CHUNK_BYTES
+            };
+            self.0 = BytesMut::with_capacity(chunk.max(len));
+        }
+        for part in parts {
+            self.0.extend_from_slice(part);
+        }
+        self.0.split().freeze()
+    }
+}
+
+/// Reads a version that must be in the log.
+pub(crate) fn read_from_log(snapshot: &dyn Snapshot, at: RevisionKey) -> Result<Bytes> {
+    let log = snapshot.get(ColumnFamily::Log, &at.encode())?;
+    let log = log.ok_or_else(|| missing_in_log(at))?;
+    Ok(log.slice_ref(LogRow::parse(&log)?.row.kv))
+}
+
+/// Returns the error for a version that another row refers to.
+pub(crate) fn missing_in_log(RevisionKey { main, sub }: RevisionKey) -> Error {
+    Error::Corrupt(format!("revision {main}/{sub} is missing in log"))
+}

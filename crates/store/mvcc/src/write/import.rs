@@ -1,0 +1,109 @@
+//! Import of history from an etcd database or a backup.
+
+use crate::compaction::revision_set::SUB_MAX;
+use crate::counts::copies::CountHistory;
+use crate::format::kv::Fields;
+use crate::format::{EncodedChange, PreviousVersion, ReplacedRow, Row};
+use crate::{Error, Result, Writer};
+use bytes::Bytes;
+use model::{EventKind, Revision, RevisionKey};
+
+impl Writer {
+    /// Adds one version from another store. `kv` is its encoded `mvccpb.KeyValue`, of which a delete needs only the
+    /// key. Versions must come in revision order, after everything the store already has. They keep their create
+    /// revision and version number. Watchers are not notified: [`Writer::commit`] returns no changes.
+    ///
+    /// Versions that the other store has compacted may be missing; [`Writer::import_position`] sets the compacted
+    /// revision. Commit from time to time, see [`Writer::pending_bytes`].
+    ///
+    /// Fails if `kv` is not a KeyValue or does not belong at this revision. The store must be discarded then.
+    pub fn import(&mut self, at: RevisionKey, kind: EventKind, kv: &[u8]) -> Result<()> {
+        if self.failed {
+            return Err(Error::Failed);
+        }
+        let result = self.import_version(at, kind, kv);
+        self.failed = result.is_err();
+        result
+    }
+
+    /// Sets the newest and the compacted revision of the imported history. `revision` may be above that of the last
+    /// version, and `compacted` is [`Revision::NEVER_COMPACTED`] if there was no compaction. Versions that this makes
+    /// obsolete are removed as after any compaction.
+    ///
+    /// Fails if either revision would decrease, if `compacted` is above `revision`, or if a readable version deletes a
+    /// key that does not exist.
+    pub fn import_position(&mut self, revision: Revision, compacted: Revision) -> Result<()> {
+        if let Some(at) = self.orphan_delete
+            && at.main > compacted
+        {
+            return Err(Error::Import(format!(
+                "version {}/{}: deletes a key that does not exist",
+                at.main, at.sub
+            )));
+        }
+        if revision < self.revision() || compacted < self.compacted() || compacted > revision {
+            return Err(Error::Import(format!(
+                "revision {revision}, compacted {compacted}, does not follow revision {}, compacted {}",
+                self.revision(),
+                self.compacted()
+            )));
+        }
+        self.has_import = true;
+        self.meta.revision = revision;
+        if compacted > self.meta.compacted {
+            self.meta.previous = self.meta.compacted;
+            self.meta.compacted = compacted;
+        }
+        Ok(())
+    }
+
+    fn import_version(&mut self, at: RevisionKey, kind: EventKind, kv: &[u8]) -> Result<()> {
+        let error = |what: &str| Error::Import(format!("version {}/{}: {what}", at.main, at.sub));
+        let given = Fields::parse(kv).map_err(|_| error("invalid KeyValue"))?;
+        if at <= self.last_import || at.main < self.revision() || !(0..=SUB_MAX).contains(&at.sub) {
+            return Err(error("out of revision order"));
+        }
+        if given.key.is_empty() {
+            return Err(error("empty key"));
+        }
+        let fields = match kind {
+            EventKind::Put if given.modified != at.main.0 => {
+                return Err(error("mod_revision does not match"));
+            }
+            EventKind::Put => given,
+            EventKind::Delete => Fields {
+                key: given.key,
+                modified: at.main.0,
+                ..Fields::default()
+            },
+        };
+        let base = self.base();
+        let superseded = match self.reader(&base, self.revision()).row(given.key)? {
+            None => None,
+            Some(row) => Some(superseded(&row)?),
+        };
+        let encoded = EncodedChange::encode(kind, at, superseded, &fields);
+        self.add(kind, at, superseded, encoded, Bytes::new())?;
+        self.last_import = at;
+        self.has_import = true;
+        self.count_history = CountHistory::default();
+        if kind == EventKind::Delete && !matches!(superseded, Some(ReplacedRow::Version(_))) {
+            self.orphan_delete = Some(at);
+        }
+        self.meta.revision = at.main;
+        Ok(())
+    }
+}
+
+fn superseded(row: &[u8]) -> Result<ReplacedRow> {
+    let row = Row::parse(row)?;
+    let at = row.at()?;
+    Ok(if row.is_live() {
+        ReplacedRow::Version(PreviousVersion {
+            at,
+            kv_len: row.kv_len(),
+        })
+    } else {
+        ReplacedRow::Tombstone(at)
+    })
+}

@@ -1,0 +1,7 @@
+//! The single writer: requests, their uncommitted changes, and the commit.
+
+mod import;
+pub(crate) mod overlay;
+pub(crate) mod prefetched;
+pub(crate) mod tx;
+pub(crate) mod writer;

@@ -1,0 +1,379 @@
+//! The single writer, which commits the changes of many requests as one batch.
+
+use super::overlay::{Overlay, Version};
+use super::prefetched::PrefetchedRows;
+use crate::change::{KeyChange, RevisionChanges};
+use crate::counts::copies::CountHistory;
+use crate::counts::index::KeyCountIndex;
+use crate::counts::index_rows;
+use crate::format::meta::{STORE_META_KEY, StoreMeta};
+use crate::format::{EncodedChange, ReplacedRow, version_key, version_kind};
+use crate::history::index::{HistoryIndex, Link};
+use crate::read::reader::Reader;
+use crate::read::version::Arena;
+use crate::row_cache::CacheWarmer;
+use crate::store::{Shared, WriterState};
+use crate::{Error, MvccBug, Result, Sizes, Tx, UsageChanges, View};
+use bytes::Bytes;
+use model::{EventKind, Rejection, Revision, RevisionKey};
+use seeded_bugs::seeded_bug;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use storage::{Backend, Batch, ColumnFamily};
+
+/// Collects the changes of many requests and commits them as one batch. Each store has one writer, owned by the apply
+/// thread. After an error other than a rejection it rejects all writes, and the store must be reopened.
+pub struct Writer {
+    shared: Arc<Shared>,
+    /// Committed state that the uncommitted changes build on. `None` while there are none: an unused snapshot would
+    /// keep the engine from freeing what a compaction removes.
+    base: Option<Arc<View>>,
+    /// As of the last commit.
+    committed: StoreMeta,
+    /// Including finished requests that are not committed yet.
+    pub(super) meta: StoreMeta,
+    /// Including uncommitted changes, before chunks are split or merged.
+    counts: KeyCountIndex,
+    pub(super) count_history: CountHistory,
+    /// Fences of the chunks with uncommitted changes.
+    touched: BTreeSet<Bytes>,
+    pub(super) overlay: Overlay,
+    /// From `base`.
+    prefetched: PrefetchedRows,
+    warmer: CacheWarmer,
+    /// For the previous versions of changes.
+    pub(super) arena: Arena,
+    batch: Batch,
+    /// Of the uncommitted changes.
+    links: Vec<(RevisionKey, Link)>,
+    /// Whether the uncommitted changes include an import, which may skip revisions or stop within one.
+    pub(super) has_import: bool,
+    /// Keys of the rows for puts that the uncommitted changes add to `versions`.
+    entry_points: Vec<Bytes>,
+    /// Tombstones that uncommitted puts replace, with their keys in `versions`. The commit moves them there, unless
+    /// compaction has removed them meanwhile.
+    replaced_tombstones: Vec<(Bytes, RevisionKey)>,
+    pub(super) changes: Vec<Arc<RevisionChanges>>,
+    /// Last imported version.
+    pub(super) last_import: RevisionKey,
+    /// Last imported deletion of a key that did not exist. Valid only if the deleted version was compacted away.
+    pub(super) orphan_delete: Option<RevisionKey>,
+    /// Changes of live keys, if they are counted, and the request to do so.
+    usage: Option<(UsageChanges, Arc<Vec<Bytes>>)>,
+    pub(super) failed: bool,
+}
+
+impl Writer {
+    pub(crate) fn new(shared: Arc<Shared>) -> Writer {
+        let state = shared.state.lock();
+        let (meta, warmer) = (state.meta, state.backend.warmer());
+        drop(state);
+        let counts = shared.view.load().counts.clone();
+        Writer {
+            shared,
+            base: None,
+            committed: meta,
+            meta,
+            counts,
+            count_history: CountHistory::default(),
+            touched: BTreeSet::new(),
+            overlay: Overlay::default(),
+            prefetched: PrefetchedRows::default(),
+            warmer,
+            arena: Arena::default(),
+            batch: Batch::new(),
+            links: Vec::new(),
+            has_import: false,
+            entry_points: Vec::new(),
+            replaced_tombstones: Vec::new(),
+            changes: Vec::new(),
+            last_import: RevisionKey::default(),
+            orphan_delete: None,
+            usage: None,
+            failed: false,
+        }
+    }
+
+    /// Begins a request. Its reads see all earlier requests, committed or not.
+    pub fn begin(&mut self) -> Tx<'_> {
+        let base = self.base();
+        Tx::new(self, base)
+    }
+
+    /// Reads the newest versions of `keys` together, for the requests up to the next commit. Their disk reads then overlap.
+    pub fn prefetch(&mut self, keys: &[Bytes]) {
+        let base = self.base();
+        self.prefetched.read(&*base.snapshot, keys);
+    }
+
+    /// Brings the cached rows of a few keys into the processor's cache, for the next requests. It then waits for the
+    /// memory of all of them at once.
+    pub fn warm(&self, keys: &[&[u8]]) {
+        self.warmer.warm(keys);
+    }
+
+    /// Returns the open batch, for rows of other crates (leases, users, members, applied index).
+    pub fn batch(&mut self) -> &mut Batch {
+        &mut self.batch
+    }
+
+    /// Returns the newest revision, including finished requests that are not committed yet.
+    pub fn revision(&self) -> Revision {
+        self.meta.revision
+    }
+
+    /// Returns the oldest readable revision, including uncommitted compactions.
+    pub fn compacted(&self) -> Revision {
+        self.meta.compacted
+    }
+
+    /// Returns the last committed state.
+    pub fn view(&self) -> Arc<View> {
+        self.shared.view.load_full()
+    }
+
+    /// Returns the approximate memory use of the open batch, to decide when to commit.
+    pub fn pending_bytes(&self) -> usize {
+        self.batch.bytes()
+    }
+
+    /// Returns the same as [`crate::Store::sizes`], but including uncommitted changes.
+    pub fn sizes(&self) -> Sizes {
+        let state = self.shared.state.lock();
+        let in_use = self.meta.written.saturating_sub(state.compaction.reclaimed);
+        Sizes::new(state.meta.allocated, in_use)
+    }
+
+    /// Makes `revision` the oldest readable one. [`crate::Store::compaction_step`] removes the obsolete versions later.
+    ///
+    /// Rejects a revision at or below the compacted one, and one in the future.
+    pub fn compact(&mut self, revision: Revision) -> Result<()> {
+        if revision <= self.meta.compacted {
+            return Err(Rejection::Compacted.into());
+        }
+        if revision > self.meta.revision {
+            return Err(Rejection::FutureRevision.into());
+        }
+        failpoint::point!("compactBeforeCommitScheduledCompact");
+        self.meta.previous = self.meta.compacted;
+        self.meta.compacted = revision;
+        failpoint::point!("compactAfterCommitScheduledCompact");
+        Ok(())
+    }
+
+    /// Writes the open batch to the backend and publishes the new view. Returns the changes in revision order. Does
+    /// nothing if there are no changes.
+    #[seeded_bug(MvccBug::PrefetchedRowsKept, self.prefetched.clear() => ())]
+    pub fn commit(&mut self) -> Result<Vec<Arc<RevisionChanges>>> {
+        if self.failed {
+            return Err(Error::Failed);
+        }
+        self.prefetched.clear();
+        let result = self.write_batch();
+        self.failed = result.is_err();
+        result
+    }
+
+    fn write_batch(&mut self) -> Result<Vec<Arc<RevisionChanges>>> {
+        if self.batch.is_empty() && self.meta == self.committed {
+            self.base = None;
+            return Ok(Vec::new());
+        }
+        let base = self.base();
+        let mut batch = std::mem::take(&mut self.batch);
+        // In key order, each insert into the engine follows much of the path of the one before.
+        self.entry_points.sort_unstable();
+        for key in self.entry_points.drain(..) {
+            batch.put(ColumnFamily::Versions, key, version_kind(EventKind::Put));
+        }
+        let touched = std::mem::take(&mut self.touched);
+        if !touched.is_empty() {
+            let chunk_keys = self.chunk_keys();
+            self.counts = index_rows::rebalance_and_persist(
+                &self.reader(&base, self.meta.revision),
+                touched,
+                chunk_keys,
+                &mut batch,
+            )?;
+        }
+        self.record_counts();
+
+        failpoint::point!("beforeStartDBTxn");
+        let mut state = self.shared.state.lock();
+        failpoint::point!("afterStartDBTxn");
+        let mut meta = self.meta;
+        let in_use = meta.written.saturating_sub(state.compaction.reclaimed);
+        meta.allocated = state.meta.allocated.max(in_use);
+        for (key, tombstone) in self.replaced_tombstones.drain(..) {
+            if !state.compaction.has_removed_delete(tombstone) {
+                batch.put(ColumnFamily::Versions, key, version_kind(EventKind::Delete));
+            }
+        }
+        if meta.upgraded_at.is_none() && self.shared.allows_newest_format.load(Ordering::Relaxed) {
+            meta.upgraded_at = Some(meta.revision);
+        }
+        if meta != state.meta {
+            batch.put(ColumnFamily::Meta, STORE_META_KEY, meta.encode());
+        }
+        failpoint::point!("storeBeforeWrite");
+        // Only the newest row of each key, in key order, which is the fastest for an LSM tree to ingest.
+        state.backend.commit(batch, self.overlay.rows())?;
+        failpoint::point!("storeAfterWrite");
+        if let Some(starts) = &state.usage_starts {
+            let counted = self.usage.as_ref().map(|(_, request)| request);
+            if counted.is_none_or(|counted| !Arc::ptr_eq(counted, starts)) {
+                self.usage = Some((UsageChanges::new(starts), starts.clone()));
+            }
+        }
+        // Compaction counts in the published view.
+        if let Some((usage, _)) = &mut self.usage
+            && let Some(published) = &self.shared.view.load().usage
+            && published.is_same_count(usage)
+        {
+            usage.history_removed.clone_from(&published.history_removed);
+        }
+        let links = std::mem::take(&mut self.links);
+        let history_index = if std::mem::take(&mut self.has_import) {
+            let bytes = self.shared.options.row_cache_bytes;
+            Arc::new(HistoryIndex::new(meta.revision, &self.counts, bytes))
+        } else {
+            base.history_index.append(links.into_iter(), meta.compacted);
+            base.history_index.clone()
+        };
+        let view = Arc::new(View {
+            history_index,
+            snapshot: state.backend.snapshot()?,
+            counts: self.counts.clone(),
+            count_history: self.count_history.clone(),
+            revision: meta.revision,
+            compacted: meta.compacted,
+            page_counts: base.page_counts.clone(),
+            usage: self.usage.as_ref().map(|(changes, _)| Arc::new(changes.clone())),
+            _pin: state.pin.clone(),
+        });
+        let has_written = meta.revision != state.meta.revision;
+        state.meta = meta;
+        if has_written {
+            failpoint::point!("beforeWritebackBuf");
+        }
+        self.shared.view.store(view);
+        failpoint::point!("afterWritebackBuf");
+        self.shared.update_stats(&state);
+        drop(state);
+
+        self.base = None;
+        self.committed = meta;
+        self.meta = meta;
+        self.overlay.clear();
+        Ok(std::mem::take(&mut self.changes))
+    }
+
+    /// Replaces the backend, for example by an installed snapshot, and drops uncommitted changes. Existing handles stay
+    /// valid and return the new state with their next view. Views taken before still show the old state.
+    pub fn restore(&mut self, backend: Arc<dyn Backend>) -> Result<()> {
+        let (new, view) = WriterState::load(backend, self.shared.options)?;
+        let view = Arc::new(view);
+        let mut state = self.shared.state.lock();
+        let epoch = state.epoch + 1;
+        let usage_starts = state.usage_starts.take();
+        *state = new;
+        (state.epoch, state.usage_starts) = (epoch, usage_starts);
+        self.shared.view.store(view);
+        self.shared.hashes.clear();
+        self.shared.update_stats(&state);
+        drop(state);
+        self.shared
+            .waiters
+            .notify(self.shared.finished_compact_revision());
+        *self = Writer::new(self.shared.clone());
+        self.shared.load_small_store()
+    }
+
+    /// Only for requests: an import may commit in the middle of a revision.
+    #[seeded_bug(MvccBug::CountsBackdated, last.revision => self.committed.revision)]
+    fn record_counts(&mut self) {
+        self.count_history.compact(self.meta.compacted);
+        let Some(last) = self.changes.last() else { return };
+        let changes: usize = self.changes.iter().map(|request| request.changes.len()).sum();
+        // Undoing this many changes costs about as much as the scans at the ends of a range.
+        let interval = 4 * self.chunk_keys();
+        self.count_history
+            .record(last.revision, &self.counts, changes as u64, interval);
+    }
+
+    fn chunk_keys(&self) -> u64 {
+        self.shared.options.keys_per_chunk(&self.counts)
+    }
+
+    /// Returns the committed state that the uncommitted changes build on.
+    pub(crate) fn base(&mut self) -> Arc<View> {
+        self.base
+            .get_or_insert_with(|| self.shared.view.load_full())
+            .clone()
+    }
+
+    /// Returns a reader of `base` that includes the uncommitted changes.
+    pub(crate) fn reader<'a>(&'a self, base: &'a View, revision: Revision) -> Reader<'a> {
+        Reader {
+            snapshot: &*base.snapshot,
+            overlay: Some(&self.overlay),
+            prefetched: Some(&self.prefetched),
+            counts: &self.counts,
+            count_history: &self.count_history,
+            history_index: &base.history_index,
+            page_counts: None,
+            revision,
+            compacted: self.meta.compacted,
+            memory: None,
+        }
+    }
+
+    /// Adds a change to the open batch.
+    pub(crate) fn add(
+        &mut self,
+        kind: EventKind,
+        at: RevisionKey,
+        superseded: Option<ReplacedRow>,
+        encoded: EncodedChange,
+        prev_kv: Bytes,
+    ) -> Result<KeyChange> {
+        let replaced = superseded.and_then(ReplacedRow::version);
+        self.links.push((at, Link::new(at, replaced)));
+        let was_live = replaced.is_some();
+        let is_live = kind == EventKind::Put;
+        if was_live != is_live {
+            let fence = self
+                .counts
+                .add(&encoded.key, i64::from(is_live) - i64::from(was_live))?;
+            self.touched.insert(fence);
+        }
+        self.meta.written += Sizes::of_version(encoded.kv.len() as u64);
+        if let Some((usage, _)) = &mut self.usage {
+            let before = replaced.map(|version| version.kv_len);
+            usage.record(&encoded.key, before, encoded.kv.len() as u64, is_live);
+        }
+        self.batch.put(ColumnFamily::Log, encoded.log_key, encoded.log);
+        let entry_point = match superseded {
+            _ if !self.meta.is_dense(at.main) => encoded.is_landmark.then_some(at),
+            Some(ReplacedRow::Version(replaced)) => Some(replaced.at),
+            Some(ReplacedRow::Tombstone(_)) | None => None,
+        };
+        self.entry_points
+            .extend(entry_point.map(|at| version_key::encode(&encoded.key, at)));
+        if let Some(ReplacedRow::Tombstone(at)) = superseded {
+            self.replaced_tombstones
+                .push((version_key::encode(&encoded.key, at), at));
+        }
+        let row = encoded.row;
+        self.overlay.insert(encoded.key.clone(), Version { at, row });
+        Ok(KeyChange {
+            key: encoded.key,
+            kind,
+            sub: at.sub,
+            event: encoded.event,
+            kv: encoded.kv,
+            prev_kv,
+        })
+    }
+}
