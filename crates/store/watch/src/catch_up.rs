@@ -8,15 +8,15 @@
 
 use crate::Error;
 use crate::hub::Shared;
-use crate::index::{Id, Index};
-use crate::queue::{EnqueueResult, Events};
-use crate::response::EncodedEvents;
-use crate::ring::RevisionEvents;
-use crate::watcher::{SyncState, Watcher};
+use crate::state::index::{Id, Index};
+use crate::state::ring::RevisionEvents;
+use crate::state::watcher::{SyncState, Watcher};
+use crate::stream::queue::{EnqueueResult, Events};
+use crate::stream::response::EncodedEvents;
 use bytes::Bytes;
 use model::Revision;
 use mvcc::{ChangesLimit, Read};
-use seeded_bugs::SeededBug;
+use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Waker;
@@ -113,13 +113,11 @@ impl Shared {
         let Some((view, from)) = found else {
             return Ok(None);
         };
-        let changes = view.changes(
-            from,
-            ChangesLimit {
-                revisions: REVISIONS_MAX,
-                bytes: BYTES_MAX,
-            },
-        )?;
+        let limit = ChangesLimit {
+            revisions: REVISIONS_MAX,
+            bytes: BYTES_MAX,
+        };
+        let changes = view.changes(from, limit)?;
         let last_revision = changes.last().map_or(view.revision(), |last| last.revision);
         cursor.next = last_revision.next();
         Ok(Some(HistoryBatch {
@@ -176,12 +174,14 @@ impl Shared {
     }
 
     /// Returns the watchers to the hub, at their new positions.
+    #[seeded_bug(SeededBug::WatchSkipsRevision, batch.last_revision.next() => _.next())]
     fn return_watchers(&self, batch: &HistoryBatch, watchers: Vec<UnsyncedWatcher>) {
         self.with_state(|state, _| {
             for unsynced in watchers {
                 // The watcher may have been canceled meanwhile, and its id reused.
-                let same =
-                    |entry: &&mut crate::watcher::Entry| Arc::ptr_eq(&entry.watcher, &unsynced.watcher);
+                let same = |entry: &&mut crate::state::watcher::Entry| {
+                    Arc::ptr_eq(&entry.watcher, &unsynced.watcher)
+                };
                 let Some(entry) = state.watchers.get_mut(unsynced.id).filter(same) else {
                     continue;
                 };
@@ -194,9 +194,6 @@ impl Shared {
                     entry.idle = false;
                 }
                 entry.next = batch.last_revision.next();
-                if SeededBug::WatchSkipsRevision.is_on() {
-                    entry.next = entry.next.next();
-                }
                 state.schedule_watcher(unsynced.id);
             }
         });

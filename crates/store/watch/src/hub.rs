@@ -4,9 +4,9 @@
 //! called without any of these locks, because they may run foreign code.
 
 use crate::catch_up::HistoryCursor;
-use crate::queue::Queue;
 use crate::state::State;
 use crate::stats::EventCounters;
+use crate::stream::queue::Queue;
 use crate::sync::Mutex;
 use crate::{Error, Options, Stats, StreamOptions, WatchReceiver, WatchSender};
 use mvcc::{Read, RevisionChanges, Store};

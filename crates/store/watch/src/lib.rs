@@ -25,7 +25,7 @@
 //!        +--------->  Blocked  ---------+
 //! ```
 //!
-//! * A **synced** watcher is in an index of ranges (`index.rs`). `publish` looks up each changed key there, so its cost
+//! * A **synced** watcher is in an index of ranges (`state/index.rs`). `publish` looks up each changed key there, so its cost
 //!   depends on the watchers of that key and not on all watchers. Watchers that get the same events share one encoding.
 //! * The queue of a stream is bounded. If it is full, the watcher leaves the index and is **blocked**. It keeps only its
 //!   position: the events that it misses are in the store's history anyway. A client that stops reading therefore costs
@@ -50,31 +50,18 @@
 
 mod catch_up;
 mod error;
-mod fragment;
 mod hub;
-mod index;
-mod invariants;
 mod options;
-mod progress;
-mod queue;
-mod requests;
-mod response;
-mod ring;
+#[cfg(all(test, feature = "shuttle"))]
+mod shuttle_tests;
 mod state;
 mod stats;
 mod stream;
 mod sync;
-mod watcher;
-
-#[cfg(all(test, feature = "shuttle"))]
-mod shuttle_tests;
 
 pub use error::Error;
 pub use hub::Hub;
 pub use options::{Options, StreamOptions};
-pub use response::{EncodedEvents, Response};
 pub use stats::Stats;
+pub use stream::response::{EncodedEvents, NO_WATCH, Response};
 pub use stream::{WatchReceiver, WatchSender};
-
-/// Watch id of responses that do not belong to a single watcher.
-pub const NO_WATCH: i64 = -1;

@@ -1,13 +1,13 @@
 //! Handling of client requests and their responses.
 
+use super::watcher::{Entry, SyncState, Watcher, requested_range};
+use super::{State, Stream, WATCHERS_PER_STEP};
 use crate::NO_WATCH;
-use crate::queue::header;
-use crate::state::{State, Stream, WATCHERS_PER_STEP};
-use crate::watcher::{Entry, SyncState, Watcher, requested_range};
+use crate::stream::queue::header;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use model::{Rejection, Revision};
 use mvcc::Read;
-use seeded_bugs::SeededBug;
+use seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -124,12 +124,13 @@ impl State {
     }
 
     /// Sends a progress response for all watchers of a stream, unless one is unsynced or waits for its start revision.
+    #[seeded_bug(SeededBug::ProgressBeforeEvents, has_unsynced => false)]
     pub fn report_progress(&mut self, stream_id: u64, wakers: &mut Vec<Waker>) {
         let Some(stream) = self.streams.get_mut(&stream_id) else {
             return;
         };
         let has_unsynced = stream.synced < stream.ids.len();
-        if stream.ids.is_empty() || has_unsynced && !SeededBug::ProgressBeforeEvents.is_on() {
+        if stream.ids.is_empty() || has_unsynced {
             return;
         }
         while stream

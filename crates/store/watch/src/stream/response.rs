@@ -7,6 +7,9 @@ use prost::encoding::{WireType, decode_varint, encode_key, encode_varint, encode
 /// Field number of `events` in `WatchResponse`.
 const EVENTS: u32 = 11;
 
+/// Watch id of responses that do not belong to a single watcher.
+pub const NO_WATCH: i64 = -1;
+
 /// A response on a watch stream.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Response {

@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 
-/// Id of a watcher in the hub's [`crate::watcher::WatcherSlab`].
+/// Id of a watcher in the hub's [`crate::state::watcher::WatcherSlab`].
 pub(crate) type Id = u32;
 
 /// Number of maps for the keys of many watchers. A map that grows moves all its entries, which takes half a second for a

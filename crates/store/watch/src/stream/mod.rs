@@ -1,14 +1,17 @@
 //! The two halves of a watch stream, for the gateway.
 
-use crate::fragment;
+mod fragment;
+pub(crate) mod queue;
+pub(crate) mod response;
+
 use crate::hub::Shared;
-use crate::queue::Queue;
-use crate::response::Response;
 use model::KeyRange;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use queue::Queue;
+use response::Response;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 /// Accepts the client's requests. All responses come through [`WatchReceiver`], in order with the events.
 ///
@@ -99,10 +102,7 @@ impl WatchReceiver {
         if let Some(piece) = self.pieces.pop_front() {
             return Poll::Ready(Some(piece.into()));
         }
-        let Poll::Ready(dequeued) = self.queue.poll_next_response(cx) else {
-            return Poll::Pending;
-        };
-        let Some(dequeued) = dequeued else {
+        let Some(dequeued) = ready!(self.queue.poll_next_response(cx)) else {
             return Poll::Ready(None);
         };
         if dequeued.has_room {

@@ -1,7 +1,7 @@
 //! A watcher: its request and its position.
 
-use crate::index::Id;
-use crate::queue::Queue;
+use super::index::Id;
+use crate::stream::queue::Queue;
 use bytes::Bytes;
 use model::pb::etcdserverpb::WatchCreateRequest;
 use model::pb::etcdserverpb::watch_create_request::FilterType;
@@ -150,11 +150,8 @@ impl WatcherSlab {
     /// Returns the synced watchers.
     pub fn synced(&self) -> Vec<Id> {
         let is_synced = |entry: &Entry| matches!(entry.sync_state, SyncState::Synced { .. });
-        (0..)
-            .zip(&self.entries)
-            .filter(|(_, entry)| entry.as_ref().is_some_and(is_synced))
-            .map(|(id, _)| id)
-            .collect()
+        let synced = self.iter().filter(|(_, entry)| is_synced(entry));
+        synced.map(|(id, _)| id).collect()
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (Id, &Entry)> {

@@ -4,10 +4,10 @@
 //!
 //! Events and control responses (created, canceled) share one queue, so that neither overtakes the other.
 
-use crate::response::{EncodedEvents, Response};
+use super::response::{EncodedEvents, Response};
+use crate::state::watcher::Watcher;
 use crate::stats::EventCounters;
 use crate::sync::Mutex;
-use crate::watcher::Watcher;
 use model::pb::etcdserverpb::{ResponseHeader, WatchResponse};
 use model::{Revision, pb};
 use std::collections::VecDeque;
@@ -28,6 +28,7 @@ pub(crate) struct Queue {
     bytes_max: usize,
 }
 
+#[derive(Default)]
 struct Inner {
     items: VecDeque<Item>,
     /// Number of control responses in `items`.
@@ -98,17 +99,7 @@ pub(crate) enum EnqueueResult {
 impl Queue {
     pub fn new(responses_max: usize, bytes_max: usize, counters: Arc<EventCounters>) -> Queue {
         Queue {
-            inner: Mutex::new(Inner {
-                items: VecDeque::new(),
-                control_responses: 0,
-                bytes: 0,
-                events: 0,
-                watchers: 0,
-                rejected: false,
-                closed: false,
-                receiver: None,
-                sender: None,
-            }),
+            inner: Mutex::new(Inner::default()),
             counters,
             responses_max,
             bytes_max,

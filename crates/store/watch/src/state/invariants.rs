@@ -1,8 +1,8 @@
 //! Invariants of the hub's state.
 
-use crate::state::State;
-use crate::watcher::SyncState;
-use seeded_bugs::SeededBug;
+use super::State;
+use super::watcher::SyncState;
+use seeded_bugs::{SeededBug, seeded_bug};
 
 impl State {
     /// Checks that every watcher is where its state says, and that the counters agree. A watcher that is in neither the
@@ -11,11 +11,10 @@ impl State {
     /// # Panics
     ///
     /// Panics if an invariant is violated.
+    // This bug leaves a gap, which the simulator must find by the missing events.
+    #[seeded_bug(SeededBug::WatchNotRestored, self.ring.check_invariants(..) => ())]
     pub fn check_invariants(&self) {
-        // This seeded bug leaves a gap, which the simulator must find by the missing events.
-        if !SeededBug::WatchNotRestored.is_on() {
-            self.ring.check_invariants(self.revision);
-        }
+        self.ring.check_invariants(self.revision);
         let (mut synced, mut unsynced) = (0, 0);
         for (id, entry) in self.watchers.iter() {
             let watch_id = entry.watcher.watch_id;
@@ -77,9 +76,9 @@ impl State {
 mod tests {
     use super::*;
     use crate::Options;
-    use crate::queue::Queue;
+    use crate::state::watcher::Watcher;
     use crate::stats::EventCounters;
-    use crate::watcher::Watcher;
+    use crate::stream::queue::Queue;
     use model::Revision;
     use model::pb::etcdserverpb::WatchCreateRequest;
     use std::panic::{AssertUnwindSafe, catch_unwind};

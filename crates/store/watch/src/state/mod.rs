@@ -6,21 +6,28 @@
 //! * a watcher that is [`SyncState::Unsynced`] is in `unsynced` under its `next`, which is at most `revision`;
 //! * the ring holds every revision after `evicted_up_to` and up to `revision`.
 
+pub(crate) mod index;
+mod invariants;
+mod progress;
+mod requests;
+pub(crate) mod ring;
+pub(crate) mod watcher;
+
 use crate::Stats;
-use crate::index::{Id, Index};
 use crate::options::Options;
-use crate::progress::ProgressTimer;
-use crate::queue::{EnqueueResult, Events, Queue, UnsentResponses};
-use crate::requests::cancel_compacted;
-use crate::ring::{RevisionEvents, Ring};
-use crate::watcher::{Entry, SyncState, WatcherSlab};
+use crate::stream::queue::{EnqueueResult, Events, Queue, UnsentResponses};
 use bytes::Bytes;
+use index::{Id, Index};
 use model::Revision;
 use mvcc::{Read, RevisionChanges, Store};
-use seeded_bugs::SeededBug;
+use progress::ProgressTimer;
+use requests::cancel_compacted;
+use ring::{RevisionEvents, Ring};
+use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::sync::Arc;
 use std::task::Waker;
+use watcher::{Entry, SyncState, WatcherSlab};
 
 pub(crate) struct State {
     pub store: Store,
@@ -132,13 +139,13 @@ impl State {
     }
 
     /// Delivers the changes of one revision.
+    #[seeded_bug(SeededBug::WatchNotRestored, self.skip_to_revision(..) => ())]
     pub fn publish(&mut self, changes: Arc<RevisionChanges>, wakers: &mut Vec<Waker>) {
         let revision = changes.revision;
         if revision <= self.revision {
             return;
         }
-        let skipped = revision != self.revision.next();
-        if skipped && !SeededBug::WatchNotRestored.is_on() {
+        if revision != self.revision.next() {
             // Does not happen in normal operation. The history has the skipped revisions.
             self.skip_to_revision(Revision(revision.0 - 1));
         }
