@@ -2,6 +2,7 @@
 
 use crate::terms::Span;
 use crate::{Lineage, LineageBug};
+use seeded_bugs::seeded_bug;
 use std::cmp::Ordering;
 
 /// Relation between the histories of two copies.
@@ -27,6 +28,7 @@ impl Relation {
 }
 
 /// Compares the history of `first` with that of `second`.
+#[seeded_bug(LineageBug::IndexMeansSameHistory, contradict(first, second) => return by_length)]
 pub fn compare(first: &Lineage, second: &Lineage) -> Relation {
     let by_length = match first.head.cmp(&second.head) {
         Ordering::Equal => Relation::Equal,
@@ -35,9 +37,6 @@ pub fn compare(first: &Lineage, second: &Lineage) -> Relation {
     };
     if are_other_foundings(first, second) {
         return Relation::Diverged;
-    }
-    if LineageBug::IndexMeansSameHistory.is_on() {
-        return by_length;
     }
     if contradict(first, second) {
         return Relation::Diverged;
@@ -72,6 +71,7 @@ fn contradict(first: &Lineage, second: &Lineage) -> bool {
         || spans.any(|one| second.terms.0.iter().any(|other| spans_contradict(one, other)))
 }
 
+#[seeded_bug(LineageBug::TermMeansSameLeader, one.command.zip(other.command) => return false)]
 fn spans_contradict(one: &Span, other: &Span) -> bool {
     // A whole span has no command before its first one.
     let lacks_command = |whole: &Span, other: &Span| {
@@ -84,7 +84,6 @@ fn spans_contradict(one: &Span, other: &Span) -> bool {
         // Terms never decrease within a log.
         Ordering::Less => one.last >= other.first,
         Ordering::Greater => other.last >= one.first,
-        Ordering::Equal if LineageBug::TermMeansSameLeader.is_on() => false,
         Ordering::Equal => {
             let commands = one.command.zip(other.command);
             commands.is_some_and(|(one, other)| one.0 == other.0 && one.1 != other.1)
@@ -95,6 +94,7 @@ fn spans_contradict(one: &Span, other: &Span) -> bool {
 }
 
 /// Returns whether two lineages without a contradiction prove that their logs are equal up to `index`.
+#[seeded_bug(LineageBug::TermMeansSameLeader, (command(one), command(other)) => return true)]
 fn agree_up_to(first: &Lineage, second: &Lineage, mut index: u64) -> bool {
     while index > 0 {
         if first.checksums.contains_key(&index) && second.checksums.contains_key(&index) {
@@ -105,7 +105,6 @@ fn agree_up_to(first: &Lineage, second: &Lineage, mut index: u64) -> bool {
         };
         let command = |span: &Span| span.command.filter(|(at, _)| *at <= index);
         match (command(one), command(other)) {
-            _ if LineageBug::TermMeansSameLeader.is_on() => return true,
             (Some(one), Some(other)) => return one == other,
             // Elections and changes of the members do not change the data.
             (None, None) if one.is_whole && other.is_whole => index = one.first.saturating_sub(1),

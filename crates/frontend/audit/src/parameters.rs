@@ -7,6 +7,7 @@ use model::Request;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::compare::TargetUnion;
 use model::pb::etcdserverpb::request_op::Request as Op;
+use seeded_bugs::seeded_bug;
 
 /// Returns whether the value for these keys is recorded.
 pub(super) type RecordsValue<'a> = &'a dyn Fn(Option<KeySpan<'_>>) -> bool;
@@ -142,18 +143,14 @@ impl Encoder<'_> {
         encode::end(self.out, b'}');
     }
 
+    #[seeded_bug(AuditBug::LongListCut, items.iter() => items[..items.len().min(100)].iter())]
     fn list<T>(&mut self, name: &str, items: &[T], write: fn(&mut Self, &T)) {
         if items.is_empty() {
             return;
         }
         encode::field_name(self.out, name);
         self.out.push(b'[');
-        let recorded = if AuditBug::LongListCut.is_on() {
-            100
-        } else {
-            items.len()
-        };
-        for item in items.iter().take(recorded) {
+        for item in items.iter() {
             write(self, item);
             self.out.push(b',');
         }

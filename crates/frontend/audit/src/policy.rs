@@ -3,6 +3,7 @@
 use super::bugs::AuditBug;
 use super::key_span::KeySpan;
 use api::methods::RequestType;
+use seeded_bugs::seeded_bug;
 
 /// How much of a request is recorded.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -58,6 +59,11 @@ impl Policy {
 
     /// Returns whether a value in a request is recorded. The rule for its own keys decides, whatever other keys the
     /// request has. `span` is `None` for a value without a key.
+    #[seeded_bug(
+        AuditBug::PartOfRangeSuffices,
+        has_prefix(rule, |span, prefix| span.is_within(prefix)) => true
+    )]
+    #[seeded_bug(AuditBug::EarlierRuleIgnored, return false => continue)]
     pub(crate) fn records_value(&self, user: &str, request: RequestType, span: Option<KeySpan<'_>>) -> bool {
         let has_prefix = |rule: &Rule, test: fn(&KeySpan<'_>, &[u8]) -> bool| {
             let mut prefixes = rule.prefixes.iter();
@@ -66,11 +72,9 @@ impl Policy {
         let rules = self.0.iter().filter(|rule| rule.applies_to(user, request));
         for rule in rules.filter(|rule| has_prefix(rule, |span, prefix| span.touches(prefix))) {
             match rule.level {
-                Level::Values if AuditBug::PartOfRangeSuffices.is_on() => return true,
                 Level::Values if has_prefix(rule, |span, prefix| span.is_within(prefix)) => return true,
                 // Later rules decide about the rest of the range.
                 Level::Values => {}
-                Level::None | Level::Metadata if AuditBug::EarlierRuleIgnored.is_on() => {}
                 Level::None | Level::Metadata => return false,
             }
         }

@@ -16,7 +16,7 @@ use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::{ClusterId, Command, LeaseId, LogIndex, MemberId, Rejection, Request, Response, Revision, Term};
 use mvcc::{RevisionChanges, Store, Writer};
 use parking_lot::Mutex;
-use seeded_bugs::SeededBug;
+use seeded_bugs::{SeededBug, seeded_bug};
 use std::ops::Bound;
 use std::sync::Arc;
 use storage::{Backend, ColumnFamily, Op, Snapshot};
@@ -126,13 +126,12 @@ impl StateMachine {
 
     /// Replaces the store with that of an installed snapshot. The shared [`AppliedState`] stays valid and shows the new
     /// state. The lessor is not primary afterwards: only followers install snapshots.
+    #[seeded_bug(SeededBug::AuthNotRestored, self.auth = loaded.auth => ())]
     pub fn restore(&mut self, backend: Arc<dyn Backend>) -> Result<(), Error> {
         self.writer.restore(backend).map_err(Error::Keys)?;
         let loaded = load(self.writer.view().snapshot().as_ref(), &self.options)?;
         *self.state.lessor.lock() = loaded.lessor;
-        if !SeededBug::AuthNotRestored.is_on() {
-            self.auth = loaded.auth;
-        }
+        self.auth = loaded.auth;
         self.cluster = loaded.cluster;
         self.alarms = loaded.alarms;
         self.applied = loaded.applied;
@@ -240,16 +239,17 @@ impl StateMachine {
     }
 
     /// Writes and publishes the applied entries as one batch. Returns their changes by revision.
+    #[seeded_bug(
+        SeededBug::AuthWithoutAppliedIndex,
+        self.applied.store(..) => if Arc::ptr_eq(&self.state.auth.load(), self.auth.snapshot()) { _ }
+    )]
     pub fn commit(&mut self) -> Result<Vec<Arc<RevisionChanges>>, Error> {
         if self.entries == 0 {
             return Ok(Vec::new());
         }
         failpoint::point!("commitBeforePreCommitHook");
-        let only_auth_changed = || !Arc::ptr_eq(&self.state.auth.load(), self.auth.snapshot());
-        if !SeededBug::AuthWithoutAppliedIndex.is_on() || !only_auth_changed() {
-            self.applied
-                .store(self.writer.batch(), self.configuration_changed);
-        }
+        self.applied
+            .store(self.writer.batch(), self.configuration_changed);
         let terms = self.terms.store(self.writer.batch(), &self.applied);
         failpoint::point!("commitAfterPreCommitHook");
         failpoint::point!("beforeCommit");

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use model::pb::authpb::permission::Type;
 use model::pb::authpb::{Permission, Role, User};
 use model::{KeyRange, Rejection};
-use seeded_bugs::SeededBug;
+use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
@@ -277,10 +277,11 @@ impl AuthSnapshot {
 
     /// Rejects callers without credentials, and those whose credentials are older than the last change of users and
     /// roles: the user may have lost its roles, its password or everything.
+    #[seeded_bug(SeededBug::OldTokenAccepted, principal.revision < self.revision => false)]
     pub(crate) fn require_current(&self, principal: Principal<'_>) -> Result<(), Rejection> {
         if principal.revision == 0 || principal.user.is_empty() {
             Err(Rejection::UserEmpty)
-        } else if principal.revision < self.revision && !SeededBug::OldTokenAccepted.is_on() {
+        } else if principal.revision < self.revision {
             Err(Rejection::AuthOldRevision)
         } else {
             Ok(())

@@ -10,6 +10,7 @@
 use crate::Lessor;
 use crate::timers::{NEVER, Nanos, later, nanos};
 use model::LeaseId;
+use seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 seeded_bugs::declare! {
@@ -45,23 +46,20 @@ pub(crate) struct Reign {
 
 impl Reign {
     /// Returns the time from which the TTL of a lease counts, if it is renewed at `now`.
+    #[seeded_bug(HandoverBug::RenewalEndsGrace, return now)]
     pub fn renewed_from(self, now: Nanos) -> Nanos {
-        match HandoverBug::RenewalEndsGrace.is_on() {
-            true => now,
-            false => now.max(self.grace_end),
-        }
+        now.max(self.grace_end)
     }
 }
 
 impl Lessor {
     /// Like [`Lessor::promote`], for the leader of `term`. Renewals keep the extra time, so they need not wait until the
     /// previous leader has stopped renewing. All entries of earlier terms must have been applied.
+    #[seeded_bug(HandoverBug::RegrantedIsShortened, is_same(id) => true)]
     pub fn promote_in(&mut self, term: u64, now: Duration, extend: Duration) {
         let mut saved = self.saved.take().unwrap_or_default();
-        saved.leases.retain(|(id, _)| {
-            let is_same = self.leases.get(id).is_some_and(|state| state.is_inherited);
-            is_same || HandoverBug::RegrantedIsShortened.is_on()
-        });
+        let is_same = |id: &LeaseId| self.leases.get(id).is_some_and(|state| state.is_inherited);
+        saved.leases.retain(|(id, _)| is_same(id));
         self.promote(now, extend);
         self.reign = Some(Reign {
             term,
@@ -104,11 +102,10 @@ impl Lessor {
 
     /// Shortens leases to the times that the previous leader has promised, but not into the extra time of the promotion,
     /// in which clients can reconnect. Returns false unless this lessor is primary in the term after the handover.
+    #[seeded_bug(HandoverBug::AnyTerm, follows(reign) => reign.term > handover.term)]
+    #[seeded_bug(HandoverBug::RenewedIsShortened, !state.is_inherited => false)]
     pub fn inherit(&mut self, handover: &Handover, now: Duration) -> bool {
-        let follows = |reign: &Reign| {
-            reign.term.checked_sub(1) == Some(handover.term)
-                || (HandoverBug::AnyTerm.is_on() && reign.term > handover.term)
-        };
+        let follows = |reign: &Reign| reign.term.checked_sub(1) == Some(handover.term);
         let Some(reign) = self.reign.filter(|reign| self.primary && follows(reign)) else {
             return false;
         };
@@ -116,7 +113,7 @@ impl Lessor {
             let Some(state) = self.leases.get_mut(id) else {
                 continue;
             };
-            if !state.is_inherited && !HandoverBug::RenewedIsShortened.is_on() {
+            if !state.is_inherited {
                 continue;
             }
             let promised = later(nanos(now), nanos(*remaining)).max(reign.grace_end);

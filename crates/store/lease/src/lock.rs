@@ -46,6 +46,7 @@ use model::pb::etcdserverpb::response_op::Response;
 use model::pb::mvccpb::KeyValue;
 use model::{KeyRange, LeaseId};
 use prost::{DecodeError, Message};
+use seeded_bugs::seeded_bug;
 
 seeded_bugs::declare! {
     /// Bugs that the model of locks must find.
@@ -139,6 +140,7 @@ impl Queue {
     }
 
     /// Reads the response to [`Queue::join`].
+    #[seeded_bug(LockBug::RejoinLosesPosition, &existing => &None::<KeyValue>)]
     pub fn joined(&self, lease: LeaseId, response: &pb::TxnResponse) -> Result<Joined, Malformed> {
         let read = |number: usize| match response.responses.get(number).map(|op| &op.response) {
             Some(Some(Response::ResponseRange(range))) => found(range),
@@ -146,8 +148,8 @@ impl Queue {
         };
         let existing = if response.succeeded { None } else { read(0)? };
         let created = match &existing {
-            Some(kv) if !LockBug::RejoinLosesPosition.is_on() => kv.create_revision,
-            _ => response.header.map_or(0, |header| header.revision),
+            Some(kv) => kv.create_revision,
+            None => response.header.map_or(0, |header| header.revision),
         };
         Ok(Joined {
             entry: Entry {
@@ -172,14 +174,11 @@ impl Queue {
     }
 
     /// Returns the read of the key directly before an entry; `None` if no key can be older.
+    #[seeded_bug(LockBug::WaitsForHead, SortOrder::Descend => SortOrder::Ascend)]
     pub fn predecessor(&self, entry: &Entry) -> Option<pb::RangeRequest> {
-        let order = match LockBug::WaitsForHead.is_on() {
-            true => SortOrder::Ascend,
-            false => SortOrder::Descend,
-        };
         // A bound of 0 would mean no bound.
         (entry.created > 1).then(|| pb::RangeRequest {
-            sort_order: order.into(),
+            sort_order: SortOrder::Descend.into(),
             max_create_revision: entry.created - 1,
             ..self.first()
         })
@@ -197,10 +196,9 @@ impl Entry {
 
     /// Returns whether the response to [`Entry::get`] has this entry. A key that was deleted and created again is
     /// another entry, at the end of the queue.
+    #[seeded_bug(LockBug::RecreatedKeyCounts, kv.create_revision == self.created => true)]
     pub fn is_in(&self, response: &pb::RangeResponse) -> Result<bool, Malformed> {
-        let is_same =
-            |kv: KeyValue| kv.create_revision == self.created || LockBug::RecreatedKeyCounts.is_on();
-        Ok(found(response)?.is_some_and(is_same))
+        Ok(found(response)?.is_some_and(|kv| kv.create_revision == self.created))
     }
 
     /// Returns a comparison that holds while the entry is in the queue.
@@ -236,9 +234,10 @@ impl Entry {
         }))
     }
 
+    #[seeded_bug(LockBug::UnfencedWrites, vec![self.exists()] => Vec::new())]
     fn if_exists(&self, write: pb::RequestOp) -> pb::TxnRequest {
         pb::TxnRequest {
-            compare: Vec::from_iter((!LockBug::UnfencedWrites.is_on()).then(|| self.exists())),
+            compare: vec![self.exists()],
             success: vec![write],
             failure: Vec::new(),
         }
