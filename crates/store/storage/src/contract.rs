@@ -3,26 +3,16 @@
 mod cases;
 mod corruption;
 mod damage;
+mod engine;
 mod killed;
 mod model;
 
 pub use corruption::corrupted_files;
 pub use damage::damage_is_reported;
+pub use engine::Engine;
 pub use killed::killed_while_writing;
 
-use crate::backend::{Backend, Result};
 use std::path::Path;
-use std::sync::Arc;
-
-/// An engine under test.
-pub trait Engine {
-    /// Opens the store in `dir`. Creates an empty one if there is none.
-    fn open(&self, dir: &Path) -> Result<Arc<dyn Backend>>;
-
-    /// Creates the directory `image` with the state that a crash now would leave of the open store in `dir`.
-    /// [`Engine::open`] must accept it. Called while there are no writes.
-    fn crash(&self, dir: &Path, image: &Path);
-}
 
 /// Runs all contract tests, each in its own directory under the existing directory `scratch`.
 ///

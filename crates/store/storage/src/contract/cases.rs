@@ -1,6 +1,6 @@
 //! Tests of one property each.
 
-use super::Engine;
+use super::engine::Engine;
 use super::model::{Model, assert_same};
 use crate::backend::Backend;
 use crate::{Batch, ColumnFamily};

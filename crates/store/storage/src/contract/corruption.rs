@@ -1,6 +1,6 @@
 //! Corrupted files must not lead to wrong reads.
 
-use super::Engine;
+use super::engine::Engine;
 use crate::backend::{Backend, Result};
 use crate::{Batch, ColumnFamily};
 use std::collections::{BTreeMap, BTreeSet};

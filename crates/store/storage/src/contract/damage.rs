@@ -1,7 +1,7 @@
 //! Damage must be reported by everything that meets it.
 
-use super::Engine;
 use super::corruption::files;
+use super::engine::Engine;
 use crate::{Backend, Batch, ColumnFamily, Error, Pace, Verified};
 use std::path::Path;
 use std::sync::Arc;

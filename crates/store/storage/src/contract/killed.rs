@@ -1,6 +1,6 @@
 //! Kills a process while it writes.
 
-use super::Engine;
+use super::engine::Engine;
 use crate::backend::Backend;
 use crate::{Batch, ColumnFamily};
 use std::io::{BufRead, BufReader};

@@ -1,6 +1,6 @@
 //! A reference model of the store, and random operations that are compared with it.
 
-use super::Engine;
+use super::engine::Engine;
 use crate::backend::{Backend, Snapshot};
 use crate::{Batch, ColumnFamily, Op};
 use std::collections::BTreeMap;
