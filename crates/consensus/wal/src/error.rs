@@ -85,6 +85,11 @@ impl Error {
         }
     }
 
+    /// Returns the conversion of an I/O error, for `map_err`.
+    pub(crate) fn during(operation: &'static str, file: &str) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::io(operation, file, source)
+    }
+
     pub(crate) fn corrupt(file: impl Into<String>, offset: u64, reason: impl Into<String>) -> Self {
         Self::Corrupt {
             file: file.into(),

@@ -210,6 +210,17 @@ impl<'a> Frame<'a> {
         Self::parse_record(&bytes[..ALIGN + record], total).ok_or(FrameError::Malformed(total))
     }
 
+    /// Returns whether the frame belongs at `offset`, and continues `running_crc` if that is known. `seed` is `None` where
+    /// etcd wrote the frames.
+    pub(crate) fn is_valid(&self, seed: Option<ChecksumSeed>, offset: u64, running_crc: Option<u32>) -> bool {
+        let has_valid_header = match (self.checksum, seed) {
+            (Some(checksum), Some(seed)) => checksum.verify(seed, offset),
+            (None, None) => true,
+            _ => false,
+        };
+        has_valid_header && running_crc.is_none_or(|crc| crc32c::crc32c_append(crc, self.data) == self.crc)
+    }
+
     /// Parses strictly, each field once and in order. Otherwise a flipped bit in a tag could make a field look absent.
     fn parse_record(bytes: &'a [u8], total: usize) -> Option<Self> {
         let mut at = ALIGN;

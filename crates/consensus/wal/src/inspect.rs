@@ -1,10 +1,10 @@
 //! Reads a log without changing it, for tools that convert a data directory.
 
-use crate::dir::Dir;
-use crate::persist_record::{self, End, LostTail};
+use crate::dir::{Dir, list};
+use crate::persist_record::{End, LostTail};
 use crate::recovery::replay;
-use crate::segment_pool::is_spare;
-use crate::{Error, Recovered, Result, Wal, segment};
+use crate::segment::pool::is_spare;
+use crate::{Recovered, Result, Wal, persist_record, segment};
 
 /// A log, and the files that it consists of.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -38,9 +38,7 @@ impl Wal {
         let Some(tail) = replay.index.tail() else {
             return Ok(None);
         };
-        let mut files = dir
-            .list()
-            .map_err(|source| Error::io("list", dir.path(), source))?;
+        let mut files = list(dir)?;
         files.retain(|name| {
             segment::parse_name(name).is_some() || is_spare(name) || name == persist_record::NAME
         });

@@ -8,24 +8,22 @@
 //! [`Wal::open`] returns the log and what it contains ([`Recovered`]). [`MemoryDir`] and [`FaultyDir`] replace the disk
 //! in tests of crashes and errors.
 
-mod options;
-mod record;
-mod wal;
-
+mod bugs;
+mod dir;
+mod error;
 mod export;
 mod frame;
 mod inspect;
+mod options;
 mod persist_record;
 mod reader;
+mod record;
 mod recovery;
 mod replay;
 mod segment;
-mod segment_header;
-mod segment_pool;
+mod wal;
 
-mod dir;
-mod error;
-
+pub use bugs::WalBug;
 pub use dir::{CrashPolicy, Dir, Disk, FaultyDir, File, MemoryDir};
 pub use error::{Error, Result};
 pub use inspect::Inspection;
@@ -36,13 +34,3 @@ pub use record::{Entry, Metadata, Record, SnapshotMarker};
 pub use recovery::{Recovered, TornTail};
 pub use segment::is_segment_name;
 pub use wal::Wal;
-
-seeded_bugs::declare! {
-    /// Bugs in reading what etcd wrote. The simulator must find them.
-    pub enum WalBug {
-        /// Records that etcd appended to a segment of ours count as a torn write.
-        EtcdFramesTruncated,
-        /// A snapshot marker counts although etcd crashed before it accepted the snapshot.
-        UncommittedMarkerUsed,
-    }
-}

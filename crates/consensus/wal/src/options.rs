@@ -1,6 +1,6 @@
 //! Options and statistics.
 
-use crate::segment_header::PAGE;
+use crate::segment::header::PAGE;
 
 /// Options of a log.
 #[derive(Clone, Debug)]

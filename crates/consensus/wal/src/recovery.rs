@@ -7,14 +7,14 @@
 //! Assumes that sector writes are atomic: the last durable sector is written again with the first records of the next
 //! group. The loss of the last groups looks like a torn write here; `persist_record` detects it.
 
-use crate::dir::{Dir, File};
+use crate::dir::{Dir, File, list};
 use crate::error::read_with_retry;
 use crate::frame::{ALIGN, ChecksumSeed, Frame, FrameError, RecordType};
 use crate::replay::ReplayState;
-use crate::segment::{self, Index, SEGMENT_BYTES_MAX, Segment};
-use crate::{Entry, Error, Result, SnapshotMarker, WalBug};
+use crate::segment::{Index, SEGMENT_BYTES_MAX, Segment};
+use crate::{Entry, Error, Result, SnapshotMarker, WalBug, segment};
 use bytes::Bytes;
-use seeded_bugs::SeededBug;
+use seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::{Arc, OnceLock};
 
 /// Unit of a torn write according to etcd.
@@ -133,9 +133,7 @@ type NumberedNames = Vec<(u64, String)>;
 
 /// Returns the newest segments without a gap in their numbers, oldest first, and the names of those before the gap.
 fn list_segments(dir: &dyn Dir) -> Result<(NumberedNames, Vec<String>)> {
-    let names = dir
-        .list()
-        .map_err(|source| Error::io("list", dir.path(), source))?;
+    let names = list(dir)?;
     let mut found: Vec<_> = names
         .into_iter()
         .filter_map(|name| segment::parse_name(&name).map(|number| (number, name)))
@@ -262,22 +260,17 @@ impl Scan<'_> {
         running_crc: &mut u32,
     ) -> Result<Frame<'_>, FrameError> {
         let frame = Frame::parse(&self.bytes[at..])?;
-        let valid = match (frame.checksum, seed) {
-            (Some(checksum), Some(seed)) => checksum.verify(seed, at as u64),
-            (None, None) => true,
-            _ => false,
-        };
-        let crc = crc32c::crc32c_append(*running_crc, frame.data);
-        if !valid || crc != frame.crc {
+        if !frame.is_valid(seed, at as u64, Some(*running_crc)) {
             return Err(FrameError::Malformed(frame.bytes));
         }
-        *running_crc = crc;
+        *running_crc = frame.crc;
         Ok(frame)
     }
 
     /// Returns whether the frame at `at` has etcd's format and continues the running CRC.
+    #[seeded_bug(WalBug::EtcdFramesTruncated, return false)]
     fn is_etcd_frame(&self, at: usize, mut running_crc: u32) -> bool {
-        !WalBug::EtcdFramesTruncated.is_on() && self.next(at, None, &mut running_crc).is_ok()
+        self.next(at, None, &mut running_crc).is_ok()
     }
 
     /// Classifies the end of the readable part: `None` for a clean end, a torn write, or an error for corruption.
@@ -310,6 +303,7 @@ impl Scan<'_> {
 
     /// Searches for valid frames after the bad offset. If one proves that this offset had been durable, returns an
     /// error. Otherwise they belong to the torn write, and the result is its end.
+    #[seeded_bug(SeededBug::CorruptionTruncated, was_durable => false)]
     fn find_torn_tail_end(&self, at: usize, reason: &str, seed: ChecksumSeed) -> Result<usize> {
         let mut end = at;
         let mut offset = at + ALIGN;
@@ -320,7 +314,7 @@ impl Scan<'_> {
                 && checksum.verify(seed, offset as u64)
             {
                 let was_durable = offset as u64 - checksum.unsynced_bytes > at as u64;
-                if was_durable && !SeededBug::CorruptionTruncated.is_on() {
+                if was_durable {
                     let reason =
                         format!("{reason}, but the record at offset {offset} shows that it was durable");
                     return Err(self.corrupt(at, reason));

@@ -5,6 +5,7 @@ use crate::record::{EntryView, commit_index};
 use crate::segment::{Index, Segment};
 use crate::{Entry, SnapshotMarker, WalBug};
 use bytes::Bytes;
+use seeded_bugs::seeded_bug;
 use std::sync::Arc;
 
 /// The log as far as it has been read.
@@ -47,6 +48,7 @@ impl ReplayState {
         self.header_complete = false;
     }
 
+    #[seeded_bug(WalBug::UncommittedMarkerUsed, frame.checksum.is_some() => true)]
     pub(crate) fn record(&mut self, frame: &Frame<'_>, offset: u64) -> Result<(), String> {
         match frame.kind {
             RecordType::Metadata => match &self.metadata {
@@ -63,7 +65,7 @@ impl ReplayState {
             RecordType::Marker => {
                 let marker =
                     SnapshotMarker::decode(frame.data).ok_or("a snapshot marker cannot be decoded")?;
-                if frame.checksum.is_some() || WalBug::UncommittedMarkerUsed.is_on() {
+                if frame.checksum.is_some() {
                     self.marker(marker)?;
                 } else if self
                     .marker
@@ -143,18 +145,19 @@ impl ReplayState {
             }
         }
         let replaces = self.has_full_header && !self.header_complete && self.marker.is_some();
-        match self.entries.first().map(|first| first.index) {
-            _ if replaces => {
-                self.entries.clear();
-                self.index.forget_entries(marker.index + 1);
-            }
+        let has_same_term = |position: u64| {
+            self.entries
+                .get(position as usize)
+                .is_some_and(|it| it.term == marker.term)
+        };
+        match self
+            .entries
+            .first()
+            .map(|first| first.index)
+            .filter(|_| !replaces)
+        {
             Some(first) if marker.index < first => {}
-            Some(first)
-                if self
-                    .entries
-                    .get((marker.index - first) as usize)
-                    .is_some_and(|e| e.term == marker.term) =>
-            {
+            Some(first) if has_same_term(marker.index - first) => {
                 self.entries.drain(..=(marker.index - first) as usize);
             }
             _ => {

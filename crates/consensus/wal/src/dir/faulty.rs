@@ -41,6 +41,11 @@ impl FaultyDir {
     pub fn operations(&self) -> u64 {
         self.plan.lock().operations
     }
+
+    fn wrap(&self, inner: Arc<dyn File>) -> Arc<dyn File> {
+        let plan = self.plan.clone();
+        Arc::new(FaultyFile { inner, plan })
+    }
 }
 
 fn step(plan: &Mutex<FailurePlan>) -> io::Result<()> {
@@ -63,20 +68,12 @@ impl Dir for FaultyDir {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let inner = self.inner.open(name)?;
-        Ok(Arc::new(FaultyFile {
-            inner,
-            plan: self.plan.clone(),
-        }))
+        Ok(self.wrap(self.inner.open(name)?))
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
         step(&self.plan)?;
-        let inner = self.inner.create(name)?;
-        Ok(Arc::new(FaultyFile {
-            inner,
-            plan: self.plan.clone(),
-        }))
+        Ok(self.wrap(self.inner.create(name)?))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

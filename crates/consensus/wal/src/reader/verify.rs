@@ -1,17 +1,16 @@
 //! Compares the checksums of a log while it is being written.
 
 use super::{Reader, Window};
-use crate::error::read_with_retry;
+use crate::Result;
 use crate::frame::ALIGN;
 use crate::segment::Segment;
-use crate::{Error, Result};
 
 /// Bytes between two calls of the caller's function.
 const STEP_BYTES: u64 = 1 << 20;
 
 impl Reader {
     /// Reads all segments up to the newest entry from the disk, as the next start would. Returns their size, or
-    /// [`Error::Corrupt`].
+    /// [`crate::Error::Corrupt`].
     ///
     /// `proceed` gets the bytes that were read since its last call, and may block. If it returns false, the result is
     /// `None`.
@@ -55,12 +54,7 @@ fn verify_segment(
     running_crc: &mut Option<u32>,
     proceed: &dyn Fn(u64) -> bool,
 ) -> Result<Option<u64>> {
-    let mut window = Window {
-        segment,
-        file_bytes: read_with_retry(&segment.name, 0, || segment.file.size())?,
-        start: 0,
-        bytes: Vec::new(),
-    };
+    let mut window = Window::new(segment, 0)?;
     let (mut at, mut reported) = (0, 0);
     loop {
         let is_end = match last_offset {
@@ -71,21 +65,7 @@ fn verify_segment(
         if is_end {
             return Ok(Some(at));
         }
-        let frame = window.frame(at)?;
-        let is_sealed = match (frame.checksum, segment.seed_at(at)) {
-            (Some(checksum), Some(seed)) => checksum.verify(seed, at),
-            (None, None) => true,
-            _ => false,
-        };
-        if !is_sealed || running_crc.is_some_and(|crc| crc32c::crc32c_append(crc, frame.data) != frame.crc) {
-            return Err(Error::corrupt(
-                &segment.name,
-                at,
-                "a record does not match its checksum",
-            ));
-        }
-        *running_crc = Some(frame.crc);
-        at += frame.bytes as u64;
+        at += window.frame(at, running_crc)?.bytes as u64;
         if at - reported >= STEP_BYTES {
             if !proceed(at - reported) {
                 return Ok(None);

@@ -1,7 +1,7 @@
 //! Pool of files for new segments: preallocated ones, and recycled ones of released segments.
 
-use crate::dir::{Dir, File};
-use crate::segment::Segment;
+use super::Segment;
+use crate::dir::{Dir, File, sync_dir};
 use crate::{Error, Result};
 use parking_lot::{Condvar, Mutex};
 use std::collections::VecDeque;
@@ -77,7 +77,7 @@ impl SegmentPool {
             let thread = std::thread::Builder::new().name("wal-spares".to_owned());
             thread
                 .spawn(move || shared.run())
-                .map_err(|source| Error::io("start", "the preallocation thread", source))
+                .map_err(Error::during("start", "the preallocation thread"))
         });
         Ok(Self {
             shared,
@@ -212,10 +212,7 @@ impl Shared {
     /// Creates a file and preallocates it in steps of `step` bytes.
     fn create(&self, bytes: u64, step: u64) -> Result<PreallocatedFile> {
         let name = self.new_name();
-        let file = self
-            .dir
-            .create(&name)
-            .map_err(|source| Error::io("create", &name, source))?;
+        let file = self.dir.create(&name).map_err(Error::during("create", &name))?;
         let filled = self.preallocate(&*file, bytes, step);
         failpoint::point!("walAfterSpareFilled");
         match filled {
@@ -267,14 +264,14 @@ impl Shared {
             let bytes = segment
                 .file
                 .size()
-                .map_err(|source| Error::io("measure", &segment.name, source))?;
+                .map_err(Error::during("measure", &segment.name))?;
             failpoint::point!("walBeforeSegmentGone");
             if segment.seed.is_some() && (shortest..=self.full_bytes.min(room)).contains(&bytes) {
                 room -= bytes;
                 let name = self.new_name();
                 self.dir
                     .rename(&segment.name, &name)
-                    .map_err(|source| Error::io("rename", &segment.name, source))?;
+                    .map_err(Error::during("rename", &segment.name))?;
                 recycled_files.push(PreallocatedFile {
                     name,
                     file: segment.file.clone(),
@@ -284,15 +281,13 @@ impl Shared {
             } else {
                 self.dir
                     .remove(&segment.name)
-                    .map_err(|source| Error::io("remove", &segment.name, source))?;
+                    .map_err(Error::during("remove", &segment.name))?;
             }
         }
         failpoint::point!("walAfterSegmentsGone");
         // The old name must be removed durably before the file is written again. Otherwise a crash could restore the
         // old segment with the contents of the new one.
-        self.dir
-            .sync()
-            .map_err(|source| Error::io("sync", self.dir.path(), source))?;
+        sync_dir(&*self.dir)?;
         failpoint::point!("walAfterReuse");
         self.work.lock().ready.extend(recycled_files);
         Ok(())

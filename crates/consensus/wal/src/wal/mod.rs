@@ -2,18 +2,19 @@
 
 mod invariants;
 
-use crate::dir::{Dir, Disk, NoSync};
+use crate::dir::{Dir, Disk, NoSync, list, sync_dir};
 use crate::frame::{Encoder, RecordType};
-use crate::persist_record::{self, End, LostTail, PersistRecord};
+use crate::persist_record::{End, LostTail, PersistRecord};
 use crate::reader::Reader;
 use crate::record::encode_entry_header;
 use crate::recovery::replay;
-use crate::segment::{self, Index, SEGMENT_BYTES_MAX, Segment};
-use crate::segment_header::{END_MARKER_BYTES, SegmentHeader, pad, sync_dir, sync_file};
-use crate::segment_pool::{SHORT_BYTES, SegmentPool, is_spare};
-use crate::{Error, Options, Record, Recovered, Result, SnapshotMarker, Stats};
+use crate::segment::header::{END_MARKER_BYTES, SegmentHeader, pad, sync_file};
+use crate::segment::pool::{SHORT_BYTES, SegmentPool, is_spare};
+use crate::segment::{Index, SEGMENT_BYTES_MAX, Segment, is_segment_name};
+use crate::{Error, Options, Record, Recovered, Result, SnapshotMarker, Stats, persist_record};
 use parking_lot::RwLock;
-use seeded_bugs::SeededBug;
+use seeded_bugs::{SeededBug, seeded_bug};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -59,17 +60,12 @@ impl Wal {
     pub fn exists(path: &Path) -> Result<bool> {
         let failed = |source| Error::io("list", path.display().to_string(), source);
         let entries = match std::fs::read_dir(path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(false),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
             entries => entries.map_err(failed)?,
         };
         for entry in entries {
-            if entry
-                .map_err(failed)?
-                .file_name()
-                .to_str()
-                .and_then(segment::parse_name)
-                .is_some()
-            {
+            let name = entry.map_err(failed)?.file_name();
+            if name.to_str().is_some_and(is_segment_name) {
                 return Ok(true);
             }
         }
@@ -78,10 +74,8 @@ impl Wal {
 
     /// Like [`Wal::exists`], for any directory.
     pub fn exists_in(dir: &dyn Dir) -> Result<bool> {
-        let names = dir
-            .list()
-            .map_err(|source| Error::io("list", dir.path(), source))?;
-        Ok(names.iter().any(|name| segment::parse_name(name).is_some()))
+        let names = list(dir)?;
+        Ok(names.iter().any(|name| is_segment_name(name)))
     }
 
     /// Creates a log on disk, and its directory. `metadata` is stored in every segment.
@@ -103,18 +97,12 @@ impl Wal {
     /// Like [`Wal::create`], for any directory.
     pub fn create_in(dir: Arc<dyn Dir>, metadata: &[u8], options: Options) -> Result<Wal> {
         let dir = with_fsync(dir, &options);
-        let names = dir
-            .list()
-            .map_err(|source| Error::io("list", dir.path(), source))?;
-        if names.iter().any(|name| segment::parse_name(name).is_some()) {
+        let names = list(&*dir)?;
+        if names.iter().any(|name| is_segment_name(name)) {
             return Err(Error::Exists { path: dir.path() });
         }
-        remove(
-            &*dir,
-            names
-                .iter()
-                .filter(|name| is_spare(name) || *name == persist_record::NAME),
-        )?;
+        let is_leftover = |name: &&String| is_spare(name) || *name == persist_record::NAME;
+        remove(&*dir, names.iter().filter(is_leftover))?;
         let segment_bytes = options.segment_bytes();
         let segment_pool = SegmentPool::start(dir.clone(), segment_bytes, options.background)?;
         let preallocated = segment_pool.take(SHORT_BYTES.min(segment_bytes))?;
@@ -153,15 +141,12 @@ impl Wal {
     }
 
     /// Like [`Wal::open`], for any directory.
+    // The persist record would make up for these bugs, so that no simulation could show that it finds them.
+    #[seeded_bug(SeededBug::SyncErrorIgnored, options.fsync => false)]
+    #[seeded_bug(SeededBug::CorruptionTruncated, options.fsync => false)]
     pub fn open_in(dir: Arc<dyn Dir>, options: Options) -> Result<(Wal, Recovered)> {
         let dir = with_fsync(dir, &options);
-        let missing = || {
-            Error::io(
-                "find segments in",
-                dir.path(),
-                std::io::ErrorKind::NotFound.into(),
-            )
-        };
+        let missing = || Error::io("find segments in", dir.path(), ErrorKind::NotFound.into());
         let replay = replay(&*dir)?.ok_or_else(missing)?;
         let recovered = replay.recovered;
         let tail = replay.index.tail().ok_or_else(missing)?.clone();
@@ -175,30 +160,18 @@ impl Wal {
         // After a restart of the machine, reading the tail has put it into large folios, with the effect described in
         // `DiskFile::fill`.
         tail.file.drop_cache();
-        let names = dir
-            .list()
-            .map_err(|source| Error::io("list", dir.path(), source))?;
-        remove(
-            &*dir,
-            replay
-                .obsolete_segments
-                .iter()
-                .chain(names.iter().filter(|name| is_spare(name))),
-        )?;
+        let names = list(&*dir)?;
+        let spares = names.iter().filter(|name| is_spare(name));
+        remove(&*dir, replay.obsolete_segments.iter().chain(spares))?;
         let end = End::of(&tail, replay.end, &recovered);
-        // The record would make up for these bugs, so that no simulation could show that it finds them.
-        let hides_bug = SeededBug::SyncErrorIgnored.is_on() || SeededBug::CorruptionTruncated.is_on();
-        let (persist_record, lost_tail) = match options.fsync && !hides_bug {
+        let (persist_record, lost_tail) = match options.fsync {
             true => PersistRecord::open(&*dir, end, replay.running_crc, &recovered.hard_state)?,
             false => (None, None),
         };
         sync_dir(&*dir)?;
 
         let segment_bytes = options.segment_bytes();
-        let tail_bytes = tail
-            .file
-            .size()
-            .map_err(|source| Error::io("measure", &tail.name, source))?;
+        let tail_bytes = tail.file.size().map_err(Error::during("measure", &tail.name))?;
         let encoder = Encoder {
             buf: Vec::new(),
             running_crc: replay.running_crc,
@@ -459,7 +432,7 @@ impl Wal {
         );
         failpoint::point!("walBeforeWrite");
         let written = self.tail.file.write_at(&encoder.buf, encoder.start);
-        written.map_err(|source| Error::io("write to", &self.tail.name, source))?;
+        written.map_err(Error::during("write to", &self.tail.name))?;
         failpoint::point!("walAfterWrite");
         encoder.start += frames as u64;
         encoder.buf.clear();
@@ -478,13 +451,11 @@ impl Wal {
         }
     }
 
+    #[seeded_bug(SeededBug::SyncErrorIgnored, sync_file(&self.tail)? => sync_file(&self.tail))]
     fn sync_tail(&mut self) -> Result<()> {
         if self.encoder.synced != self.encoder.start {
             failpoint::point!("walBeforeSync");
-            sync_file(&self.tail).or_else(|error| match SeededBug::SyncErrorIgnored.is_on() {
-                true => Ok(()),
-                false => Err(error),
-            })?;
+            sync_file(&self.tail)?;
             self.encoder.synced = self.encoder.start;
             self.stats.syncs += 1;
             failpoint::point!("walAfterSync");
@@ -548,7 +519,7 @@ fn zero_range(segment: &Segment, from: u64, to: u64) -> Result<()> {
     segment
         .file
         .write_at(&zeros, from)
-        .map_err(|source| Error::io("write to", &segment.name, source))
+        .map_err(Error::during("write to", &segment.name))
 }
 
 fn with_fsync(dir: Arc<dyn Dir>, options: &Options) -> Arc<dyn Dir> {
@@ -557,8 +528,7 @@ fn with_fsync(dir: Arc<dyn Dir>, options: &Options) -> Arc<dyn Dir> {
 
 fn remove<'a>(dir: &dyn Dir, names: impl Iterator<Item = &'a String>) -> Result<()> {
     for name in names {
-        dir.remove(name)
-            .map_err(|source| Error::io("remove", name, source))?;
+        dir.remove(name).map_err(Error::during("remove", name))?;
     }
     Ok(())
 }

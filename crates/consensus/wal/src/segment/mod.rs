@@ -1,5 +1,8 @@
 //! Segments, and the location of each entry in them.
 
+pub(crate) mod header;
+pub(crate) mod pool;
+
 use crate::dir::File;
 use crate::frame::ChecksumSeed;
 use std::collections::VecDeque;

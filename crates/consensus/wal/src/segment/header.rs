@@ -1,10 +1,10 @@
 //! Segment headers, and the padding after writes.
 
-use crate::dir::Dir;
+use super::Segment;
+use super::pool::PreallocatedFile;
+use crate::dir::{Dir, sync_dir};
 use crate::frame::{ChecksumSeed, Encoder, RecordType};
-use crate::segment::{self, Segment};
-use crate::segment_pool::PreallocatedFile;
-use crate::{Error, Result, SnapshotMarker};
+use crate::{Error, Result, SnapshotMarker, segment};
 use std::sync::Arc;
 
 /// Writes end at a page boundary where possible. Otherwise the kernel would have to read the rest of the page first.
@@ -55,7 +55,7 @@ impl SegmentHeader<'_> {
         preallocated
             .file
             .write_at(&encoder.buf, 0)
-            .map_err(|source| Error::io("write to", &name, source))?;
+            .map_err(Error::during("write to", &name))?;
         let segment = Segment {
             sequence: self.sequence,
             name,
@@ -66,7 +66,7 @@ impl SegmentHeader<'_> {
         sync_file(&segment)?;
         failpoint::point!("walAfterHead");
         dir.rename(&preallocated.name, &segment.name)
-            .map_err(|source| Error::io("rename", &preallocated.name, source))?;
+            .map_err(Error::during("rename", &preallocated.name))?;
         failpoint::point!("walAfterHeadNamed");
         sync_dir(dir)?;
         encoder.buf.clear();
@@ -85,12 +85,5 @@ pub(crate) fn pad(encoder: &mut Encoder, file_bytes: u64) {
 }
 
 pub(crate) fn sync_file(segment: &Segment) -> Result<()> {
-    segment
-        .file
-        .sync()
-        .map_err(|source| Error::io("sync", &segment.name, source))
-}
-
-pub(crate) fn sync_dir(dir: &dyn Dir) -> Result<()> {
-    dir.sync().map_err(|source| Error::io("sync", dir.path(), source))
+    segment.file.sync().map_err(Error::during("sync", &segment.name))
 }

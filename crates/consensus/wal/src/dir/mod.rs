@@ -10,6 +10,7 @@ pub use faulty::FaultyDir;
 pub use memory::{CrashPolicy, MemoryDir};
 pub(crate) use no_sync::NoSync;
 
+use crate::{Error, Result};
 use std::io;
 use std::sync::Arc;
 
@@ -58,4 +59,13 @@ pub trait File: Send + Sync + 'static {
 
     /// Removes synced contents from the page cache, if there is one.
     fn drop_cache(&self) {}
+}
+
+/// Returns the names of all files in `dir`.
+pub(crate) fn list(dir: &dyn Dir) -> Result<Vec<String>> {
+    dir.list().map_err(|source| Error::io("list", dir.path(), source))
+}
+
+pub(crate) fn sync_dir(dir: &dyn Dir) -> Result<()> {
+    dir.sync().map_err(|source| Error::io("sync", dir.path(), source))
 }

@@ -74,35 +74,13 @@ impl Reader {
 }
 
 fn read(segment: &Segment, start: u64, offsets: &[u64], first: u64, bytes_max: u64) -> Result<Vec<Entry>> {
-    let file_bytes = read_with_retry(&segment.name, 0, || segment.file.size())?;
-    let mut window = Window {
-        segment,
-        file_bytes,
-        start,
-        bytes: Vec::new(),
-    };
+    let mut window = Window::new(segment, start)?;
     let mut entries = Vec::new();
     let mut bytes = 0;
     let mut at = start;
     let mut running_crc = None;
     while entries.len() < offsets.len() {
-        let frame = window.frame(at)?;
-        let valid = match (frame.checksum, segment.seed_at(at)) {
-            (Some(seal), Some(salt)) => seal.verify(salt, at),
-            (None, None) => true,
-            _ => false,
-        };
-        if !valid
-            || running_crc
-                .is_some_and(|running_crc| crc32c::crc32c_append(running_crc, frame.data) != frame.crc)
-        {
-            return Err(Error::corrupt(
-                &segment.name,
-                at,
-                "a record does not match its checksum",
-            ));
-        }
-        running_crc = Some(frame.crc);
+        let frame = window.frame(at, &mut running_crc)?;
         // The records in between are hard states, markers, and entries that were overwritten later.
         if at == offsets[entries.len()] {
             let entry = (frame.kind == RecordType::Entry)
@@ -134,17 +112,33 @@ struct Window<'a> {
     bytes: Vec<u8>,
 }
 
-impl Window<'_> {
-    fn frame(&mut self, at: u64) -> Result<Frame<'_>> {
+impl<'a> Window<'a> {
+    fn new(segment: &'a Segment, start: u64) -> Result<Window<'a>> {
+        Ok(Window {
+            segment,
+            file_bytes: read_with_retry(&segment.name, 0, || segment.file.size())?,
+            start,
+            bytes: Vec::new(),
+        })
+    }
+
+    /// Returns the frame at `at` if its checksums match, and advances `running_crc`.
+    fn frame(&mut self, at: u64, running_crc: &mut Option<u32>) -> Result<Frame<'_>> {
         let length = self.slice(at, ALIGN)?.try_into().map_or(0, u64::from_le_bytes);
         // The low seven bytes are the length of the record. Its padding is shorter than the length field.
         let record = length & ((1 << 56) - 1);
         let bytes = record
             .saturating_add(2 * ALIGN as u64)
             .min(self.file_bytes.saturating_sub(at));
-        let name = &self.segment.name;
-        Frame::parse(self.slice(at, bytes as usize)?)
-            .map_err(|_| Error::corrupt(name, at, "no record found where one was written"))
+        let segment = self.segment;
+        let corrupt = |reason| Error::corrupt(&segment.name, at, reason);
+        let frame = Frame::parse(self.slice(at, bytes as usize)?);
+        let frame = frame.map_err(|_| corrupt("no record found where one was written"))?;
+        if !frame.is_valid(segment.seed_at(at), at, *running_crc) {
+            return Err(corrupt("a record does not match its checksum"));
+        }
+        *running_crc = Some(frame.crc);
+        Ok(frame)
     }
 
     /// Returns `bytes` bytes starting at `at`, or fewer at the end of the file.

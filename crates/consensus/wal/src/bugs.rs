@@ -1,0 +1,11 @@
+//! Seeded bugs of the log.
+
+seeded_bugs::declare! {
+    /// Bugs in reading what etcd wrote. The simulator must find them.
+    pub enum WalBug {
+        /// Records that etcd appended to a segment of ours count as a torn write.
+        EtcdFramesTruncated,
+        /// A snapshot marker counts although etcd crashed before it accepted the snapshot.
+        UncommittedMarkerUsed,
+    }
+}
