@@ -1,6 +1,6 @@
 //! HTTP requests to members that run etcd.
 
-use crate::headers;
+use crate::codec::headers;
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request, Response, StatusCode};

@@ -1,13 +1,13 @@
 //! Requests from members that run etcd.
 
-use crate::headers::{self, Sender, TO_MISMATCH};
-use crate::message::Message;
+use crate::codec::headers::{self, Sender, TO_MISMATCH};
+use crate::codec::message::Message;
+use crate::codec::stream::{FRAME_BYTES_MAX, StreamKind};
 use crate::remote_member::{SUPPORTED_ETCD, is_supported};
 use crate::requests::{HashHeader, HashRequest, HashResponse, LeaseInternalRequest, LeaseInternalResponse};
 use crate::send::stream_body;
 use crate::shared::Shared;
 use crate::snapshot::receive_snapshot;
-use crate::stream::{FRAME_BYTES_MAX, StreamKind};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::header::{ALLOW, CONTENT_TYPE};
@@ -67,6 +67,10 @@ impl Refusal {
         }
     }
 
+    fn precondition(reason: &str) -> Self {
+        Self::new(StatusCode::PRECONDITION_FAILED, reason)
+    }
+
     fn into_response(self) -> Response<HttpBody> {
         response(self.status, TEXT, self.reason + "\n")
     }
@@ -91,10 +95,7 @@ async fn route(shared: &Arc<Shared>, requests: &Arc<dyn Requests>, request: Requ
     // The sender took this member for the etcd that ran here before. It will ask again what runs here.
     // This protocol does not carry the founding, so two members that run Quorate must not use it.
     if headers::is_from_quorate(request.headers()) && !requests.versions().quorate.is_empty() {
-        return Err(Refusal::new(
-            StatusCode::PRECONDITION_FAILED,
-            "this member runs Quorate",
-        ));
+        return Err(Refusal::precondition("this member runs Quorate"));
     }
     match path.as_str() {
         "/raft/probing" => Ok(probe()),
@@ -139,7 +140,7 @@ async fn route(shared: &Arc<Shared>, requests: &Arc<dyn Requests>, request: Requ
 fn identify(shared: &Shared, request: &Request<Incoming>) -> Result<Sender, Refusal> {
     let sender = headers::check(request.headers(), &shared.identity).map_err(|reason| {
         tracing::warn!(reason, "rejected request of a member that runs etcd");
-        Refusal::new(StatusCode::PRECONDITION_FAILED, reason)
+        Refusal::precondition(reason)
     })?;
     if is_supported(sender.version) {
         return Ok(sender);
@@ -148,10 +149,7 @@ fn identify(shared: &Shared, request: &Request<Incoming>) -> Result<Sender, Refu
         peer = %sender.member, version = %sender.version,
         "rejected request of a member that runs etcd: mixed clusters need etcd {SUPPORTED_ETCD}"
     );
-    Err(Refusal::new(
-        StatusCode::PRECONDITION_FAILED,
-        headers::INCOMPATIBLE_VERSION,
-    ))
+    Err(Refusal::precondition(headers::INCOMPATIBLE_VERSION))
 }
 
 /// Accepts the sender of a request unless it was removed from the cluster. It then gets the status `removed`.
@@ -193,7 +191,7 @@ fn open_stream(
     }
     if !headers::is_addressed_to(request.headers(), &shared.identity) {
         tracing::warn!(peer = %sender.member, "rejected stream for another member");
-        return Err(Refusal::new(StatusCode::PRECONDITION_FAILED, TO_MISMATCH));
+        return Err(Refusal::precondition(TO_MISMATCH));
     }
     let member = shared
         .peer(sender.member)
@@ -209,10 +207,7 @@ fn check_cluster(shared: &Shared, request: &Request<Incoming>) -> Result<(), Ref
     let ours = shared.identity.cluster.to_string();
     match cluster.is_none_or(|cluster| cluster.as_bytes() == ours.as_bytes()) {
         true => Ok(()),
-        false => Err(Refusal::new(
-            StatusCode::PRECONDITION_FAILED,
-            headers::CLUSTER_MISMATCH,
-        )),
+        false => Err(Refusal::precondition(headers::CLUSTER_MISMATCH)),
     }
 }
 

@@ -10,15 +10,8 @@
 //! The codec has no I/O: [`stream`], [`snapshot_body`], [`headers`], [`message`]. [`guard`] rejects every message that
 //! would stop an etcd.
 
-pub mod guard;
-pub mod headers;
-pub mod message;
-pub mod read_context;
-pub mod snapshot_body;
-pub mod stream;
-pub mod translate;
-
 mod client;
+mod codec;
 mod databases;
 mod handler;
 mod peers;
@@ -29,6 +22,7 @@ mod send;
 mod shared;
 mod snapshot;
 
+pub use codec::{guard, headers, message, read_context, snapshot_body, stream, translate};
 pub use databases::{DatabaseWriter, Databases, Export};
 pub use peers::{MixedOptions, Peers};
 pub use remote_member::{SUPPORTED_ETCD, is_supported};

@@ -4,11 +4,11 @@
 //! request for one of etcd's streams decides at once. Until then it counts as Quorate, so that a cluster without etcd
 //! does not depend on these requests.
 
-use crate::message::is_append;
+use crate::codec::message::is_append;
+use crate::codec::stream::StreamKind;
 use crate::receive::receive_streams;
 use crate::send::post_messages;
 use crate::shared::Shared;
-use crate::stream::StreamKind;
 use bytes::Bytes;
 use membership::Version;
 use model::MemberId;

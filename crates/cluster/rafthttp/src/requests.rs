@@ -82,7 +82,7 @@ impl Client {
             body => body?,
         };
         let response = pb::LeaseKeepAliveResponse::decode(body);
-        Ok(response.map_err(|error| self.unexpected(error.to_string()))?.ttl)
+        Ok(response.map_err(|error| self.unexpected(error))?.ttl)
     }
 
     /// Returns the remaining time to live of a lease.
@@ -96,19 +96,12 @@ impl Client {
         let request = LeaseInternalRequest {
             time_to_live: Some(request),
         };
-        let request = request.encode_to_vec();
-        let answer = self
-            .ask(
-                &mut connection,
-                Method::POST,
-                "/leases/internal",
-                PROTOBUF,
-                request,
-            )
-            .await?;
+        let (path, request) = ("/leases/internal", request.encode_to_vec());
+        let answer = self.ask(&mut connection, Method::POST, path, PROTOBUF, request);
+        let answer = answer.await?;
         match self.lease_answer(answer) {
             Ok(body) => LeaseInternalResponse::decode(body)
-                .map_err(|error| self.unexpected(error.to_string()))?
+                .map_err(|error| self.unexpected(error))?
                 .time_to_live
                 .ok_or_else(|| self.unexpected("response without a lease")),
             // As a member that leads answers for a lease that does not exist.
@@ -135,7 +128,7 @@ impl Client {
             .ask(&mut connection, Method::POST, &path, JSON, Vec::new())
             .await?;
         if answer.status == StatusCode::OK {
-            return members_from_json(&answer.body).map_err(|error| self.unexpected(error.to_string()));
+            return members_from_json(&answer.body).map_err(|error| self.unexpected(error));
         }
         Err(match (answer.status, &answer.reason()) {
             (StatusCode::NOT_FOUND, _) => Rejection::MemberNotFound.into(),
@@ -143,7 +136,7 @@ impl Client {
             (_, text) if text.contains("only promote a learner") => Rejection::MemberNotLearner.into(),
             (_, text) => match Rejection::ALL.iter().find(|known| text.contains(known.message())) {
                 Some(rejection) => (*rejection).into(),
-                None => self.unexpected(text.clone()),
+                None => self.unexpected(text),
             },
         })
     }
@@ -157,18 +150,15 @@ impl Client {
             .await?;
         if answer.status != StatusCode::OK {
             let text = answer.reason();
-            return Err(
-                match [Rejection::Compacted, Rejection::FutureRevision]
-                    .into_iter()
-                    .find(|known| text.contains(known.message().trim_start_matches("etcdserver: ")))
-                {
-                    Some(rejection) => rejection.into(),
-                    None => self.unexpected(text),
-                },
-            );
+            let is_named =
+                |known: &Rejection| text.contains(known.message().trim_start_matches("etcdserver: "));
+            let rejection = [Rejection::Compacted, Rejection::FutureRevision]
+                .into_iter()
+                .find(is_named);
+            return Err(rejection.map_or_else(|| self.unexpected(&text), Error::from));
         }
         let response: HashResponse =
-            serde_json::from_slice(&answer.body).map_err(|error| self.unexpected(error.to_string()))?;
+            serde_json::from_slice(&answer.body).map_err(|error| self.unexpected(error))?;
         Ok(pb::HashKvResponse {
             header: Some(pb::ResponseHeader {
                 revision: response.header.revision,
@@ -216,10 +206,10 @@ impl Client {
         }
     }
 
-    fn unexpected(&self, reason: impl Into<String>) -> Error {
+    fn unexpected(&self, reason: impl ToString) -> Error {
         Error::Unexpected {
             peer: self.to.to_string(),
-            reason: reason.into(),
+            reason: reason.to_string(),
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Raft messages to a member running etcd: on the streams that it has opened, otherwise in single requests.
 
 use crate::client::Connection;
-use crate::message::Message;
+use crate::codec::message::Message;
+use crate::codec::stream::{Encoder, StreamKind};
+use crate::codec::translate::to_etcd;
 use crate::receive::SILENCE_TIMEOUT;
 use crate::remote_member::{OpenStream, Program, RemoteMember};
 use crate::shared::Shared;
-use crate::stream::{Encoder, StreamKind};
-use crate::translate::to_etcd;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use http::{Method, StatusCode};

@@ -1,11 +1,11 @@
 //! State shared by the connections to all members that run etcd.
 
 use crate::client::Client;
+use crate::codec::message::{Message, kind};
+use crate::codec::read_context::ReadContexts;
+use crate::codec::translate::from_etcd;
 use crate::databases::Databases;
-use crate::message::{Message, kind};
-use crate::read_context::ReadContexts;
 use crate::remote_member::RemoteMember;
-use crate::translate::from_etcd;
 use bytes::Bytes;
 use model::MemberId;
 use parking_lot::RwLock;

@@ -1,8 +1,8 @@
 //! Translation of raft messages between etcd and this member. Almost all of them are equal.
 
-use crate::guard::{self, Reason};
-use crate::message::{Message, kind};
-use crate::read_context::{ReadContexts, extract};
+use super::guard::{self, Reason};
+use super::message::{Message, kind};
+use super::read_context::{ReadContexts, extract};
 use bytes::Bytes;
 use membership::Version;
 
@@ -14,13 +14,8 @@ pub fn from_etcd(message: &Message, contexts: &ReadContexts) -> Result<Option<By
         // Snapshots arrive in requests of their own, because they have a database.
         kind::SNAPSHOT => Err("snapshot without a database"),
         // A request to transfer leadership that a former leader passes on, and types that stay within a member.
-        other
-            if other < kind::PROPOSE
-                || (10..kind::TIMEOUT_NOW).contains(&other)
-                || other > kind::PRE_VOTE_RESPONSE =>
-        {
-            Ok(None)
-        }
+        other if (10..kind::TIMEOUT_NOW).contains(&other) => Ok(None),
+        other if !(kind::PROPOSE..=kind::PRE_VOTE_RESPONSE).contains(&other) => Ok(None),
         _ => Ok(Some(message.encoded().clone())),
     }
 }

@@ -12,7 +12,7 @@
 //! Type 1 is an append that continues the previous one. Both ends therefore remember term and index of the last entry.
 //! If they disagreed, the receiver would build an append with a wrong index, and nothing would detect it.
 
-use crate::message::{Message, kind};
+use super::message::{Message, kind};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use raft_engine::wire::{Malformed, put_bytes, put_number};
 
@@ -106,12 +106,11 @@ impl Encoder {
                 put_with_length(out, entry);
             }
             out.put_u64(message.commit);
-            self.position = Position::after(message);
         } else {
             out.put_u8(MESSAGE);
             put_with_length(out, message.encoded());
-            self.position = Position::after(message);
         }
+        self.position = Position::after(message);
     }
 }
 

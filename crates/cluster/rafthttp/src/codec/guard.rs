@@ -4,7 +4,7 @@
 //! entries. One wrong entry would therefore stop all of them, again after each restart. Every message to etcd passes
 //! [`check`], also in release builds. A rejected message counts as lost.
 
-use crate::message::{Entry, Message, kind};
+use super::message::{Entry, Message, kind};
 use bytes::Bytes;
 use membership::{Change, ChangeKind, Version, check_urls, convert_v2_request};
 use model::pb::etcdserverpb::RequestHeader;

@@ -4,8 +4,8 @@
 //! The data in the message is the store of etcd's v2 API, of which only the members remain. etcd 3.7 saves it without
 //! reading it. Older versions panic if it lacks a member.
 
-use crate::message::{Message, copy_except, kind};
-use crate::stream::take_with_length;
+use super::message::{Message, copy_except, kind};
+use super::stream::take_with_length;
 use bytes::{BufMut, Bytes, BytesMut};
 use raft_engine::wire::{Fields, Malformed, Value, put_bytes, put_number};
 

@@ -5,7 +5,7 @@
 //! reused them. So a context from etcd is embedded in one of ours, and extracted again from the response. Nothing has
 //! to be remembered. Requests in the other direction need no translation: etcd returns contexts unchanged.
 
-use crate::message::{Entry, Message, kind};
+use super::message::{Entry, Message, kind};
 use bytes::Bytes;
 use raft_engine::wire::{Malformed, Value, put_bytes};
 use std::sync::atomic::{AtomicU64, Ordering};
