@@ -6,8 +6,7 @@
 
 use super::Handle;
 use super::proposal::{EncodedRequest, Proposal};
-use crate::requests::completion;
-use crate::requests::completion::CompletionQueue;
+use crate::requests::completion::{self, CompletionQueue};
 use crate::requests::pending::{PendingRequest, RequestIdHasher};
 use crate::requests::waiter::{Arrival, Inbox, ReadIndexResult, Waiter};
 use crate::state::inner::NodeInner;
