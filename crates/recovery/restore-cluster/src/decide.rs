@@ -2,6 +2,7 @@
 
 use crate::FoundingBug;
 use model::ClusterId;
+use seeded_bugs::seeded_bug;
 
 /// The state with which a member offers to found the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,6 +55,10 @@ pub enum Decision {
 }
 
 /// Decides from the responses of all other initial members.
+#[seeded_bug(FoundingBug::ForgetsEarlierStart, !awaits_member => false)]
+#[seeded_bug(FoundingBug::EntersOtherCluster, cluster.0 == own.digest() => true)]
+#[seeded_bug(FoundingBug::IgnoresDigest, peers.iter().any(differs) => false)]
+#[seeded_bug(FoundingBug::IgnoresSilentMember, peers.contains(&Peer::Silent) => false)]
 pub fn decide(own: Option<Proposal>, peers: &[Peer]) -> Decision {
     let mut running = None;
     for peer in peers {
@@ -63,7 +68,7 @@ pub fn decide(own: Option<Proposal>, peers: &[Peer]) -> Decision {
         } = *peer
         {
             // The other members rely on the votes that this one cast before it lost its data.
-            if !awaits_member && !FoundingBug::ForgetsEarlierStart.is_on() {
+            if !awaits_member {
                 return Decision::Lost;
             }
             running = Some(cluster);
@@ -72,14 +77,13 @@ pub fn decide(own: Option<Proposal>, peers: &[Peer]) -> Decision {
     match (own, running) {
         // That cluster was founded with this digest, so all members had agreed.
         (Some(own @ Proposal::Restored(_)), Some(cluster)) if cluster.0 == own.digest() => Decision::Found,
-        (Some(Proposal::Restored(_)), Some(_)) if FoundingBug::EntersOtherCluster.is_on() => Decision::Found,
         (_, Some(cluster)) => Decision::Enter(cluster),
         (None, None) => Decision::Wait,
         (Some(own), None) => {
             let differs = |peer: &Peer| matches!(peer, Peer::Proposes(digest) if *digest != own.digest());
-            if peers.iter().any(differs) && !FoundingBug::IgnoresDigest.is_on() {
+            if peers.iter().any(differs) {
                 Decision::Disagree
-            } else if peers.contains(&Peer::Silent) && !FoundingBug::IgnoresSilentMember.is_on() {
+            } else if peers.contains(&Peer::Silent) {
                 // A member that is down can have newer data than the backup.
                 Decision::Wait
             } else {

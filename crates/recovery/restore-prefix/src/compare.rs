@@ -2,6 +2,7 @@
 
 use crate::PrefixBug;
 use mvcc::Kv;
+use seeded_bugs::seeded_bug;
 
 /// The changes that a run may make. Without any option, it only creates missing keys.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -41,22 +42,20 @@ pub enum Action {
 impl Policy {
     /// Returns the action for a key of the backup, and the lease to write it with. `has_lease` is whether the cluster
     /// has the lease of `saved`.
+    #[seeded_bug(PrefixBug::DropsLease, if is_expired {..} else {..} => 0)]
+    #[seeded_bug(PrefixBug::RevivesExpiredKey, !self.include_expired => false)]
+    #[seeded_bug(PrefixBug::AlwaysOverwrites, self.overwrite => true)]
     pub(crate) fn decide(&self, saved: &Kv, live: Option<&Kv>, has_lease: bool) -> (Action, i64) {
         let is_expired = saved.lease != 0 && !has_lease;
-        let lease = match is_expired || PrefixBug::DropsLease.is_on() {
-            true => 0,
-            false => saved.lease,
-        };
+        let lease = if is_expired { 0 } else { saved.lease };
         let action = match live {
             // The owner of an expired key can have written it again with a new lease.
             Some(live) if live.value == saved.value && (is_expired || live.lease == lease) => {
                 Action::Unchanged
             }
-            _ if is_expired && !self.include_expired && !PrefixBug::RevivesExpiredKey.is_on() => {
-                Action::SkipExpired
-            }
+            _ if is_expired && !self.include_expired => Action::SkipExpired,
             None => Action::Create,
-            Some(_) if self.overwrite || PrefixBug::AlwaysOverwrites.is_on() => Action::Overwrite,
+            Some(_) if self.overwrite => Action::Overwrite,
             Some(_) => Action::KeepChanged,
         };
         (action, lease)

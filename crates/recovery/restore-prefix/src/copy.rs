@@ -9,6 +9,7 @@ use model::pb::etcdserverpb::{
 };
 use model::{KeyRange, Rejection};
 use mvcc::{Kv, Read};
+use seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use thiserror::Error;
@@ -59,6 +60,7 @@ pub enum Error {
 
 /// Makes the keys in `range` of the cluster like those in `saved`, as far as `policy` allows. Calls `report` once for
 /// each key, and for a written key only after the cluster has confirmed the write.
+#[seeded_bug(PrefixBug::SkipsKeyAfterPage, start = next => start = successor(&next))]
 pub fn run(
     saved: &dyn Read,
     range: &KeyRange,
@@ -80,11 +82,8 @@ pub fn run(
         let next = live.last().filter(|_| has_more).map(|last| successor(&last.key));
         let page = KeyRange::new(start, next.clone().unwrap_or_else(|| end.clone()));
         copier.compare_page(saved, &page, live)?;
-        start = match next {
-            None => return copier.flush(),
-            Some(next) if PrefixBug::SkipsKeyAfterPage.is_on() => successor(&next),
-            Some(next) => next,
-        };
+        let Some(next) = next else { return copier.flush() };
+        start = next;
     }
 }
 
@@ -189,9 +188,10 @@ impl Copier<'_> {
         })
     }
 
+    #[seeded_bug(PrefixBug::PreviewWrites, self.policy.apply => true)]
     fn add(&mut self, write: Write) -> Result<(), Error> {
         let is_write = matches!(write.action, Action::Create | Action::Overwrite | Action::Delete);
-        if !is_write || !(self.policy.apply || PrefixBug::PreviewWrites.is_on()) {
+        if !is_write || !self.policy.apply {
             (self.report)(write.action, &write.key);
             return Ok(());
         }
@@ -210,6 +210,10 @@ impl Copier<'_> {
     }
 
     /// Sends writes. Halves a transaction that is rejected, until the writes that cause it are alone.
+    #[seeded_bug(PrefixBug::DropsBatch, self.cluster.txn(..) => match _ {
+        Ok(false) => { (self.report)(Action::Conflict, &first.key); return Ok(()) }
+        result => result,
+    })]
     fn send(&mut self, writes: &[Write]) -> Result<(), Error> {
         let Some(first) = writes.first() else {
             return Ok(());
@@ -220,7 +224,6 @@ impl Copier<'_> {
                     (self.report)(write.action, &write.key);
                 }
             }
-            Ok(false) if PrefixBug::DropsBatch.is_on() => (self.report)(Action::Conflict, &first.key),
             Ok(false) | Err(CallError::Rejected(_)) if writes.len() > 1 => {
                 let (one, two) = writes.split_at(writes.len() / 2);
                 self.send(one)?;
@@ -235,6 +238,7 @@ impl Copier<'_> {
     }
 }
 
+#[seeded_bug(PrefixBug::Unconditional, writes.iter().map(unchanged).collect() => Vec::new())]
 fn transaction(writes: &[Write]) -> TxnRequest {
     let unchanged = |write: &Write| Compare {
         result: CompareResult::Equal as i32,
@@ -257,9 +261,8 @@ fn transaction(writes: &[Write]) -> TxnRequest {
             }),
         }),
     };
-    let conditions = writes.iter().filter(|_| !PrefixBug::Unconditional.is_on());
     TxnRequest {
-        compare: conditions.map(unchanged).collect(),
+        compare: writes.iter().map(unchanged).collect(),
         success: writes.iter().map(operation).collect(),
         failure: Vec::new(),
     }

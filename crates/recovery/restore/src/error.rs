@@ -1,7 +1,7 @@
 //! Errors of a restore. Their texts name the flags of `quorateutl`.
 
-use crate::{Point, Shortfall};
-use archive::{PlanError, Timeline};
+use crate::Shortfall;
+use archive::{PlanError, Point, Timeline};
 use std::io;
 use std::path::Path;
 use thiserror::Error;

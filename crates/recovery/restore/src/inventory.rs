@@ -3,6 +3,7 @@
 use crate::continuity::{Names, is_other_history};
 use crate::{Context, Error, Event, MarkBug, Replay, Result};
 use archive::{Catalog, Object, SegmentName, Target, Timeline, TimelineObjects, Usage};
+use seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Parses the paths and sizes of a listing.
@@ -82,6 +83,7 @@ impl<'a> Inventory<'a> {
 
     /// Applies the log up to `target` and the index `last`, as far as usable segments reach. Returns whether an entry
     /// beyond these was seen.
+    #[seeded_bug(MarkBug::JoinsAnyHistory, is_other_history(..) => false)]
     pub fn replay(&mut self, replay: &mut Replay, target: Target, last: u64) -> Result<bool> {
         let (context, timeline) = (self.context, replay.timeline());
         let mut is_fresh = false;
@@ -109,7 +111,7 @@ impl<'a> Inventory<'a> {
                     break;
                 };
                 self.read.insert(path.clone());
-                if is_other_history(replay.head(), &entries, &names) && !MarkBug::JoinsAnyHistory.is_on() {
+                if is_other_history(replay.head(), &entries, &names) {
                     return Err(Error::Mixed(path));
                 }
                 if replay.apply(&entries.content, target, last)? {

@@ -8,12 +8,15 @@ use crate::{Error, Request, RestoreBug, Result};
 use archive::{
     Catalog, Conflict, Extent, Object, PlanError, Reader, SegmentName, SnapshotName, Target, Timeline, Usage,
 };
+use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// Returns the objects that no state within the retention needs, with their sizes. Considers only one timeline: `only`,
 /// or the one that a restore of the newest state would use.
 ///
 /// Reads the base snapshot that replaces them, and fails if it is damaged.
+#[seeded_bug(RestoreBug::PruneTrustsClock, now_ms.min(end_ms) => now_ms)]
+#[seeded_bug(RestoreBug::PruneTrustsBase, !expired.is_empty() => false)]
 pub fn expired(
     reader: &Reader,
     only: Option<Timeline>,
@@ -28,10 +31,7 @@ pub fn expired(
     // History expires only if both clocks agree: that of this machine, and that of the newest restorable state.
     let ranges = objects.restorable_ranges();
     let end_ms = ranges.last().map_or(0, |range| range.last_time_ms);
-    let now_ms = match RestoreBug::PruneTrustsClock.is_on() {
-        true => now_ms,
-        false => now_ms.min(end_ms),
-    };
+    let now_ms = now_ms.min(end_ms);
     // A snapshot from a clock that was behind must not expire the younger ones before it.
     let is_old = |name: &&SnapshotName| name.time_ms <= now_ms.saturating_sub(retention_ms);
     let old = objects.snapshots.iter().take_while(is_old).count();
@@ -40,7 +40,7 @@ pub fn expired(
     };
     let segments = objects.segments.iter().filter(|name| name.last < base.index);
     let expired = listing.with_sizes(timeline, before, segments);
-    if !expired.is_empty() && !RestoreBug::PruneTrustsBase.is_on() {
+    if !expired.is_empty() {
         reader.snapshot(timeline, base, &mut std::io::sink())?;
     }
     Ok(expired)
@@ -50,6 +50,9 @@ pub fn expired(
 ///
 /// Reads the objects that restore the newest state of the last timeline, and fails if one is damaged or missing. Without
 /// `accept_loss`, also fails if that timeline begins at a lower revision than `timeline` has reached.
+#[seeded_bug(RestoreBug::RemovesUncontinuedTimeline, !accept_loss => false)]
+#[seeded_bug(RestoreBug::RemovalTrustsSuccessor, reader.snapshot(..)? => ())]
+#[seeded_bug(RestoreBug::RemovalTrustsSuccessor, kept.chain(..) => (Vec::new(), 0))]
 pub fn whole_timeline(reader: &Reader, timeline: Timeline, accept_loss: bool) -> Result<Vec<(Object, u64)>> {
     let listing = Listing::read(reader)?;
     let timelines = &listing.catalog.timelines;
@@ -88,18 +91,17 @@ pub fn whole_timeline(reader: &Reader, timeline: Timeline, accept_loss: bool) ->
             .restorable_ranges()
             .first()
             .map_or(range.begin(), |first| first.begin());
-        if begin.revision < end.revision && !accept_loss && !RestoreBug::RemovesUncontinuedTimeline.is_on() {
+        if begin.revision < end.revision && !accept_loss {
             return Err(needed(format!(
                 "it reaches {end}, but timeline {newer} begins at {begin}. Add --accept-loss to give up its writes"
             )));
         }
     }
-    if !RestoreBug::RemovalTrustsSuccessor.is_on() {
-        reader.snapshot(newer, &base, &mut std::io::sink())?;
-        for (name, entries) in reader.segments(newer, &kept.chain(base.index).0) {
-            let path = Object::Segment(newer, name).path();
-            entries?.ok_or_else(|| needed(format!("{path} was deleted meanwhile; run the command again")))?;
-        }
+
+    reader.snapshot(newer, &base, &mut std::io::sink())?;
+    for (name, entries) in reader.segments(newer, &kept.chain(base.index).0) {
+        let path = Object::Segment(newer, name).path();
+        entries?.ok_or_else(|| needed(format!("{path} was deleted meanwhile; run the command again")))?;
     }
     Ok(listing.with_sizes(timeline, &objects.snapshots, &objects.segments))
 }

@@ -1,11 +1,12 @@
 //! A temporary store: a base snapshot, and then log entries, as a member applies them.
 
 use crate::continuity::{Head, link_after};
-use crate::{Context, Error, Event, Point, RestoreBug, Result, Steps};
+use crate::{Context, Error, Event, RestoreBug, Result};
 use apply::{Client, StateMachine};
-use archive::{Entry, KvHash, Object, SnapshotName, Target, Timeline};
-use backup::BboltReader;
+use archive::{Entry, KvHash, Object, Point, SnapshotName, Target, Timeline};
+use backup::{BboltReader, Steps};
 use model::{ClusterId, LogIndex, Term};
+use seeded_bugs::seeded_bug;
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::sync::Arc;
@@ -145,12 +146,13 @@ impl Replay {
         result
     }
 
+    #[seeded_bug(RestoreBug::StopsBeforeTime, entry.time_ms > time_ms => entry.time_ms >= time_ms)]
+    #[seeded_bug(RestoreBug::SkipsUnknownEntry, return Err(..) => self.machine.skip(index, term)?)]
     fn apply_uncommitted(&mut self, entries: &[Entry], target: Target, last: u64) -> Result<bool> {
         let applied = self.applied();
         for entry in entries.iter().filter(|entry| entry.index > applied) {
             let is_beyond = match target {
                 Target::Latest => false,
-                Target::Time(time_ms) if RestoreBug::StopsBeforeTime.is_on() => entry.time_ms >= time_ms,
                 Target::Time(time_ms) => entry.time_ms > time_ms,
                 Target::Revision(revision) => self.revision() >= revision,
             };
@@ -162,7 +164,6 @@ impl Replay {
             match command.transpose().map(Option::flatten) {
                 Ok(Some(command)) => drop(self.machine.apply(index, term, &command, Client::None)?),
                 Ok(None) => self.machine.skip(index, term)?,
-                Err(_) if RestoreBug::SkipsUnknownEntry.is_on() => self.machine.skip(index, term)?,
                 Err(_) => return Err(Error::UnknownEntry(entry.index)),
             }
             self.time_ms = self.time_ms.max(entry.time_ms);

@@ -2,30 +2,25 @@
 
 use crate::inventory::Inventory;
 use crate::select::{select_used, shortfall_used, untimed};
-use crate::{Context, Error, Event, Point, Replay, Request, RestoreBug, Result};
-use archive::{Catalog, Target};
+use crate::{Context, Error, Event, Replay, Request, RestoreBug, Result};
+use archive::{Point, Target};
+use seeded_bugs::seeded_bug;
 
 /// A crash of the uploader and a lost object leave the same claim behind.
 const UNFINISHED: &str =
     "the last segment of the log was claimed, but its upload did not finish or it was lost";
 
 /// Restores the requested state into a temporary store.
+#[seeded_bug(RestoreBug::ForgetsDamagedObject, shortfall_used(&known, &usage, timeline, request, reached)
+    => shortfall_used(&inventory.catalog(), &usage, timeline, request, reached))]
+#[seeded_bug(RestoreBug::NoFallback, inventory.unless_damaged(begun)? => Some(begun?))]
 pub fn restore(context: &Context<'_>, request: &Request) -> Result<Replay> {
     let mut inventory = Inventory::list(context)?;
     // The first listing defines the newest state. Later ones would chase a running cluster.
     let (known, usage) = (inventory.catalog(), inventory.usage());
     let timeline = select_used(&known, &usage, request)?;
     let check = |inventory: &Inventory<'_>, reached: Point, cause: Option<String>| {
-        let usable: Option<Catalog> = RestoreBug::ForgetsDamagedObject
-            .is_on()
-            .then(|| inventory.catalog());
-        let mut shortfall = shortfall_used(
-            usable.as_ref().unwrap_or(&known),
-            &usage,
-            timeline,
-            request,
-            reached,
-        )?;
+        let mut shortfall = shortfall_used(&known, &usage, timeline, request, reached)?;
         shortfall.faults = inventory.faults().into_iter().chain(cause).collect();
         Some(Error::Incomplete(Box::new(shortfall)))
     };
@@ -46,9 +41,6 @@ pub fn restore(context: &Context<'_>, request: &Request) -> Result<Replay> {
         match (error, snapshot) {
             (None, Some(snapshot)) => {
                 let begun = Replay::begin(context, timeline, &snapshot);
-                if RestoreBug::NoFallback.is_on() {
-                    break begun?.0;
-                }
                 if let Some((replay, _)) = inventory.unless_damaged(begun)? {
                     break replay;
                 }

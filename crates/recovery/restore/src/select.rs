@@ -1,8 +1,12 @@
 //! The decisions of a restore, without I/O: the timeline and the snapshot to use, and whether a state is the requested one.
 
 use crate::inventory::parse;
-use crate::{Error, MarkBug, Point, RangeBug, RestoreBug, Result, format_time};
-use archive::{Catalog, Conflict, Extent, PlanError, Reader, Target, Timeline, TimelineObjects, Usage};
+use crate::{Error, MarkBug, RangeBug, RestoreBug, Result};
+use archive::{
+    Catalog, Conflict, Extent, PlanError, Point, Reader, Target, Timeline, TimelineObjects, Usage,
+    format_time,
+};
+use seeded_bugs::seeded_bug;
 use std::fmt;
 
 /// The state to restore.
@@ -113,6 +117,8 @@ pub fn select_in(reader: &Reader, request: &Request) -> Result<Timeline> {
     select_used(&catalog, &usage, request)
 }
 
+#[seeded_bug(RestoreBug::TrustsNewestTimeline, Error::Choice {..} => continue)]
+#[seeded_bug(MarkBug::IgnoresUse, Error::Contested {..} => continue)]
 pub(crate) fn select_used(catalog: &Catalog, usage: &Usage, request: &Request) -> Result<Timeline> {
     let is_wanted = |timeline: &Timeline| request.timeline.is_none_or(|wanted| wanted == *timeline);
     let spans = catalog
@@ -149,14 +155,12 @@ pub(crate) fn select_used(catalog: &Catalog, usage: &Usage, request: &Request) -
             }
             // At one time, a cluster had only one state, even if that was empty.
             Some(Conflict::LowerRevision) if matches!(request.target, Target::Time(_)) => continue,
-            Some(Conflict::LowerRevision) if RestoreBug::TrustsNewestTimeline.is_on() => continue,
             Some(Conflict::LowerRevision) => Error::Choice {
                 older: older.timeline,
                 end: older.end,
                 newer: newest.timeline,
                 begin: newest.begin,
             },
-            Some(_) if MarkBug::IgnoresUse.is_on() => continue,
             Some(_) => Error::Contested {
                 older: older.timeline,
                 older_end: older.end,
@@ -180,6 +184,7 @@ pub fn shortfall(
 }
 
 /// Returns the shortfall of a restore to a time that has stopped at an entry whose time is unknown.
+#[seeded_bug(MarkBug::TrustsLateTimes, return None)]
 pub(crate) fn untimed(
     usage: &Usage,
     timeline: Timeline,
@@ -190,13 +195,18 @@ pub(crate) fn untimed(
         return None;
     };
     let (from_ms, to_ms) = usage.untimed_at(timeline, reached.index, time_ms)?;
-    (!MarkBug::TrustsLateTimes.is_on()).then_some(Shortfall {
+    Some(Shortfall {
         reached,
         cause: Cause::Untimed(from_ms, to_ms),
         faults: Vec::new(),
     })
 }
 
+#[seeded_bug(RangeBug::IgnoresIdleSnapshot, range.last_index == reached.index => false)]
+#[seeded_bug(RestoreBug::IgnoresGap, end.index > reached.index => false)]
+#[seeded_bug(MarkBug::IgnoresClaims, claimed > end.index.max(reached.index) + 1 => false)]
+#[seeded_bug(RestoreBug::IgnoresLaterTimeline, usage.rank(**later) > usage.rank(timeline) => false)]
+#[seeded_bug(RangeBug::AssumesIdleCluster, Cause::End => return None)]
 pub(crate) fn shortfall_used(
     catalog: &Catalog,
     usage: &Usage,
@@ -208,7 +218,7 @@ pub(crate) fn shortfall_used(
     let range = objects.and_then(|objects| objects.restorable_range_at(reached.index));
     let reached = match range {
         // A later snapshot of the same state proves that there was no write until then.
-        Some(range) if range.last_index == reached.index && !RangeBug::IgnoresIdleSnapshot.is_on() => Point {
+        Some(range) if range.last_index == reached.index => Point {
             time_ms: reached.time_ms.max(range.last_time_ms),
             ..reached
         },
@@ -235,12 +245,10 @@ pub(crate) fn shortfall_used(
     let end = objects.and_then(TimelineObjects::listed_end).unwrap_or(reached);
     let cause = match later {
         _ if is_reached => return None,
-        _ if end.index > reached.index && !RestoreBug::IgnoresGap.is_on() => Cause::Gap(end),
-        _ if claimed > end.index.max(reached.index) + 1 && !MarkBug::IgnoresClaims.is_on() => {
-            Cause::Claimed(claimed)
-        }
-        Some(later) if !RestoreBug::IgnoresLaterTimeline.is_on() => Cause::LaterTimeline(*later),
-        _ if is_near_end || RangeBug::AssumesIdleCluster.is_on() => return None,
+        _ if end.index > reached.index => Cause::Gap(end),
+        _ if claimed > end.index.max(reached.index) + 1 => Cause::Claimed(claimed),
+        Some(later) => Cause::LaterTimeline(*later),
+        _ if is_near_end => return None,
         _ => Cause::End,
     };
     Some(Shortfall {

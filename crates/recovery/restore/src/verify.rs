@@ -2,8 +2,9 @@
 
 use crate::inventory::Inventory;
 use crate::select::{select_used, shortfall_used};
-use crate::{Context, Error, Point, Replay, Request, RestoreBug, Result};
-use archive::{Catalog, KvHash, Object, SegmentName, Target, Timeline, Usage};
+use crate::{Context, Error, Replay, Request, RestoreBug, Result};
+use archive::{Catalog, KvHash, Object, Point, SegmentName, Target, Timeline, Usage};
+use seeded_bugs::seeded_bug;
 
 /// The extent of a check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -117,6 +118,8 @@ fn check_names(catalog: &Catalog, usage: &Usage, request: &Request) -> Result<Ve
 }
 
 /// Reads all objects of a timeline. Returns its newest state.
+#[seeded_bug(RestoreBug::VerifiesOnlyNewest,
+    &objects.snapshots[..] => &objects.snapshots[objects.snapshots.len().saturating_sub(1)..])]
 fn check_contents(
     context: &Context<'_>,
     inventory: &mut Inventory<'_>,
@@ -132,13 +135,9 @@ fn check_contents(
         }
         Ok::<_, Error>(())
     };
-    let skipped = match RestoreBug::VerifiesOnlyNewest.is_on() {
-        true => objects.snapshots.len().saturating_sub(1),
-        false => 0,
-    };
     let mut mismatches = Vec::new();
     let mut newest: Option<Replay> = None;
-    for snapshot in &objects.snapshots[skipped..] {
+    for snapshot in &objects.snapshots[..] {
         let begun = Replay::begin(context, timeline, snapshot);
         let Some((replay, recorded)) = inventory.unless_damaged(begun)? else {
             continue;
