@@ -1,11 +1,12 @@
 //! Runs the `Guard` of a member: exchanges profiles with the other members, and stores what changes.
 
+use crate::files::blocking::{blocking, yield_after_blocking};
 use crate::files::{self, Disk, Layout};
 use crate::founding::{self, Quorum, Record, Stage, Status};
 use crate::history::{Conflict, Gate, Guard, History, Profile, Superseded, Target};
 use crate::lobby::CALLERS_MAX;
 use crate::plan::HELD_BACK;
-use crate::{Answer, Error, Network, Replica, Settings, blocking};
+use crate::{Answer, Error, Network, Replica, Settings};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use membership::Member;
@@ -208,7 +209,7 @@ impl Supervisor {
         let mut polls = BTreeMap::<MemberId, Poll>::new();
         let mut requests = FuturesUnordered::new();
         while let Some((own, version, targets)) = self.update(Guard::tick).await {
-            crate::yield_after_blocking().await;
+            yield_after_blocking().await;
             polls.retain(|id, _| targets.iter().any(|target| target.id == *id));
             for target in targets {
                 let is_connected =

@@ -17,6 +17,7 @@ use crate::files::error::fail;
 use membership::{Change, Cluster, Member, Version};
 use model::{LogIndex, MemberId, Request};
 use raft_engine::Configuration;
+use seeded_bugs::seeded_bug;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
 use wal::Entry;
@@ -54,9 +55,10 @@ impl Membership {
     }
 
     /// Returns the members of an etcd that starts.
+    #[seeded_bug(DataDirBug::MembersFromDatabase, version >= Some(..) => true)]
     pub fn at_start(sources: &Sources<'_>) -> Result<Membership> {
         let version = sources.database.version();
-        match version >= Some(Version::new(3, 7)) || DataDirBug::MembersFromDatabase.is_on() {
+        match version >= Some(Version::new(3, 7)) {
             true => Ok(Membership::of(sources.database)),
             false => Membership::of_raft(sources),
         }

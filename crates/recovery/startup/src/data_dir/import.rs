@@ -14,6 +14,7 @@ use backup::{BboltReader, Restored, SnapFile, snap_file_name};
 use membership::{Cluster, Version};
 use model::{ClusterId, LogIndex, Term};
 use raft_engine::Configuration;
+use seeded_bugs::seeded_bug;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -37,12 +38,13 @@ impl Database {
     }
 
     /// Returns the database that etcd would start with. `file` is `member/snap/db`.
+    #[seeded_bug(DataDirBug::ReceivedSnapshotIgnored, received.is_file() => false)]
     pub fn select(layout: &Layout, file: &File, log: Option<&Log>) -> Result<Database> {
         let path = layout.database();
         let database = Database::read(file.try_clone().at(&path)?, path)?;
         let marker = log.map_or(0, |log| log.contents().marker.index);
         let received = layout.received_database(marker);
-        if database.index >= marker || !received.is_file() || DataDirBug::ReceivedSnapshotIgnored.is_on() {
+        if database.index >= marker || !received.is_file() {
             return Ok(database);
         }
         Database::read(File::open(&received).at(&received)?, received)

@@ -10,6 +10,7 @@ use crate::data_dir::{DataDirBug, Result};
 use crate::files::error::At;
 use model::{EventKind, RevisionKey};
 use mvcc::Read;
+use seeded_bugs::seeded_bug;
 use std::cmp::Ordering;
 use wal::Recovered;
 
@@ -73,11 +74,9 @@ impl Comparison {
     }
 
     /// Returns the owner, or the reason why the two states may be different histories.
+    #[seeded_bug(DataDirBug::OutdatedStoreUsed, return Ok(Owner::Quorate))]
     pub fn owner(&self, log: &Recovered, written_last_by_etcd: bool) -> Result<Owner, &'static str> {
         let Comparison { database, store, .. } = *self;
-        if DataDirBug::OutdatedStoreUsed.is_on() {
-            return Ok(Owner::Quorate);
-        }
         let by_revision = database.revision.cmp(&store.revision);
         let is_in_order = by_revision == Ordering::Equal || by_revision == database.index.cmp(&store.index);
         if self.revisions_differ || !is_in_order {

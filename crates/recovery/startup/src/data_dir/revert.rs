@@ -15,6 +15,7 @@ use backup::{BboltReader, Steps};
 use membership::{Member, Version};
 use model::{LogIndex, Request, Revision};
 use raft_engine::consensus::HardState;
+use seeded_bugs::seeded_bug;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use wal::{Entry, Recovered, SnapshotMarker};
@@ -181,23 +182,22 @@ fn verify(path: &Path, store: &Store, progress: Steps) -> Result<()> {
 }
 
 /// Replaces the files of the log by one segment in etcd's format.
+#[seeded_bug(DataDirBug::ForeignFilesRemoved, disk.sync_dir(dir) => {
+    let others = std::fs::read_dir(dir).at(dir)?.flatten();
+    for other in others.filter(|other| other.file_name() != *old.inspection.replacement_name) {
+        let _ = disk.remove_file(&other.path());
+    }
+    _
+})]
+#[seeded_bug(DataDirBug::OldSegmentsNotSynced, disk.sync_dir(dir) => Ok(()))]
 fn replace_log(disk: &Disk, dir: &Path, old: &Log, new: &Recovered) -> Result<()> {
     let (_, contents) = new.to_etcd_segment();
     write_file(disk, &dir.join(&old.inspection.replacement_name), &contents)?;
     for name in &old.inspection.files {
         disk.remove_file(&dir.join(name))?;
     }
-    if DataDirBug::ForeignFilesRemoved.is_on() {
-        let others = std::fs::read_dir(dir).at(dir)?.flatten();
-        for other in others.filter(|other| other.file_name() != *old.inspection.replacement_name) {
-            let _ = disk.remove_file(&other.path());
-        }
-    }
     // etcd reads all segments, also those before a gap.
-    match DataDirBug::OldSegmentsNotSynced.is_on() {
-        true => Ok(()),
-        false => disk.sync_dir(dir),
-    }
+    disk.sync_dir(dir)
 }
 
 fn write_file(disk: &Disk, path: &Path, contents: &[u8]) -> Result<()> {

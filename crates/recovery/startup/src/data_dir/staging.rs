@@ -15,6 +15,7 @@ use crate::files::disk::{open_existing, unfinished_name};
 use crate::files::error::{At, fail};
 use crate::files::layout::Layout;
 use backup::BboltReader;
+use seeded_bugs::seeded_bug;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -100,6 +101,7 @@ impl Staging {
     }
 
     /// Creates the store and the log, after [`Staging::reset`]. `bump` is as in [`BboltReader::restore`].
+    #[seeded_bug(StagingBug::LogNotDurable, self.segments()? => return Ok(()))]
     pub fn fill(
         &self,
         member: &NewMember,
@@ -117,9 +119,6 @@ impl Staging {
             ..wal::Options::default()
         };
         member.create_log(&log, options)?;
-        if StagingBug::LogNotDurable.is_on() {
-            return Ok(());
-        }
         for name in self.segments()? {
             self.disk.sync_file(&log.join(name))?;
         }
@@ -140,9 +139,10 @@ impl Staging {
     }
 
     /// Removes all files of the restore. The markers go first, so that they never describe a partial member.
+    #[seeded_bug(StagingBug::DigestOutlivesStore, layout.restoring().exists() => false)]
     pub fn remove(&self) -> Result<()> {
         let (disk, layout) = (&self.disk, &self.layout);
-        if layout.restoring().exists() && !StagingBug::DigestOutlivesStore.is_on() {
+        if layout.restoring().exists() {
             disk.remove_file(&self.marker("digest"))?;
             disk.remove_file(&self.marker("decided"))?;
             disk.sync_dir(&layout.restoring())?;
@@ -152,23 +152,24 @@ impl Staging {
         disk.sync_dir(&layout.member)
     }
 
+    #[seeded_bug(StagingBug::IgnoresOtherData, has_state(layout)? => false)]
+    #[seeded_bug(StagingBug::NoPlaceholder, placeholder::create(..)? => ())]
+    #[seeded_bug(StagingBug::StoreBeforeLog, self.copy_log(..)? => {
+        disk.rename(&layout.restored_store(), &layout.store())?;
+        return self.copy_log(&segments);
+    })]
     fn finish(&self) -> Result<()> {
         let (disk, layout) = (&self.disk, &self.layout);
         // A program that ignores these files can have started here, as long as there was no placeholder.
-        let is_free = !has_state(layout)? || StagingBug::IgnoresOtherData.is_on();
-        if is_free && layout.restored_store().exists() {
+        if !has_state(layout)? && layout.restored_store().exists() {
             // The process that wrote the marker may have died before the sync.
             disk.sync_dir(&layout.restoring())?;
             let segments = self.segments()?;
             self.check_log(&segments)?;
             if layout.database().exists() {
                 disk.sync_dir(&layout.snap())?;
-            } else if !StagingBug::NoPlaceholder.is_on() {
+            } else {
                 placeholder::create(disk, layout)?;
-            }
-            if StagingBug::StoreBeforeLog.is_on() {
-                disk.rename(&layout.restored_store(), &layout.store())?;
-                return self.copy_log(&segments);
             }
             self.copy_log(&segments)?;
             disk.rename(&layout.restored_store(), &layout.store())?;
@@ -178,6 +179,7 @@ impl Staging {
     }
 
     /// Rejects any other log than an earlier copy of the restored one.
+    #[seeded_bug(StagingBug::ReplacesOtherLog, !is_copy => false)]
     fn check_log(&self, segments: &[OsString]) -> Result<()> {
         let (wal, log) = (&self.layout.wal, self.log());
         let Some(first) = segments.first() else {
@@ -187,7 +189,7 @@ impl Staging {
             );
         };
         let is_copy = fs::read(wal.join(first)).ok() == Some(fs::read(log.join(first)).at(&log)?);
-        if Wal::exists(wal).at(wal)? && !is_copy && !StagingBug::ReplacesOtherLog.is_on() {
+        if Wal::exists(wal).at(wal)? && !is_copy {
             fail!(
                 "{} has the raft log of another member than the one restored in {}; check --wal-dir",
                 wal.display(),

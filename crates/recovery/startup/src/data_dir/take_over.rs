@@ -10,6 +10,7 @@ use crate::files::disk::unfinished_name;
 use crate::files::error::{At, fail};
 use crate::files::layout::Layout;
 use model::MemberId;
+use seeded_bugs::seeded_bug;
 use std::fs::File;
 use tracing::info;
 
@@ -150,6 +151,8 @@ pub(crate) fn check_voters(store: &Store) -> Result<()> {
 }
 
 /// Creates the store. The directory still belongs to etcd afterwards.
+#[seeded_bug(DataDirBug::StoreNotDurable,
+    disk.rename(..)? => std::fs::rename(&unfinished, layout.store()).at(&unfinished)?)]
 fn import_store(disk: &Disk, layout: &Layout, open_store: &StoreOpener, import: &Import) -> Result<()> {
     let unfinished = layout.unfinished_store();
     disk.remove_tree(&unfinished)?;
@@ -165,10 +168,7 @@ fn import_store(disk: &Disk, layout: &Layout, open_store: &StoreOpener, import: 
         );
     }
     remove_stores(disk, layout)?;
-    match DataDirBug::StoreNotDurable.is_on() {
-        true => std::fs::rename(&unfinished, layout.store()).at(&unfinished)?,
-        false => disk.rename(&unfinished, &layout.store())?,
-    }
+    disk.rename(&unfinished, &layout.store())?;
     info!(
         revision = restored.revision.0,
         compacted = restored.compacted.0,
@@ -180,12 +180,10 @@ fn import_store(disk: &Disk, layout: &Layout, open_store: &StoreOpener, import: 
 }
 
 /// Writes the placeholder, which changes the owner. A database in its place is kept under another name.
+#[seeded_bug(DataDirBug::NoPlaceholder, if has_database { return Ok(()) })]
 pub(crate) fn mark(disk: &Disk, layout: &Layout, has_database: bool) -> Result<()> {
     if !has_database {
         return placeholder::create(disk, layout);
-    }
-    if DataDirBug::NoPlaceholder.is_on() {
-        return Ok(());
     }
     let imported = layout.imported_database();
     disk.remove_file(&imported)?;

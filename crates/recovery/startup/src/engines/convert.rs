@@ -13,6 +13,7 @@ use crate::data_dir::{DataDir, Disk, Result, StoreOpener};
 use crate::files::error::{At, fail};
 use crate::files::layout::{Layout, store_number};
 use backup::Steps;
+use seeded_bugs::seeded_bug;
 use std::path::{Path, PathBuf};
 use storage::{ColumnFamily, rows};
 
@@ -128,6 +129,7 @@ impl Summary {
 }
 
 /// Fills `store.unfinished` durably with the rows of `old`, and verifies it.
+#[seeded_bug(EngineBug::ConvertedNotFlushed, new.flush().at(path)? => ())]
 fn copy(
     disk: &Disk,
     layout: &Layout,
@@ -166,9 +168,7 @@ fn copy(
     });
     copied.at(path)?;
     loader.write().at(path)?;
-    if !EngineBug::ConvertedNotFlushed.is_on() {
-        new.flush().at(path)?;
-    }
+    new.flush().at(path)?;
     drop((copying, new));
 
     // Reads the files back, because they are about to become the only copy on this member.
@@ -196,6 +196,10 @@ fn copy(
 }
 
 /// Makes `store.unfinished` the current store, and removes `old`, which is the only other one.
+#[seeded_bug(EngineBug::ConvertedNameNotSynced,
+    disk.rename(&layout.unfinished_store(), &new)? => disk.rename_unsynced(&layout.unfinished_store(), &new)?)]
+#[seeded_bug(EngineBug::OldStoreRemovedEarly,
+    disk.rename(&link, &layout.store())? => disk.rename_unsynced(&link, &layout.store())?)]
 fn activate(disk: &Disk, layout: &Layout, mut old: PathBuf) -> Result<()> {
     let name = |number: u64| format!("store.{number}");
     let number = old.file_name().and_then(|name| store_number(name.to_str()?));
@@ -205,16 +209,11 @@ fn activate(disk: &Disk, layout: &Layout, mut old: PathBuf) -> Result<()> {
         disk.rename(&layout.store(), &old)?;
     }
     let next = number.unwrap_or(1).wrapping_add(1);
-    disk.rename_unsynced(&layout.unfinished_store(), &layout.member.join(name(next)))?;
-    if !EngineBug::ConvertedNameNotSynced.is_on() {
-        disk.sync_dir(&layout.member)?;
-    }
+    let new = layout.member.join(name(next));
+    disk.rename(&layout.unfinished_store(), &new)?;
     let link = layout.member.join("store.link");
     disk.remove_file(&link)?;
     disk.symlink(&name(next), &link)?;
-    disk.rename_unsynced(&link, &layout.store())?;
-    if !EngineBug::OldStoreRemovedEarly.is_on() {
-        disk.sync_dir(&layout.member)?;
-    }
+    disk.rename(&link, &layout.store())?;
     disk.remove_tree(&old)
 }

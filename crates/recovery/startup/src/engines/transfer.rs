@@ -2,6 +2,7 @@
 
 use super::{EngineBug, Loader};
 use crate::data_dir::StoreOpener;
+use seeded_bugs::seeded_bug;
 use std::path::Path;
 use std::{fs, io};
 use storage::{Backend, ColumnFamily, Error, Pace, Result, rows};
@@ -13,16 +14,15 @@ const LOADING: &str = "snapshot.loading";
 const LOADED: &str = "snapshot.loaded";
 
 /// Writes the rows of `store` to the new directory `dir`. The engine compares its checksums as it reads them.
+#[seeded_bug(EngineBug::MembersNotExported,
+    file.push(..) => if family == ColumnFamily::Members { Ok(()) } else { _ })]
 pub fn export(store: &dyn Backend, dir: &Path, pace: Pace<'_>) -> mvcc::Result<()> {
     fs::create_dir(dir).map_err(at(dir))?;
     let mut file = rows::Writer::create(&dir.join(ROWS))?;
     let snapshot = store.snapshot()?;
     mvcc::NeededRows::find(&*snapshot)?.visit(&mut |family, key, value| {
         keep_pace(pace, key, value)?;
-        match family == ColumnFamily::Members && EngineBug::MembersNotExported.is_on() {
-            true => Ok(()),
-            false => file.push(family, key, value),
-        }
+        file.push(family, key, value)
     })?;
     Ok(file.finish()?)
 }

@@ -4,6 +4,7 @@ use crate::data_dir::DataDirBug;
 use crate::files::error::At;
 use crate::files::{Error, Result};
 use rustix::fs::{FlockOperation, flock};
+use seeded_bugs::seeded_bug;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -54,6 +55,7 @@ impl Disk {
     }
 
     /// Writes a private file with durable contents under the temporary name for `path`, and returns that name.
+    #[seeded_bug(DataDirBug::FileNotSynced, self.report(file.sync_all(), Step::Synced(..), &unfinished) => Ok(()))]
     pub(crate) fn write_unfinished(
         &self,
         path: &Path,
@@ -68,10 +70,7 @@ impl Disk {
         let written = self.report(fill(&mut file), Step::Changed, &unfinished);
         let synced = written.and_then(|()| {
             let file = file.into_inner().at(&unfinished)?;
-            match DataDirBug::FileNotSynced.is_on() {
-                true => Ok(()),
-                false => self.report(file.sync_all(), Step::Synced(&unfinished), &unfinished),
-            }
+            self.report(file.sync_all(), Step::Synced(&unfinished), &unfinished)
         });
         if synced.is_err() {
             // Frees the space, because the likely cause is a full disk. The next attempt removes the file otherwise.

@@ -1,5 +1,6 @@
 //! The names in a data directory, and all durable changes of them.
 
+pub(crate) mod blocking;
 pub(crate) mod disk;
 pub(crate) mod error;
 pub(crate) mod json;

@@ -1,6 +1,7 @@
 //! Single-decree Paxos without messages of its own: each member reacts to the records of its partners.
 
 use crate::founding::{Ballot, FoundingBug, FoundingId, Proposal, Record, Stage};
+use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// The members that take part in the agreement, as one of them sees them.
@@ -38,6 +39,7 @@ impl Agreement<'_> {
     }
 
     /// Returns the proposal of the promised ballot, if there is one yet.
+    #[seeded_bug(FoundingBug::AcceptedIdDropped, promisers.iter().all(..) => false)]
     fn proposal(&self, own: &Record) -> Option<Proposal> {
         let ballot = own.promised;
         if ballot.directory != own.directory {
@@ -56,8 +58,7 @@ impl Agreement<'_> {
             .iter()
             .filter_map(|promiser| promiser.accepted.as_ref())
             .max_by_key(|proposal| proposal.ballot)
-            .filter(|proposal| promisers.iter().all(|promiser| fits(proposal, promiser)))
-            .filter(|_| !FoundingBug::AcceptedIdDropped.is_on());
+            .filter(|proposal| promisers.iter().all(|promiser| fits(proposal, promiser)));
         let (id, mut founders) = match earlier {
             Some(earlier) => (earlier.id, earlier.founders.clone()),
             None => {
@@ -91,7 +92,8 @@ impl Agreement<'_> {
 }
 
 /// Returns whether a proposal does not rely on another directory of this member.
+#[seeded_bug(FoundingBug::IdOutlivesFounder, return true)]
 fn fits(proposal: &Proposal, record: &Record) -> bool {
     let directory = proposal.founders.get(&record.member);
-    directory.is_none_or(|it| *it == record.directory) || FoundingBug::IdOutlivesFounder.is_on()
+    directory.is_none_or(|it| *it == record.directory)
 }

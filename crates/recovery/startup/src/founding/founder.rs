@@ -2,6 +2,7 @@
 
 use crate::founding::agreement::Agreement;
 use crate::founding::{FoundingBug, FoundingId, Record, Relation, Stage, Status, is_outvoted};
+use seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -158,11 +159,11 @@ impl Founder {
     }
 
     /// Returns whether this member is empty, and founds no cluster because there may be one.
+    #[seeded_bug(FoundingBug::OldClusterIgnored, return false)]
     pub fn is_held_back(&self) -> bool {
         let objects = |peer: &Status| peer.has_heard || peer.record.stage != Stage::New;
         self.own.record.is_empty()
             && (self.own.has_heard || self.peers.values().any(|(_, peer)| objects(peer)))
-            && !FoundingBug::OldClusterIgnored.is_on()
     }
 
     /// Learns from a member with the same history.

@@ -1,6 +1,7 @@
 //! The durable state of one member.
 
 use crate::founding::FoundingBug;
+use seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -94,6 +95,10 @@ pub enum Start<'a> {
 impl Record {
     /// Returns the record with which a member starts. `stored` is that of its data directory, and `random` becomes the
     /// number of a directory without a valid one.
+    #[seeded_bug(FoundingBug::ForcedClusterKeepsId, match (start, stored) {..} => match stored {
+        Some(stored) if matches!(start, Start::Force(_)) => stored,
+        stored => _,
+    })]
     pub fn at_start(
         stored: Option<Record>,
         (cluster, member): (u64, u64),
@@ -122,7 +127,6 @@ impl Record {
                 ..new(running.stage)
             },
             (Start::Join(_), _) => new(Stage::Unidentified),
-            (Start::Force(_), Some(stored)) if FoundingBug::ForcedClusterKeepsId.is_on() => stored,
             (Start::Force(id), _) => Record {
                 directories: [(member, random)].into(),
                 ..new(Stage::Identified(id))
@@ -163,12 +167,9 @@ impl Stage {
 
     /// Returns whether a member in this stage accepts raft messages, snapshots and forwarded requests from one in the
     /// stage `caller`. etcd and earlier versions have none.
+    #[seeded_bug(FoundingBug::IdNotCompared, caller == self => _ || (self.id().is_some() && caller.id().is_some()))]
     pub fn accepts(self, caller: Option<Stage>) -> bool {
-        match (self, caller) {
-            (Stage::New, _) => false,
-            (Stage::Identified(_), Some(Stage::Identified(_))) if FoundingBug::IdNotCompared.is_on() => true,
-            _ => caller.is_none_or(|caller| caller == self),
-        }
+        self != Stage::New && caller.is_none_or(|caller| caller == self)
     }
 }
 

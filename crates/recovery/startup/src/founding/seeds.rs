@@ -5,6 +5,7 @@
 
 use crate::founding::Record;
 use membership::{Cluster, InitialCluster, member_id};
+use seeded_bugs::seeded_bug;
 
 seeded_bugs::declare! {
     /// Bugs that the test of wrong URLs must find.
@@ -42,6 +43,7 @@ pub struct Candidate<'a> {
 
 impl Seeds<'_> {
     /// Returns whether this member may join the cluster.
+    #[seeded_bug(SeedBug::OneUrlSuffices, others.members.len().clamp(..) => 1)]
     pub fn confirm(&self, candidate: &Candidate<'_>) -> bool {
         let mut others = self.members.clone();
         others.members.remove(self.own);
@@ -51,18 +53,16 @@ impl Seeds<'_> {
         };
         let entries = self.members.members.iter();
         let fitting = entries.filter(|(name, urls)| self.fits(name, urls, candidate));
-        let needed = match SeedBug::OneUrlSuffices.is_on() {
-            true => 1,
-            false => others.members.len().clamp(1, 2),
-        };
+        let needed = others.members.len().clamp(1, 2);
         is_initial(self.members) || is_initial(&others) || fitting.count() >= needed
     }
 
     /// Returns whether an entry stands for a present or former member.
+    #[seeded_bug(SeedBug::NameNotCompared, member.name == name => true)]
     fn fits(&self, name: &str, urls: &[String], candidate: &Candidate<'_>) -> bool {
         let overlaps = |others: &[String]| others.iter().any(|url| urls.contains(url));
         if let Some(member) = candidate.cluster.members().find(|it| overlaps(&it.peer_urls)) {
-            let is_named = self.has_names && member.is_started() && !SeedBug::NameNotCompared.is_on();
+            let is_named = self.has_names && member.is_started();
             return !is_named || member.name == name;
         }
         let id = member_id(urls, self.token, None);

@@ -1,6 +1,7 @@
 //! The message between members, and the decision whether two of them have the same history.
 
 use crate::founding::{FoundingBug, Record, Stage, Start};
+use seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -71,15 +72,17 @@ impl Status {
         other.record.stage != Stage::New && self.relation(other) == Relation::Foreign
     }
 
+    #[seeded_bug(FoundingBug::RevisionNotCompared, return true)]
     fn began_like(&self, other: &Status) -> bool {
-        self.record.revision == other.record.revision || FoundingBug::RevisionNotCompared.is_on()
+        self.record.revision == other.record.revision
     }
 
     /// Compares this member with one that has not reached its stage.
+    #[seeded_bug(FoundingBug::DirectoryNotCompared, *directory == later.record.directory => true)]
     fn relation_to_later(&self, later: &Status) -> Relation {
         let member = later.record.member;
         if let Some(directory) = self.record.directories.get(&member) {
-            return match *directory == later.record.directory || FoundingBug::DirectoryNotCompared.is_on() {
+            return match *directory == later.record.directory {
                 true => Relation::Same,
                 false => Relation::Foreign,
             };
@@ -103,6 +106,7 @@ impl Status {
 }
 
 /// Returns whether a member must stop because `refusing` of its `voters` belong to another founding.
+#[seeded_bug(FoundingBug::MinorityStops, return refusing > 0)]
 pub fn is_outvoted(refusing: usize, voters: usize) -> bool {
-    refusing > voters / 2 || (refusing > 0 && FoundingBug::MinorityStops.is_on())
+    refusing > voters / 2
 }

@@ -12,6 +12,7 @@ use crate::StartBug;
 use crate::files::Layout;
 use crate::founding::{Stage, is_outvoted};
 use membership::Member;
+use seeded_bugs::seeded_bug;
 
 /// The reason why a member must stop. Each has the peer URLs of the other side.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -104,6 +105,7 @@ fn is_twin(own: &Profile, other: &Profile) -> bool {
 }
 
 /// Returns whether a cluster that an operator has chosen serves in place of the member `listed`.
+#[seeded_bug(StartBug::ForcedOutMembersContinue, return false)]
 fn replaces(own: &Profile, listed: &Member, other: &Profile) -> bool {
     let (own_record, record) = (own.record(), other.record());
     let is_same_cluster = record.cluster == own_record.cluster;
@@ -116,10 +118,10 @@ fn replaces(own: &Profile, listed: &Member, other: &Profile) -> bool {
         matches!(other.origin(), Origin::Restored | Origin::Forced) && !own.shares_founding(other);
     (other.has_leader() && other.has_served() && own.is_foreign_to(other))
         && (has_removed_own || (is_chosen && is_same_machine))
-        && !StartBug::ForcedOutMembersContinue.is_on()
 }
 
 /// Returns whether both were forced from one cluster, and `other` has more members or more of that cluster's log.
+#[seeded_bug(StartBug::SiblingsContinue, return false)]
 fn is_stronger_sibling(own: &Profile, other: &Profile) -> bool {
     let Some((one, two)) = own.lineage().zip(other.lineage()) else {
         return false;
@@ -135,12 +137,12 @@ fn is_stronger_sibling(own: &Profile, other: &Profile) -> bool {
         && !descends(one, two.founding)
         && other.has_leader()
         && rank(other, two) > rank(own, one)
-        && !StartBug::SiblingsContinue.is_on()
 }
 
 /// Returns whether this member must not be forced to a new cluster, because `other` was forced from the same one.
+#[seeded_bug(StartBug::SiblingsContinue, return false)]
 pub(crate) fn refuses_force(own: &Profile, other: &Profile) -> bool {
-    was_forced_from(other, own) && other.has_leader() && !StartBug::SiblingsContinue.is_on()
+    was_forced_from(other, own) && other.has_leader()
 }
 
 fn was_forced_from(child: &Profile, parent: &Profile) -> bool {
@@ -152,6 +154,7 @@ fn was_forced_from(child: &Profile, parent: &Profile) -> bool {
 }
 
 /// Returns whether this member has begun its history at an address that `caller` has a better claim to.
+#[seeded_bug(StartBug::UsurperContinues, return false)]
 fn has_usurped(own: &Profile, caller: &Profile) -> bool {
     let Some(entry) = own.own_entry() else {
         return false;
@@ -182,12 +185,7 @@ fn has_usurped(own: &Profile, caller: &Profile) -> bool {
     };
     // A copy of this member was forced on another machine, and still has this address in its list.
     let is_descendant = was_forced_from(caller, own);
-    is_claimed
-        && yields
-        && !is_removed
-        && !is_descendant
-        && own.is_foreign_to(caller)
-        && !StartBug::UsurperContinues.is_on()
+    is_claimed && yields && !is_removed && !is_descendant && own.is_foreign_to(caller)
 }
 
 /// Returns the peer URLs of the caller's cluster at which no member of this one serves.
@@ -200,9 +198,10 @@ fn other_urls(caller: &Profile, own: &Profile) -> Vec<String> {
 
 impl Conflict {
     /// Returns the URLs to record, if the member could serve again without an answer from them.
+    #[seeded_bug(StartBug::YieldForgotten, return None)]
     pub fn lasting_urls(&self, own: &Profile) -> Option<&[String]> {
         match self {
-            _ if own.record().is_empty() || StartBug::YieldForgotten.is_on() => None,
+            _ if own.record().is_empty() => None,
             Conflict::Replaced(urls) | Conflict::Usurper(urls) => Some(urls),
             Conflict::Removed | Conflict::Copy(_) | Conflict::LostDisk(_) | Conflict::Outvoted(_) => None,
         }

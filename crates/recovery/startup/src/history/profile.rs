@@ -6,6 +6,7 @@ use crate::{Caller, StartBug};
 use lineage::Lineage;
 use membership::Member;
 use model::MemberId;
+use seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -220,20 +221,20 @@ impl Profile {
     }
 
     /// Returns whether the lineages of two members prove different histories.
+    #[seeded_bug(StartBug::LineageNotCompared, return false)]
     pub(crate) fn has_diverged_from(&self, other: &Profile) -> bool {
         let lineages = self.lineage().zip(other.lineage());
         lineages.is_some_and(|(own, other)| lineage::compare(own, other) == lineage::Relation::Diverged)
-            && !StartBug::LineageNotCompared.is_on()
     }
 
     /// Returns whether `other` has joined under an ID that this member knows with another data directory.
+    #[seeded_bug(StartBug::UsedIdReused, return false)]
     pub(crate) fn knows_lost_disk_of(&self, other: &Profile) -> bool {
         let recorded = self.record().directories.get(&other.record().member);
         // Earlier versions let such members in. Those that have run since have caught up long ago.
         (other.origin() == Origin::Joined && !other.has_served())
             && self.shares_founding(other)
             && recorded.is_some_and(|it| *it != other.record().directory)
-            && !StartBug::UsedIdReused.is_on()
     }
 
     /// Returns whether two members must exchange no data. The opposite does not prove one history: without lineages, only

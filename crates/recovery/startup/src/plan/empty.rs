@@ -3,11 +3,14 @@
 use super::{Empty, Facts, HELD_BACK, Step, found, join};
 use crate::founding::{LISTEN_TIME, Stage};
 use crate::{Answer, Initial, Restored, Settings, StartBug};
+use seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time in which it is normal that members which start together see each other starting.
 const QUIET_TIME: Duration = Duration::from_secs(3);
 
+#[seeded_bug(StartBug::FlagsAreMembership, it.peer_urls.iter() => [].iter())]
+#[seeded_bug(StartBug::FlagsAreMembership, knows_of_data(..) => false)]
 pub(super) fn decide(settings: &Settings, facts: &Facts, empty: &Empty) -> Step {
     let Some(initial) = &facts.initial else {
         return Step::Discover;
@@ -16,12 +19,7 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, empty: &Empty) -> Step 
         return Step::Stop(reason.clone());
     }
     let own = own_urls(settings, initial, facts);
-    let listens = !StartBug::FlagsAreMembership.is_on();
-    let callers = facts
-        .callers
-        .values()
-        .filter(|_| listens)
-        .flat_map(|it| &it.peer_urls);
+    let callers = facts.callers.values().flat_map(|it| it.peer_urls.iter());
     let running = facts.running().flat_map(|(_, other)| &other.members);
     let backed_up = facts.backup_members.iter().flatten().flatten();
     let listed = running.chain(backed_up).flat_map(|member| &member.peer_urls);
@@ -53,7 +51,7 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, empty: &Empty) -> Step 
                  same snapshot on the other members"
             ));
         }
-        None if listens && knows_of_data(facts, empty) => return Step::Wait(HELD_BACK.to_owned()),
+        None if knows_of_data(facts, empty) => return Step::Wait(HELD_BACK.to_owned()),
         None if facts
             .answers
             .values()

@@ -9,6 +9,7 @@ use crate::history::overlap;
 use crate::{Answer, Initial, Restored, Settings, StartBug};
 use membership::{Cluster, Member, member_id};
 use model::ClusterId;
+use seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 /// Time after which members that have restored different states give up. One that has agreed already can serve another
@@ -131,6 +132,7 @@ fn restore(settings: &Settings, facts: &Facts, listed: Option<NewMember>, own: &
 }
 
 /// Returns the voters that the backup names as founders of a new cluster, if this member is one of them.
+#[seeded_bug(StartBug::RestoreTrustsFlags, return None)]
 fn former_voters(members: &[Member], own: &[String]) -> Option<NewMember> {
     let voters = members
         .iter()
@@ -144,7 +146,7 @@ fn former_voters(members: &[Member], own: &[String]) -> Option<NewMember> {
     let own = voters.iter().find(|member| overlap(&member.peer_urls, own))?.id;
     let id = voters.iter().fold(0, |id, member| id ^ support::mix(member.id.0));
     let cluster = Cluster::from_members(ClusterId(id), voters);
-    Some(NewMember { cluster, own }).filter(|_| !StartBug::RestoreTrustsFlags.is_on())
+    Some(NewMember { cluster, own })
 }
 
 /// Returns whether the flags list the members of an earlier time. They are current if they name further machines, and

@@ -8,11 +8,13 @@ use crate::history::{Origin, Profile, overlap};
 use crate::{Initial, Settings, StartBug};
 use membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
+use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
 /// The members of one cluster that have responded, with their URLs. The most current one is the first.
 struct Responders<'a>(Vec<(&'a String, &'a Profile)>);
 
+#[seeded_bug(StartBug::UsedIdReused, is_unused(member.id) => true)]
 pub(super) fn decide(
     settings: &Settings,
     facts: &Facts,
@@ -45,9 +47,7 @@ pub(super) fn decide(
         let mut profiles = cluster.0.iter().map(|(_, other)| *other);
         profiles.all(|other| !other.has_removed(id.0) && (is_resumed(id) || !has_met(other, id)))
     };
-    let unused = listed
-        .iter()
-        .find(|(member, _)| is_unused(member.id) || StartBug::UsedIdReused.is_on());
+    let unused = listed.iter().find(|(member, _)| is_unused(member.id));
     // A learner never starts an election, so it keeps naming a leader that is gone.
     let is_led = |other: &Profile| other.has_leader() && other.own_entry().is_none_or(|it| !it.is_learner);
     let has_no_quorum = cluster
@@ -244,6 +244,7 @@ impl Responders<'_> {
 
     /// Returns the voters that do not respond, if they and an earlier process with this ID could have been a quorum. The
     /// members that respond would know nothing of that. A leader does, because it has all committed entries.
+    #[seeded_bug(StartBug::OneWitnessSuffices, return None)]
     fn missing_witnesses(&self, id: MemberId, listing: &Profile) -> Option<String> {
         let responds = |voter: &&Member| {
             let mut responders = self.0.iter();
@@ -263,8 +264,7 @@ impl Responders<'_> {
                 .0
                 .iter()
                 .any(|(_, other)| other.has_leader() && other.status.is_ready)
-            || self.0.iter().all(|(_, other)| is_unborn(other))
-            || StartBug::OneWitnessSuffices.is_on();
+            || self.0.iter().all(|(_, other)| is_unborn(other));
         let urls: Vec<String> = silent.iter().map(|voter| voter.peer_urls.join(",")).collect();
         (!is_confirmed).then(|| urls.join(" or "))
     }

@@ -2,6 +2,7 @@
 
 use crate::repair::RepairBug;
 use raft_engine::consensus::HardState;
+use seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
 use wal::Recovered;
 
@@ -113,20 +114,22 @@ pub enum Alignment {
 }
 
 /// Compares an intact log with a store at `index` and `term`.
+#[seeded_bug(RepairBug::OldStoreAccepted, if index < log.marker.index { return Alignment::Keep })]
+#[seeded_bug(RepairBug::LogAlwaysReset, term_in_log == Some(term) => _ && index <= log.marker.index)]
+#[seeded_bug(RepairBug::VoteForgotten, state.term >= term => false)]
 pub fn align(log: &Recovered, state: HardState, (index, term): (u64, u64)) -> Alignment {
     let term_in_log = match index.checked_sub(log.marker.index) {
-        None if RepairBug::OldStoreAccepted.is_on() => return Alignment::Keep,
         None => return Alignment::Impossible("it ends before this member's log begins"),
         Some(0) => Some(log.marker.term),
         Some(past) => log.entries.get(past as usize - 1).map(|entry| entry.term),
     };
-    if term_in_log == Some(term) && !(RepairBug::LogAlwaysReset.is_on() && index > log.marker.index) {
+    if term_in_log == Some(term) {
         return Alignment::Keep;
     }
     if term_in_log.is_some_and(|known| known != term) && index <= state.commit.max(log.marker.index) {
         return Alignment::Impossible("it contradicts a committed entry of this member's log");
     }
-    let keeps_vote = state.term >= term && !RepairBug::VoteForgotten.is_on();
+    let keeps_vote = state.term >= term;
     Alignment::Reset(HardState {
         term: if keeps_vote { state.term } else { term },
         vote: if keeps_vote { state.vote } else { 0 },

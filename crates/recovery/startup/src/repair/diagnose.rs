@@ -6,6 +6,7 @@ use crate::repair::error::At;
 use crate::repair::{Damage, Error, Part, Result, Site};
 use apply::ConsistentIndex;
 use raft_engine::consensus::HardState;
+use seeded_bugs::seeded_bug;
 use std::path::Path;
 use storage::{Pace, Verified};
 use wal::{Recovered, Wal};
@@ -53,6 +54,8 @@ pub fn diagnose(site: &Site, store: &Path) -> Result<Option<Damage>> {
 
 /// Describes the damage of a log that has lost so much of its end that the member would not wait for the lost entries.
 /// `alone_until` is that of [`History`].
+#[seeded_bug(StartBug::CutLogLooksRestored, term <= 1 => false)]
+#[seeded_bug(StartBug::CutLogLooksAlone, commit.max(..) < alone_until => false)]
 pub(crate) fn lost_history(
     dir: &dyn wal::Dir,
     log: &Recovered,
@@ -60,8 +63,8 @@ pub(crate) fn lost_history(
 ) -> Result<Option<String>, wal::Error> {
     let term = log.entries.last().map_or(log.marker.term, |entry| entry.term);
     let commit = HardState::decode(log.hard_state.clone()).map_or(0, |state| state.commit);
-    let looks_restored = term <= 1 && !StartBug::CutLogLooksRestored.is_on();
-    let looks_alone = commit.max(log.marker.index) < alone_until && !StartBug::CutLogLooksAlone.is_on();
+    let looks_restored = term <= 1;
+    let looks_alone = commit.max(log.marker.index) < alone_until;
     if !(looks_restored || looks_alone) {
         return Ok(None);
     }

@@ -21,6 +21,7 @@
 //!
 //! The new log begins at that store, in its term, with the vote used up.
 
+mod bugs;
 pub mod decide;
 mod diagnose;
 mod error;
@@ -28,6 +29,7 @@ mod procedure;
 mod record;
 mod site;
 
+pub use bugs::RepairBug;
 pub use decide::{Damage, Part, Phase};
 pub use diagnose::diagnose;
 pub(crate) use diagnose::lost_history;
@@ -35,25 +37,3 @@ pub use error::{Error, Result};
 pub use procedure::{Repair, Request};
 pub use record::Record;
 pub use site::{Change, Site, StoreOpener};
-
-seeded_bugs::declare! {
-    /// Bugs that the simulator must find when it runs with an operator.
-    pub enum RepairBug {
-        /// A fetched store is installed without a verification.
-        SourceNotVerified,
-        /// The damaged files are removed before another copy exists.
-        LastCopyDiscarded,
-        /// A store is accepted although the log begins after it.
-        OldStoreAccepted,
-        /// The log is always replaced, with the acknowledged entries after the store.
-        LogAlwaysReset,
-        /// A log that is reset loses its term and vote.
-        VoteForgotten,
-        /// A corrupt log is replaced without a new entry that the others have committed.
-        NoNewEntry,
-        /// The next phase is recorded before the renames of the last one are durable.
-        RenameNotSynced,
-        /// The files of an earlier repair are kept for ever.
-        CopiesAccumulate,
-    }
-}

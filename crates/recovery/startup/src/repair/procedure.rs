@@ -9,6 +9,7 @@ use crate::repair::record::repair_of;
 use crate::repair::{Damage, Error, Part, Phase, Record, RepairBug, Result, Site};
 use apply::ConsistentIndex;
 use raft_engine::consensus::HardState;
+use seeded_bugs::seeded_bug;
 use std::path::PathBuf;
 use wal::{Metadata, Recovered, SnapshotMarker, Wal};
 
@@ -97,11 +98,12 @@ impl Repair {
     }
 
     /// Verifies the store that was fetched for the last [`Request`]. After [`Error::Unusable`], fetch another one.
+    #[seeded_bug(RepairBug::SourceNotVerified, self.read_fetched(true) => self.read_fetched(false))]
     pub fn accept(&mut self) -> Result<()> {
         if self.record.phase != Phase::Fetch {
             return Ok(());
         }
-        let applied = self.read_fetched(!RepairBug::SourceNotVerified.is_on())?;
+        let applied = self.read_fetched(true)?;
         self.check_lineage()?;
         if self.record.damage.part == Part::Store {
             self.alignment(&applied)?;
@@ -142,19 +144,19 @@ impl Repair {
         Ok(())
     }
 
+    #[seeded_bug(RepairBug::LastCopyDiscarded, self.site.remove(FETCHED)? => {
+        _;
+        self.stores()?.iter().try_for_each(|name| self.site.remove(name))?
+    })]
+    #[seeded_bug(RepairBug::NoNewEntry, self.record.damage.part == Part::Log => false)]
     fn request(&mut self) -> Result<Request> {
         self.site.remove(FETCHED)?;
-        if RepairBug::LastCopyDiscarded.is_on() {
-            self.stores()?
-                .iter()
-                .try_for_each(|name| self.site.remove(name))?;
-        }
         if self.log_start.is_none() {
             self.log_start = Some(self.intact_log()?.map_or(0, |(log, _)| log.marker.index));
         }
         Ok(Request {
             index_min: self.log_start.unwrap_or(0).max(1),
-            needs_new_entry: self.record.damage.part == Part::Log && !RepairBug::NoNewEntry.is_on(),
+            needs_new_entry: self.record.damage.part == Part::Log,
             dir: self.site.path(FETCHED),
         })
     }
@@ -300,11 +302,9 @@ impl Repair {
         self.site.link_store(&name)
     }
 
+    #[seeded_bug(RepairBug::CopiesAccumulate, number != self.record.number => false)]
     fn clean(&self) -> Result<()> {
-        let is_older = |name: &&String| {
-            repair_of(name).is_some_and(|number| number != self.record.number)
-                && !RepairBug::CopiesAccumulate.is_on()
-        };
+        let is_older = |name: &&String| repair_of(name).is_some_and(|number| number != self.record.number);
         let log = &*self.site.log;
         for name in log.list().at(log.path())?.iter().filter(is_older) {
             // The log may share its directory with the stores.

@@ -4,6 +4,7 @@ use crate::files::disk::Step;
 use crate::files::{Disk, Layout, json};
 use crate::repair::error::At;
 use crate::repair::{Record, RepairBug, Result};
+use seeded_bugs::seeded_bug;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -97,10 +98,9 @@ impl Site {
     }
 
     /// Makes all earlier changes durable, and then the record.
+    #[seeded_bug(RepairBug::RenameNotSynced, self.disk.sync_dir(..)? => ())]
     pub(crate) fn save(&self, record: &Record) -> Result<()> {
-        if !RepairBug::RenameNotSynced.is_on() {
-            self.disk.sync_dir(&self.layout.member)?;
-        }
+        self.disk.sync_dir(&self.layout.member)?;
         let path = self.layout.repair();
         Ok(self
             .disk

@@ -104,32 +104,8 @@ pub(crate) fn inspect(
         .filter(|it| !is_forced(it))
         .map_or(0, |it| it.alone_until);
     let Some(log) = read_log_since(&layout.wal, alone_until)? else {
-        let record = record.ok().flatten();
-        // A start as a new member would replace the record that the log belongs to.
-        if record.as_ref().is_some_and(|record| record.has_history) && layout.store().exists() {
-            fail!(
-                "{} has a store, but {} has no raft log; mount the log's disk, or empty the data directory and rebuild this \
-                 member from the others or from a backup",
-                settings.data_dir.display(),
-                layout.wal.display()
-            );
-        }
-        let has_log = Wal::exists(&layout.wal).at(&layout.wal)?;
-        let joined = record.filter(|record| has_log && record.stage != Stage::New && !record.has_history);
-        let mut hints = load_hints(&layout)?;
-        let met = history
-            .into_iter()
-            .filter(|_| joined.is_some())
-            .flat_map(|it| it.members);
-        hints.extend(met.flat_map(|member| member.peer_urls));
-        return Ok((
-            Directory::Empty(Empty {
-                is_blank,
-                joined: joined.map(Box::new),
-                hints,
-            }),
-            locked,
-        ));
+        let empty = inspect_empty(settings, is_blank, record.ok().flatten(), history)?;
+        return Ok((Directory::Empty(empty), locked));
     };
     let rebuilt = history.as_ref().and_then(|it| rebuild_record(it, log.identity));
     let stored = match record {
@@ -192,6 +168,36 @@ pub(crate) fn inspect(
         last_index: log.last_index,
     };
     Ok((Directory::Stored(Box::new(stored)), locked))
+}
+
+/// Reads a directory whose log has no records.
+fn inspect_empty(
+    settings: &Settings,
+    is_blank: bool,
+    record: Option<Record>,
+    history: Option<History>,
+) -> Result<Empty> {
+    let layout = settings.layout();
+    // A start as a new member would replace the record that the log belongs to.
+    if record.as_ref().is_some_and(|record| record.has_history) && layout.store().exists() {
+        fail!(
+            "{} has a store, but {} has no raft log; mount the log's disk, or empty the data directory and rebuild this \
+             member from the others or from a backup",
+            settings.data_dir.display(),
+            layout.wal.display()
+        );
+    }
+    let has_log = Wal::exists(&layout.wal).at(&layout.wal)?;
+    let joined = record.filter(|record| has_log && record.stage != Stage::New && !record.has_history);
+    let mut hints = load_hints(&layout)?;
+    if let (Some(history), Some(_)) = (history, &joined) {
+        hints.extend(history.members.into_iter().flat_map(|member| member.peer_urls));
+    }
+    Ok(Empty {
+        is_blank,
+        joined: joined.map(Box::new),
+        hints,
+    })
 }
 
 /// Returns the record of the founding that `history` names. The member learns the directories of its peers again.

@@ -1,14 +1,17 @@
 //! Carries out the steps of a start.
 
+mod directory;
+mod repairs;
+
+pub use repairs::begin_repair;
+
 use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging};
-use crate::files::{self, Disk};
+use crate::files::Disk;
+use crate::files::blocking::blocking;
 use crate::history::{Origin, Profile, overlap, store_hints};
 use crate::plan::{Directory, Entry, Facts, Step, next_step};
 use crate::supervisor::yield_to;
-use crate::{
-    Activity, Answer, Environment, Lobby, Network, Restored, Settings, Supervisor, blocking, directory,
-    repair, repairs,
-};
+use crate::{Activity, Answer, Environment, Error, Lobby, Network, Restored, Settings, Supervisor};
 use futures::future::join_all;
 use membership::Member;
 use std::collections::BTreeSet;
@@ -26,30 +29,6 @@ const LISTEN_STEP: Duration = Duration::from_millis(100);
 const PAUSE: Duration = Duration::from_millis(250);
 /// Time after which a member that waits logs its reason again.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
-
-/// The reason why a member does not start, or does not continue.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum Error {
-    /// Its cluster has removed it.
-    #[error("the member has been permanently removed from the cluster")]
-    Removed,
-    /// Any other reason, with the operator's next step.
-    #[error("{0}")]
-    Failed(String),
-}
-
-impl From<files::Error> for Error {
-    fn from(error: files::Error) -> Error {
-        Error::Failed(error.to_string())
-    }
-}
-
-impl From<repair::Error> for Error {
-    fn from(error: repair::Error) -> Error {
-        Error::Failed(error.to_string())
-    }
-}
 
 /// A member whose node may start.
 #[non_exhaustive]

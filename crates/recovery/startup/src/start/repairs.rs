@@ -1,14 +1,15 @@
 //! Begins a repair after a failure, and completes it with the store of another member.
 
+use super::directory;
 use crate::data_dir::{Identity, StoreOpener};
+use crate::files::blocking::blocking;
 use crate::founding::{self, Record};
 use crate::history::History;
 use crate::repair::{self, Damage, Repair, Site};
-use crate::{
-    Activity, Answer, Environment, Error, Fetched, Network, Settings, StartBug, blocking, directory,
-};
+use crate::{Activity, Answer, Environment, Error, Fetched, Network, Settings, StartBug};
 use futures::future::join_all;
 use model::{ClusterId, MemberId};
+use seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,14 +75,14 @@ pub fn begin_repair(
 }
 
 /// `--force-new-cluster` asks for this member's own data, unless the flag was only left behind and the cluster has grown.
+#[seeded_bug(StartBug::OldForceFlagPreventsRepair, has_grown() != Some(true) => true)]
 fn may_repair(settings: &Settings) -> bool {
     let has_grown = || {
         let history = History::load(&settings.layout()).ok()??;
         let record = founding::file::load(&settings.data_dir).ok()??;
         Some(history.has_old_force_flag(settings) && record.voters.len() > 1)
     };
-    let is_forced = settings.force_new_cluster
-        && (has_grown() != Some(true) || StartBug::OldForceFlagPreventsRepair.is_on());
+    let is_forced = settings.force_new_cluster && has_grown() != Some(true);
     settings.auto_repair && !is_forced
 }
 

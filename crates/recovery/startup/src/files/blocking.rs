@@ -1,0 +1,18 @@
+//! Work with files inside an asynchronous task.
+
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+/// Runs work that uses the disk, without keeping the other tasks of a runtime with several threads waiting.
+pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}
+
+/// Lets a runtime cancel this task if it has shut down during [`blocking`]. A timer would panic then.
+pub(crate) async fn yield_after_blocking() {
+    if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        tokio::task::yield_now().await;
+    }
+}
