@@ -1,4 +1,4 @@
-//! Seeded bugs of the start, and of the comparison of histories.
+//! Seeded bugs of the start, of the comparison of histories, and of the changes of a data directory.
 
 seeded_bugs::declare! {
     /// Bugs that the simulator must find when it runs with an operator.
@@ -27,5 +27,27 @@ seeded_bugs::declare! {
         CutLogLooksRestored,
         /// A log that was cut back to the time when its member was the only voter counts as complete.
         CutLogLooksAlone,
+    }
+}
+
+seeded_bugs::declare! {
+    /// Bugs that the simulator must find when it runs with an operator.
+    pub enum DataDirBug {
+        /// The import takes the members from the database, where etcd 3.5 leaves outdated ones.
+        MembersFromDatabase,
+        /// The import ignores the database of a snapshot that etcd had received but not installed.
+        ReceivedSnapshotIgnored,
+        /// etcd's database stays in place after the import.
+        NoPlaceholder,
+        /// A store counts although etcd has run after it.
+        OutdatedStoreUsed,
+        /// etcd's database is replaced before the name of the new store is durable.
+        StoreNotDurable,
+        /// A new file gets its name before its contents are durable.
+        FileNotSynced,
+        /// etcd gets the directory before the removal of the old segments is durable.
+        OldSegmentsNotSynced,
+        /// The way back removes every file in the directory of the log.
+        ForeignFilesRemoved,
     }
 }

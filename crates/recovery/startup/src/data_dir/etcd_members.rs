@@ -11,8 +11,9 @@
 //! etcd 3.5 never reads the members of its database, so errors there go unnoticed. Up to 3.5.19, it did not record
 //! promotions, names or new URLs there. A restore by 3.4 and `--force-new-cluster` can leave members that do not exist.
 
+use crate::bugs::DataDirBug;
 use crate::data_dir::log::membership_change;
-use crate::data_dir::{DataDirBug, Result};
+use crate::files::Result;
 use crate::files::error::fail;
 use membership::{Change, Cluster, Member, Version};
 use model::{LogIndex, MemberId, Request};

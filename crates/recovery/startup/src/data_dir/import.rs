@@ -3,12 +3,13 @@
 //! The log needs no conversion, because its files and entries have etcd's format. The member applies the entries after
 //! the database as after any restart.
 
+use crate::bugs::DataDirBug;
 use crate::data_dir::etcd_members::{Membership, Sources};
 use crate::data_dir::log::{Log, last_index, term_at};
 use crate::data_dir::voters::{configuration_of, list};
-use crate::data_dir::{DataDirBug, Error, KnownMembers, Result, log_progress};
+use crate::data_dir::{KnownMembers, log_progress};
 use crate::files::error::{At, fail};
-use crate::files::layout::Layout;
+use crate::files::{Error, Layout, Result};
 use apply::ConsistentIndex;
 use backup::{BboltReader, Restored, SnapFile, snap_file_name};
 use membership::{Cluster, Version};

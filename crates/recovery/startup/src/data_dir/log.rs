@@ -1,7 +1,8 @@
 //! The Raft log of a stopped member.
 
-use crate::data_dir::{Error, Identity, Result};
+use crate::data_dir::Identity;
 use crate::files::error::{At, fail, unreadable_log};
+use crate::files::{Error, Result};
 use membership::{Change, ChangeKind};
 use model::{ClusterId, MemberId};
 use raft_engine::ConfChange;

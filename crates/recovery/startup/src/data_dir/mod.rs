@@ -32,6 +32,7 @@ pub(crate) mod store;
 pub(crate) mod take_over;
 mod voters;
 
+pub use crate::bugs::DataDirBug;
 pub use crate::files::disk::{Disk, Step};
 pub use crate::files::error::{Error, Result};
 pub use crate::files::layout::current_store;
@@ -44,25 +45,3 @@ pub use staging::{Staging, StagingBug};
 pub use store::StoreOpener;
 pub use take_over::Owned;
 pub use voters::KnownMembers;
-
-seeded_bugs::declare! {
-    /// Bugs that the simulator must find when it runs with an operator.
-    pub enum DataDirBug {
-        /// The import takes the members from the database, where etcd 3.5 leaves outdated ones.
-        MembersFromDatabase,
-        /// The import ignores the database of a snapshot that etcd had received but not installed.
-        ReceivedSnapshotIgnored,
-        /// etcd's database stays in place after the import.
-        NoPlaceholder,
-        /// A store counts although etcd has run after it.
-        OutdatedStoreUsed,
-        /// etcd's database is replaced before the name of the new store is durable.
-        StoreNotDurable,
-        /// A new file gets its name before its contents are durable.
-        FileNotSynced,
-        /// etcd gets the directory before the removal of the old segments is durable.
-        OldSegmentsNotSynced,
-        /// The way back removes every file in the directory of the log.
-        ForeignFilesRemoved,
-    }
-}

@@ -1,8 +1,8 @@
 //! The store and the log of a member that founds a cluster from a snapshot.
 
 use crate::data_dir::voters::configuration_of;
-use crate::data_dir::{Error, Result};
 use crate::files::error::At;
+use crate::files::{Error, Result};
 use apply::ConsistentIndex;
 use backup::{BboltReader, Restored};
 use membership::{Change, Cluster, RowFamily};

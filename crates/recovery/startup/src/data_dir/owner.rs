@@ -3,10 +3,11 @@
 //! Both programs continue one log, so the state of the program that wrote to it last is current. The other state is
 //! given up only if it is a part of the same history.
 
+use crate::bugs::DataDirBug;
 use crate::data_dir::import::Database;
 use crate::data_dir::log::{last_index, term_at};
 use crate::data_dir::store::Store;
-use crate::data_dir::{DataDirBug, Result};
+use crate::files::Result;
 use crate::files::error::At;
 use model::{EventKind, RevisionKey};
 use mvcc::Read;

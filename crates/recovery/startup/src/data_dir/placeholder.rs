@@ -1,8 +1,7 @@
 //! The placeholder for etcd's database. It also names the member, which ties the store to its log.
 
-use crate::data_dir::{Disk, Result};
 use crate::files::error::At;
-use crate::files::layout::Layout;
+use crate::files::{Disk, Layout, Result};
 use backup::PLACEHOLDER_TEXT;
 use model::{ClusterId, MemberId};
 use std::fs::File;

@@ -3,13 +3,15 @@
 //! etcd's database is written under a temporary name, and the log is rewritten in place. Quorate can still start then.
 //! The rename of the database over the placeholder changes the owner, and the store is removed last.
 
+use crate::bugs::DataDirBug;
+use crate::data_dir::DataDir;
 use crate::data_dir::log::{Log, last_index, term_at};
 use crate::data_dir::open::State;
 use crate::data_dir::store::{Store, remove_stores};
 use crate::data_dir::take_over::{check_identity, check_voters, mark};
-use crate::data_dir::{DataDir, DataDirBug, Disk, Result};
 use crate::files::error::{At, fail};
 use crate::files::layout::{Layout, SCRATCH};
+use crate::files::{Disk, Result};
 use apply::ConsistentIndex;
 use backup::{BboltReader, Steps};
 use membership::{Member, Version};

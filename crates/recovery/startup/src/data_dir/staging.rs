@@ -10,10 +10,10 @@
 //! The rename of the store is the last step of the installation. Before it, each start repeats the other steps.
 
 use crate::data_dir::open::lock_member;
-use crate::data_dir::{Disk, NewMember, Result, StoreOpener, placeholder};
+use crate::data_dir::{NewMember, StoreOpener, placeholder};
 use crate::files::disk::{open_existing, unfinished_name};
 use crate::files::error::{At, fail};
-use crate::files::layout::Layout;
+use crate::files::{Disk, Layout, Result};
 use backup::BboltReader;
 use seeded_bugs::seeded_bug;
 use std::ffi::OsString;

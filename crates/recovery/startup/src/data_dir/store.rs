@@ -1,9 +1,8 @@
 //! The store of a stopped member.
 
 use crate::data_dir::voters::configuration_of;
-use crate::data_dir::{Disk, Error, Result};
 use crate::files::error::{At, fail};
-use crate::files::layout::Layout;
+use crate::files::{Disk, Error, Layout, Result};
 use apply::ConsistentIndex;
 use membership::Cluster;
 use model::ClusterId;

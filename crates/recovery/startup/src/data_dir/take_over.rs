@@ -1,14 +1,15 @@
 //! Makes a data directory Quorate's.
 
+use crate::bugs::DataDirBug;
 use crate::data_dir::import::{self, Import};
 use crate::data_dir::log::{Log, last_index};
 use crate::data_dir::open::{State, lock_member};
 use crate::data_dir::store::{Store, remove_stores};
 use crate::data_dir::voters::{can_fork, list};
-use crate::data_dir::{DataDir, DataDirBug, Disk, Identity, Result, StoreOpener, placeholder};
+use crate::data_dir::{DataDir, Identity, StoreOpener, placeholder};
 use crate::files::disk::unfinished_name;
 use crate::files::error::{At, fail};
-use crate::files::layout::Layout;
+use crate::files::{Disk, Layout, Result};
 use model::MemberId;
 use seeded_bugs::seeded_bug;
 use std::fs::File;

@@ -1,8 +1,9 @@
 //! Checks of the voters. Members that disagree on them can elect two leaders.
 
+use crate::data_dir::Identity;
 use crate::data_dir::etcd_members::Membership;
 use crate::data_dir::log::{Log, membership_change};
-use crate::data_dir::{Identity, Result};
+use crate::files::Result;
 use crate::files::error::fail;
 use membership::Member;
 use model::pb::etcdserverpb as pb;

@@ -1,6 +1,6 @@
 //! Changes of files and directories.
 
-use crate::data_dir::DataDirBug;
+use crate::bugs::DataDirBug;
 use crate::files::error::At;
 use crate::files::{Error, Result};
 use rustix::fs::{FlockOperation, flock};
