@@ -5,80 +5,56 @@
 //! [`Catalog`] finds the objects that restore a point in time, and those that have expired. Both are pure: they get names
 //! and times as arguments. [`Uploader`] and [`Reader`] do the I/O through [`Destination`].
 //!
+//! | module | job |
+//! | --- | --- |
+//! | `format` | the names and the contents of objects |
+//! | `catalog` | the meaning of a listing: restorable ranges, the timeline in use, and expired objects |
+//! | `applied` | the applied log in memory |
+//! | `machine` | the decisions of the uploader, without I/O |
+//! | `upload` | runs the operations of that machine |
+//! | `destination` | requests to a directory or to cloud storage |
+//! | `reader` | reads objects for a restore |
+//!
 //! Does not know the meaning of an entry, nor how a snapshot is made. Docs: docs/development/design.md.
 
-mod backlog;
+mod applied;
 mod bugs;
-mod checksums;
-mod claim;
-mod expiry;
-mod inventory;
-mod item;
-mod machine;
-#[cfg(test)]
-mod sim;
-mod state;
-mod timing;
-
-mod entry;
-mod log_buffer;
-mod names;
-mod point;
-
 mod catalog;
-mod clock;
-mod restorable;
-mod schedule;
-mod usage;
-
-mod compress;
-mod key;
-mod seal;
-mod trailer;
-
-#[cfg(feature = "cloud")]
-mod cloud;
-#[cfg(feature = "cloud")]
-mod credentials;
 mod destination;
-mod directory;
-mod download;
 mod error;
-mod executor;
-#[cfg(feature = "cloud")]
-mod https;
-mod location;
-mod memory;
-mod metrics;
-mod pieces;
-mod reload;
-mod request;
-mod retry;
-mod snapshot;
-mod snapshot_parts;
-mod uploader;
-
+mod format;
+mod machine;
+mod member;
+mod options;
 mod reader;
+mod schedule;
+#[cfg(test)]
+#[allow(deprecated, reason = "members of older versions have the old schedule")]
+mod sim;
+mod upload;
 
+pub use applied::log_buffer::{LogBuffer, Segment};
+pub use applied::state::RestorablePoint;
 pub use bugs::{HistoryBug, UploadBug};
+pub use catalog::expiry::{Expiry, SnapshotEvidence, expired_objects};
+pub use catalog::point::{Point, format_time};
+pub use catalog::restorable::{PruneBug, RestorableRange};
+pub use catalog::usage::{Conflict, Extent, Usage};
 pub use catalog::{Catalog, Object, Plan, PlanError, Target, TimelineObjects};
-pub use destination::Destination;
-pub use entry::{Entry, decode_entries};
-pub use error::{Error, Result};
-pub use expiry::{Expiry, SnapshotEvidence, expired_objects};
-pub use key::Key;
-pub use location::Location;
-pub use log_buffer::{LogBuffer, Segment};
+pub use destination::location::Location;
 #[doc(hidden)]
-pub use memory::MemoryDestination;
-pub use names::{SegmentName, SnapshotName, Timeline};
-pub use point::{Point, format_time};
+pub use destination::memory::MemoryDestination;
+pub use destination::{Destination, DestinationOpener};
+pub use error::{Error, Result};
+pub use format::entry::{Entry, decode_entries};
+pub use format::key::Key;
+pub use format::names::{SegmentName, SnapshotName, Timeline};
+pub use format::seal::{Opener, Sealer};
+pub use format::snapshot::{KvHash, Snapshot, WriteDatabase};
+pub use member::{Member, Role};
+pub use options::Options;
 pub use reader::{Linked, Reader};
-pub use request::request_snapshot;
-pub use restorable::{PruneBug, RestorableRange};
-pub use schedule::{Role, Schedule, Step, Tail};
-pub use seal::{Opener, Sealer};
-pub use snapshot::{KvHash, Snapshot, WriteDatabase};
-pub use state::RestorablePoint;
-pub use uploader::{Archive, DestinationOpener, Member, Options, Uploader};
-pub use usage::{Conflict, Extent, Usage};
+#[allow(deprecated, reason = "released paths")]
+pub use schedule::{Schedule, Step, Tail};
+pub use upload::request::request_snapshot;
+pub use upload::uploader::{Archive, Uploader};

@@ -1,9 +1,9 @@
 //! Reads objects for a restore. Blocks, because restores run in tools without a runtime.
 
-use crate::download::{PARALLEL_REQUESTS, Task};
-use crate::item::{Item, Kind};
-use crate::snapshot::read_hash;
-use crate::trailer::read_trailer;
+use crate::destination::download::{PARALLEL_REQUESTS, Task};
+use crate::format::item::{Item, Kind};
+use crate::format::snapshot::read_hash;
+use crate::format::trailer::read_trailer;
 use crate::{
     Catalog, Destination, Entry, Error, Key, KvHash, Object, Opener, PlanError, Result, SegmentName,
     SnapshotName, Timeline, TimelineObjects, Usage, decode_entries,
@@ -154,12 +154,10 @@ impl Reader {
     /// Returns the entries of a segment, or `None` if it no longer exists: the uploader replaces small segments by
     /// larger ones.
     pub fn entries(&self, timeline: Timeline, name: &SegmentName) -> Result<Option<Vec<Entry>>> {
-        let object = Object::Segment(timeline, *name);
-        let segment = self.decode(
-            timeline,
-            name,
-            self.runtime.block_on(self.destination.get(&object)),
-        )?;
+        let sealed = self
+            .runtime
+            .block_on(self.destination.get(&Object::Segment(timeline, *name)));
+        let segment = self.decode(timeline, name, sealed)?;
         Ok(segment.map(|segment| segment.content))
     }
 

@@ -1,10 +1,14 @@
-//! A schedule for programs that upload by themselves. [`crate::Uploader`] has its own, which also claims, checks and deletes.
+//! The deprecated schedule of the first releases. [`crate::Uploader`] has its own, which also claims, checks and deletes.
+//! The simulation runs this one as a member of an older version.
 //!
 //! Members do not talk to each other about it. They list the destination, and one of them takes over if it does not
 //! progress. Two members can therefore upload at the same time. That costs some requests, but damages nothing: committed
 //! entries are the same on all members, and every object has its own name.
 
-use crate::{LogBuffer, Segment, SegmentName, SnapshotName, Timeline};
+#![allow(deprecated, reason = "the deprecated items use each other")]
+
+use crate::applied::log_buffer::SEGMENT_BYTES_MAX;
+use crate::{LogBuffer, Role, Segment, SegmentName, SnapshotName, Timeline};
 use std::time::Duration;
 
 /// Time between two listings on a member that does not upload, and on one that does.
@@ -14,23 +18,10 @@ const UPLOADER_LIST_INTERVAL: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Time between two attempts to upload a base snapshot.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(30);
-/// Maximum size of a log segment in bytes.
-pub(crate) const SEGMENT_BYTES_MAX: usize = 8 << 20;
-
-/// Whether this member can upload now.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Role {
-    /// No: it leads other voters, is a learner, or knows no leader.
-    Standby,
-    /// Yes, if none of the candidates with a lower rank does.
-    Candidate {
-        /// Position among the candidates, from 0.
-        rank: u32,
-    },
-}
 
 /// End of the log in the destination.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[deprecated(note = "use `Uploader`, which has its own schedule")]
 pub struct Tail {
     /// Newest timeline of the cluster.
     pub timeline: Timeline,
@@ -73,6 +64,7 @@ impl Tail {
 
 /// Next thing to do.
 #[derive(Clone, PartialEq, Debug)]
+#[deprecated(note = "use `Uploader`, which has its own schedule")]
 pub enum Step {
     /// Nothing until the next interval.
     Wait,
@@ -85,6 +77,7 @@ pub enum Step {
 }
 
 /// State of the uploads of one member.
+#[deprecated(note = "use `Uploader`, which has its own schedule")]
 pub struct Schedule {
     own: u64,
     snapshot_interval: Duration,

@@ -1,14 +1,17 @@
 //! Lists the destination.
 
-use super::{Lane, Machine, Operation, STOP_RETRY};
-use crate::item::{Item, Listed};
+use super::facts::Facts;
+use super::history::History;
+use super::lanes::{Lanes, STOP_RETRY};
+use super::operation::{Lane, Operation};
+use super::takeover;
+use crate::applied::state::LISTING_INTERVAL_MAX;
+use crate::format::item::Item;
 use std::time::Duration;
 
 /// Time between two complete listings for each page of objects, which bounds their cost.
 const INTERVAL_PER_PAGE: Duration = Duration::from_secs(5);
 const PAGE_OBJECTS: usize = 1000;
-/// Longest time between two complete listings.
-pub(crate) const LISTING_INTERVAL_MAX: Duration = Duration::from_secs(120);
 /// Longest time without any listing on the member that uploads.
 const UPLOADER_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -19,79 +22,64 @@ pub(super) struct Listings {
     /// Time at which the complete listing that has just arrived was overdue.
     pub was_due: Option<Duration>,
     /// An object of this member with the time of day of its upload, to compare with the clock of the destination.
-    pub probe: Option<(Item, u64)>,
+    probe: Option<(Item, u64)>,
 }
 
-impl Machine {
-    pub(super) fn poll_listings(&mut self) {
-        // The decision for a new timeline needs a listing that is older than the snapshot.
-        if self.position.is_none() && (self.is_running(Lane::Snapshot) || self.snapshots.taken.is_some()) {
-            return;
+impl Listings {
+    pub fn poll(&self, facts: &Facts, history: &History, lanes: &mut Lanes, is_uploading: bool) {
+        if lanes.is_ready(Lane::List) {
+            return lanes.start(Lane::List, Operation::List);
         }
-        if self.is_ready(Lane::List) {
-            return self.start(Lane::List, Operation::List);
-        }
-        let (Some(position), Some(last)) = (self.position, self.listings.last) else {
+        let (Some(position), Some(last)) = (history.position(), self.last) else {
             return;
         };
-        let due = match self.pending_since() {
-            _ if self.is_uploading() => last + UPLOADER_INTERVAL,
-            Some(_) if self.stopped.is_some() => last + STOP_RETRY,
-            Some(since) => (since + self.patience()).max(last + self.stall()),
+        let due = match facts.pending_since() {
+            _ if is_uploading => last + UPLOADER_INTERVAL,
+            Some(_) if facts.stopped.is_some() => last + STOP_RETRY,
+            Some(since) => (since + takeover::delay(facts, position)).max(last + facts.stall_time()),
             None => return,
         };
-        if self.now >= due && self.is_ready(Lane::Tail) {
-            let tail = self.contents().and_then(|contents| contents.tail);
+        if facts.now >= due && lanes.is_ready(Lane::Tail) {
+            let tail = history.contents(facts).and_then(|contents| contents.tail);
             let from = tail.map_or(0, |tail| tail.first);
-            self.start(Lane::Tail, Operation::ListTail(position.timeline, from));
+            lanes.start(Lane::Tail, Operation::ListTail(position.timeline, from));
         }
     }
 
-    pub(super) fn listed(&mut self, started: Duration, is_complete: bool, rows: Vec<Listed>) {
-        if is_complete {
-            let pages = (rows.len() / PAGE_OBJECTS + 1).min(1000) as u32;
-            // Half of the time is left for the listing itself.
-            self.pause(
-                Lane::List,
-                (INTERVAL_PER_PAGE * pages).min(LISTING_INTERVAL_MAX / 2),
-            );
-            let previous = std::mem::replace(&mut self.state.health.lock().listed, started);
-            self.listings.was_due = Some(previous + LISTING_INTERVAL_MAX);
-            self.cleanup.is_due = [true; 2];
-            self.lanes[Lane::Tail as usize].error = None;
-        }
-        self.notice_rivals(&rows);
-        self.inventory.listed(self.now, started, &rows, is_complete);
-        self.listings.last = self.listings.last.max(Some(started));
-        if let Some((item, time_ms)) = self.listings.probe {
-            let known = self.inventory.items.get(&item);
-            if let Some((_, stored_ms)) = known.and_then(|known| known.listed) {
-                self.state.clock.lock().compare(time_ms, stored_ms);
-            }
-            self.listings
-                .probe
-                .take_if(|_| known.is_none_or(|known| known.listed.is_some()));
-        }
-        self.advance(started);
+    /// Records a complete listing with this number of objects, and schedules the next one.
+    pub fn completed(&mut self, facts: &Facts, lanes: &mut Lanes, started: Duration, objects: usize) {
+        let pages = (objects / PAGE_OBJECTS + 1).min(1000) as u32;
+        // Half of the time is left for the listing itself.
+        lanes.pause(
+            Lane::List,
+            (INTERVAL_PER_PAGE * pages).min(LISTING_INTERVAL_MAX / 2),
+        );
+        let previous = std::mem::replace(&mut facts.state.health.lock().listed, started);
+        self.was_due = Some(previous + LISTING_INTERVAL_MAX);
+        lanes.clear_error(Lane::Tail);
     }
 
-    /// Moves the position behind the objects of a listing that began at `started`.
-    pub(super) fn advance(&mut self, started: Duration) {
-        let Some(position) = &mut self.position else {
-            return;
-        };
-        position.checked = position.checked.max(started);
-        let Some(contents) = self.inventory.timelines.get(&position.timeline) else {
-            return;
-        };
-        let next = self
+    /// Records a listing of any kind, after the inventory has got its rows.
+    pub fn listed(&mut self, facts: &Facts, started: Duration) {
+        self.last = self.last.max(Some(started));
+        let Some((item, time_ms)) = self.probe else { return };
+        match facts.inventory.items.get(&item).map(|known| known.listed) {
+            Some(None) => return,
+            Some(Some((_, stored_ms))) => facts.state.clock.lock().compare(time_ms, stored_ms),
+            None => {}
+        }
+        self.probe = None;
+    }
+
+    /// Notes the time of an upload. An object that an earlier attempt has stored says nothing about the clocks.
+    pub fn uploaded(&mut self, facts: &Facts, item: Item) {
+        if facts
             .inventory
-            .usage
-            .claimed(position.timeline)
-            .max(contents.last().saturating_add(1));
-        if next > position.next {
-            (position.next, position.floor_ms) = (next, contents.end_ms());
-            self.takeover.progress = self.now;
+            .items
+            .get(&item)
+            .is_some_and(|known| known.listed.is_none())
+        {
+            self.probe.get_or_insert((item, facts.now_ms));
         }
     }
 }

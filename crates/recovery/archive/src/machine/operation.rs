@@ -1,8 +1,8 @@
 //! The interface between the state machine and the code that does its I/O.
 
-use crate::claim::Claim;
-use crate::inventory::Verdict;
-use crate::item::{Item, Listed};
+use crate::catalog::inventory::Verdict;
+use crate::format::claim::Claim;
+use crate::format::item::{Item, Listed};
 use crate::{Role, SnapshotName, Timeline};
 use bytes::Bytes;
 use std::time::Duration;
@@ -98,6 +98,11 @@ pub(crate) enum Outcome {
 }
 
 impl Operation {
+    /// Returns the upload of an object whose name is its only content.
+    pub fn mark(item: Item) -> Operation {
+        Operation::Put(item, Vec::new(), None)
+    }
+
     /// Returns the time without progress after which the operation is abandoned.
     pub fn timeout(&self) -> Duration {
         Duration::from_secs(match self {

@@ -3,8 +3,8 @@
 use super::operator::Latest;
 use super::store::{Content, time_ms};
 use super::world::{Checked, Who, World};
-use crate::item::{Item, Kind};
-use crate::state::PENDING_MAX;
+use crate::applied::state::PENDING_MAX;
+use crate::format::item::{Item, Kind};
 use crate::{Target, Timeline};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! A cluster with a given log, and members that apply it.
 
 use super::store::time_ms;
+use crate::applied::state::State;
 use crate::machine::{Machine, View};
-use crate::state::State;
 use crate::{Options, Role, Schedule};
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,7 +116,12 @@ impl Cluster {
     pub fn start(&mut self, now: Duration, at: usize, recovered: u64) {
         let member = &mut self.members[at];
         let state = Arc::new(State::new(BUFFER_BYTES));
-        let machine = Machine::new((self.id, member.id), self.options.clone(), state.clone());
+        let machine = Machine::new(
+            (self.id, member.id),
+            self.options.clone(),
+            state.clone(),
+            Box::new(|_| true),
+        );
         member.process = Some(Process {
             started: now,
             state,

@@ -3,8 +3,8 @@
 use super::cluster::Cluster;
 use super::store::Content;
 use super::world::{Checked, Who, World, seconds};
-use crate::Options;
-use crate::item::{Item, Kind};
+use crate::format::item::{Item, Kind};
+use crate::{Options, SnapshotName};
 use std::time::Duration;
 use support::SplitMix64;
 
@@ -211,39 +211,12 @@ impl World {
                 self.clusters.push(second);
                 self.checks.needs_choice = true;
             }
-            Fault::Request => {
-                let newest = self
-                    .store
-                    .objects
-                    .keys()
-                    .rfind(|item| matches!(item.kind, Kind::Snapshot(_)))
-                    .copied();
-                if let Some(Item {
-                    timeline,
-                    kind: Kind::Snapshot(name),
-                }) = newest
-                {
-                    self.store
-                        .put(now, Kind::Request(name).of(timeline), Content::Other, false);
-                }
-            }
+            Fault::Request => self.add_beside_snapshot(Kind::Request, Content::Other),
             Fault::Idle => self.write_percent = random.pick(&[0, 0, 60]),
             Fault::NoOverwriting => (self.forbids_overwriting, conditions.lost_responses) = (true, spell),
             Fault::CrashInUpload => {
-                let newest = self.store.objects.keys().rev().find_map(|item| match item.kind {
-                    Kind::Snapshot(name) => Some((item.timeline, name)),
-                    _ => None,
-                });
-                if let Some((timeline, name)) = newest {
-                    for (number, content) in [(1, Content::Abandoned), (2, Content::Other)] {
-                        self.store.put(
-                            now,
-                            Kind::PartialSnapshot(name, number).of(timeline),
-                            content,
-                            false,
-                        );
-                    }
-                }
+                self.add_beside_snapshot(|name| Kind::PartialSnapshot(name, 1), Content::Abandoned);
+                self.add_beside_snapshot(|name| Kind::PartialSnapshot(name, 2), Content::Other);
             }
             Fault::RestartsInOutage if now < conditions.down.0 => self.halt(0, now),
             Fault::RestartsInOutage => conditions.down = (now + seconds(70), None),
@@ -263,6 +236,17 @@ impl World {
             | Fault::RollBackDisks
             | Fault::Restore
             | Fault::RestoreAndUndo => {}
+        }
+    }
+
+    /// Stores an object that is named after the newest base snapshot.
+    fn add_beside_snapshot(&mut self, kind: fn(SnapshotName) -> Kind, content: Content) {
+        let newest = self.store.objects.keys().rev().find_map(|item| match item.kind {
+            Kind::Snapshot(name) => Some(kind(name).of(item.timeline)),
+            _ => None,
+        });
+        if let Some(item) = newest {
+            self.store.put(self.now, item, content, false);
         }
     }
 

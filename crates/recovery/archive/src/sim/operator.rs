@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, Member};
 use super::store::Content;
 use super::world::{Checked, Who, World, seconds};
-use crate::item::{Item, Kind};
+use crate::format::item::{Item, Kind};
 use crate::{Extent, Timeline, Usage};
 use std::time::Duration;
 

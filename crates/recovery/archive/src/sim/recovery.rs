@@ -4,7 +4,7 @@ use super::checks::ensure;
 use super::operator::Latest;
 use super::store::{Content, time_ms};
 use super::world::{Checked, World, seconds};
-use crate::item::Kind;
+use crate::format::item::Kind;
 use crate::{Target, Timeline};
 use std::time::Duration;
 

@@ -2,8 +2,8 @@
 
 use super::store::Content;
 use super::world::{Checked, Who, World, seconds};
-use crate::inventory::Verdict;
-use crate::item::{Item, Kind, Listed};
+use crate::catalog::inventory::Verdict;
+use crate::format::item::{Item, Kind, Listed};
 use crate::machine::{Lane, Operation, Outcome};
 use crate::{SegmentName, SnapshotName, Step, Tail, Timeline, decode_entries};
 use bytes::Bytes;
@@ -137,6 +137,21 @@ impl World {
         Ok(true)
     }
 
+    /// Deletes the objects that Object Lock has released.
+    fn delete_unlocked(&mut self, request: &Request, items: &[Item]) -> Checked<Result<Outcome, String>> {
+        let is_locked = |item: &Item| {
+            let stored = self.store.objects.get(item);
+            self.now < self.conditions.locked
+                && stored.is_some_and(|stored| self.now < stored.at + seconds(400))
+        };
+        let free: Vec<Item> = items.iter().copied().filter(|item| !is_locked(item)).collect();
+        self.delete_checked(request.who, &free, request.evidence)?;
+        Ok(match free.len() < items.len() {
+            true => Err("the object is locked".to_owned()),
+            false => Ok(Outcome::Done),
+        })
+    }
+
     fn execute(&mut self, request: &mut Request) -> Checked<Result<Outcome, String>> {
         let (now, who, key) = (self.now, request.who, request.key);
         let is_stale = now < self.conditions.stale;
@@ -177,27 +192,11 @@ impl World {
                 _ => Verdict::Damaged,
             }),
             Operation::CheckKeys(items) => {
-                let is_unreadable = |item: &Item| {
-                    self.store
-                        .objects
-                        .get(item)
-                        .is_some_and(|stored| !stored.is_readable(key))
-                };
+                let objects = &self.store.objects;
+                let is_unreadable = |item: &Item| objects.get(item).is_some_and(|it| !it.is_readable(key));
                 Outcome::Unreadable(items.iter().copied().filter(is_unreadable).collect())
             }
-            Operation::Delete(items) => {
-                let is_locked = |item: &Item| {
-                    let stored = self.store.objects.get(item);
-                    now < self.conditions.locked
-                        && stored.is_some_and(|stored| now < stored.at + seconds(400))
-                };
-                let free: Vec<Item> = items.iter().copied().filter(|item| !is_locked(item)).collect();
-                self.delete_checked(who, &free, request.evidence)?;
-                if free.len() < items.len() {
-                    return Ok(Err("the object is locked".to_owned()));
-                }
-                Outcome::Done
-            }
+            Operation::Delete(items) => return self.delete_unlocked(request, items),
             _ if is_full => return Ok(Err("no space left".to_owned())),
             Operation::Claim(item, claim, mark) => {
                 if let Some(mark) = mark {

@@ -1,7 +1,7 @@
 //! Object storage, and a model of what its objects restore.
 
-use crate::claim::Claim;
-use crate::item::{Item, Kind, Listed};
+use crate::format::claim::Claim;
+use crate::format::item::{Item, Kind, Listed};
 use crate::{Catalog, Entry, Target, Timeline};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,5 +3,6 @@
 mod catalog;
 mod faulty;
 mod pruning;
+#[allow(deprecated, reason = "the released schedule must keep working")]
 mod schedule;
 mod uploads;
