@@ -4,31 +4,19 @@
 //! typed field of [`flag::Values`], from which [`Config`] is built.
 
 pub mod address;
-pub mod arguments;
-mod audit_otlp;
-mod audit_settings;
-pub mod command_line;
-pub mod commands;
-mod completion;
+mod cli;
 mod config;
 mod config_file;
 mod default_host;
-pub mod discover;
-pub mod feature;
 pub mod flag;
-mod help;
-mod limit_settings;
-mod manual;
-mod quotas;
 mod readings;
 #[cfg(test)]
 mod reference;
-mod replacement;
+mod sections;
 pub mod settings;
 pub mod sources;
-pub mod suggest;
-pub mod tls_config;
-pub mod trace_settings;
 pub mod value;
 
+pub use cli::{arguments, command_line, commands, suggest};
 pub use config::{AutoCompaction, Backup, Config, Engine, Storage};
+pub use sections::{discover, feature, tls_config, trace_settings};

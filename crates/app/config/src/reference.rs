@@ -1,9 +1,9 @@
 //! Tests that config/node.yaml is complete and correct, and that every setting in it takes effect.
 
-use crate::audit_settings::default_rules;
 use crate::config::Config;
 use crate::flag::{self, FLAGS, Flag, Kind, Support};
-use crate::limit_settings::ListedClients;
+use crate::sections::audit_settings::default_rules;
+use crate::sections::limit_settings::ListedClients;
 use crate::settings::Settings;
 use crate::value;
 use serde_yaml::{Mapping, Value};

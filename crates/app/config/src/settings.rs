@@ -1,11 +1,11 @@
 //! Settings from the command line and the environment, or from a configuration file.
 
-use crate::arguments::{self, Syntax};
-use crate::audit_settings::RuleSettings;
+use crate::cli::arguments::{self, Syntax};
 use crate::config_file;
 use crate::flag::{self, Flag, Kind, Values, obsolete};
-use crate::limit_settings::ListedClients;
 use crate::readings::{self, Readings};
+use crate::sections::audit_settings::RuleSettings;
+use crate::sections::limit_settings::ListedClients;
 use crate::value;
 use std::collections::BTreeMap;
 use thiserror::Error;

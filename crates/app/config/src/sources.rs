@@ -3,7 +3,7 @@
 use crate::address::Address;
 use crate::config::Config;
 use crate::default_host;
-use crate::discover::DEFAULT_INITIAL_CLUSTER;
+use crate::sections::discover::DEFAULT_INITIAL_CLUSTER;
 use crate::settings::{Settings, SettingsError, flag_name};
 use crate::{flag, readings};
 use std::net::{IpAddr, SocketAddr};

@@ -9,6 +9,7 @@ mod child;
 mod cluster;
 mod completion;
 mod directory;
+mod host;
 mod line;
 mod load;
 mod output;
@@ -18,6 +19,8 @@ mod script;
 mod session;
 mod shutdown;
 
+pub use host::Host;
+
 use addresses::{Network, Ports};
 use args::Args;
 use cluster::Cluster;
@@ -26,23 +29,11 @@ use output::print_error;
 use session::Session;
 use shutdown::Shutdown;
 use std::io::IsTerminal;
-use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
-use tokio::sync::oneshot;
 
 /// Number of members in the cluster.
 pub const MEMBERS: usize = addresses::MEMBERS as usize;
-
-/// Runs members in this process.
-pub trait Host: Sync {
-    /// Prepares this process. Its log goes to the file `log`, and to standard error as well if `verbose`. Called once.
-    fn prepare(&self, log: &Path, verbose: bool) -> Result<(), String>;
-
-    /// Runs a member with these flags of `quorate`. Returns after `stop` resolves, or once the member has ended for
-    /// another reason, which the error contains.
-    fn run_member(&self, flags: Vec<String>, stop: oneshot::Receiver<()>) -> Result<(), String>;
-}
 
 /// Log file in the cluster's directory.
 const LOG_FILE: &str = "log";

@@ -1,7 +1,7 @@
 //! A member inside another program.
 
-use crate::host::Host;
-use crate::occupancy::Occupancy;
+use crate::process::host::Host;
+use crate::process::occupancy::Occupancy;
 use crate::run::run_hosted;
 use anyhow::{Context, anyhow, bail};
 use config::Config;

@@ -1,10 +1,11 @@
 //! Connects the crate `startup` with sockets, discovery, the backup and the service manager.
 
-use crate::listeners::{self, Listeners};
-use crate::notify::{PeriodicNotification, ServiceManager};
-use crate::peer_urls::Resolved;
-use crate::replacement::ask_leader;
-use crate::{discover, mixed_cluster};
+use crate::cluster::discover;
+use crate::cluster::mixed_cluster;
+use crate::cluster::peer_urls::Resolved;
+use crate::cluster::replacement::ask_leader;
+use crate::process::notify::{PeriodicNotification, ServiceManager};
+use crate::sockets::listeners::{self, Listeners};
 use anyhow::{Context, bail};
 use archive::{Key, Location, Reader};
 use config::Config;

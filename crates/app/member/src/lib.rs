@@ -10,41 +10,24 @@
 //!
 //! The features `rocksdb` and `fjall` add the engines that `--storage-backend` selects for [`Member::start`].
 
-mod certificate_metrics;
 pub mod check;
-mod continuous_backup;
-mod data_dir;
-pub mod discover;
+mod cluster;
+mod data;
 mod embedded;
 mod environment;
-mod etcd_database;
-pub mod fd_budget;
-mod go_metrics;
-mod host;
-mod key_limit;
-pub mod listen;
-mod listeners;
-mod log_metrics;
 pub mod metrics;
-mod mixed_cluster;
-pub mod notify;
-pub mod occupancy;
 mod options;
-mod peer_bridge;
-mod peer_urls;
-mod port;
-mod repairs;
-mod replacement;
+mod process;
 pub mod run;
 mod running;
-pub mod signal;
-mod store;
-pub mod system_memory;
-mod tls_sockets;
+mod sockets;
 mod traces;
 
+pub use cluster::discover;
 pub use config::Config;
 pub use embedded::{Member, configure};
 pub use node::StoreOpener;
+pub use process::{fd_budget, notify, occupancy, signal, system_memory};
+pub use sockets::listen;
 
 pub use gateway::record_log_message;

@@ -1,7 +1,8 @@
 //! Translates the configuration into the options of the node and the gateway.
 
-use crate::peer_bridge::PeerClient;
-use crate::{store, system_memory};
+use crate::cluster::peer_bridge::PeerClient;
+use crate::data::store;
+use crate::process::system_memory;
 use anyhow::Context;
 use archive_source::backup_source;
 use config::address::texts;

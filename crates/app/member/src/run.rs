@@ -1,25 +1,26 @@
 //! Runs a member: starts listeners, raft and the client gateway, and stops them in reverse order.
 
+use crate::data::data_dir;
+use crate::data::repairs::Corrupt;
+use crate::data::store;
 use crate::environment::Process;
-use crate::fd_budget::FdBudget;
-use crate::host::Host;
-use crate::notify::ServiceManager;
-use crate::occupancy::Occupancy;
 use crate::options::start_settings;
-use crate::repairs::Corrupt;
+use crate::process::fd_budget::FdBudget;
+use crate::process::host::Host;
+use crate::process::notify::ServiceManager;
+use crate::process::occupancy::Occupancy;
 use crate::running::{Prepared, Running, SHUTDOWN_TIMEOUT, from_start_error};
-use crate::{data_dir, store};
 use anyhow::Context;
 use config::Config;
 use config::address::texts;
 use config::command_line::{ETCD_VERSION, VERSION};
 use node::Environment;
 use std::time::Duration;
+use support::Backoff;
 use tracing::info;
 
-/// Bounds of the pause before a repair. It doubles, so that a disk that corrupts every copy does not keep the others busy.
-const REPAIR_PAUSE_MIN: Duration = Duration::from_millis(50);
-const REPAIR_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The pause before a repair. It doubles, so that a disk that corrupts every copy does not keep the others busy.
+const REPAIR_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(60));
 
 /// Runs a member until it receives a signal (returns its number), is removed from the cluster (`None`), or fails.
 pub fn run(config: Config) -> anyhow::Result<Option<i32>> {
@@ -42,7 +43,7 @@ pub fn run_in(config: Config, process: Occupancy) -> anyhow::Result<Option<i32>>
 
 /// Runs a member, and starts it again after each repair.
 pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Option<i32>> {
-    let mut pause = Duration::ZERO;
+    let (mut pause, mut backoff) = (Duration::ZERO, REPAIR_BACKOFF);
     loop {
         let error = match run_once(&config, &mut host, pause) {
             Ok(ended) => return Ok(ended),
@@ -59,7 +60,7 @@ pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Optio
             )
         });
         match begun {
-            Some(Ok(true)) => pause = (pause * 2).clamp(REPAIR_PAUSE_MIN, REPAIR_PAUSE_MAX),
+            Some(Ok(true)) => pause = backoff.pause(),
             Some(Err(cause)) => {
                 let advice = "remove that cause and start the member again, which then repairs itself";
                 return Err(error.context(format!("cannot begin a repair: {cause:#}; {advice}. The damage")));

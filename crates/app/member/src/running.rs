@@ -1,18 +1,21 @@
 //! The parts of a running member: the node, its peers, the client gateway and the backup.
 
-use crate::continuous_backup::{ContinuousBackup, RunningBackup};
+use crate::cluster::mixed_cluster;
+use crate::cluster::peer_bridge::{PeerRequestHandler, StatusBridge};
+use crate::cluster::replacement::JoinHandler;
+use crate::data::continuous_backup::{ContinuousBackup, RunningBackup};
+use crate::data::etcd_database::Converter;
+use crate::data::repairs::{self, Corrupt};
 use crate::environment::Process;
-use crate::etcd_database::Converter;
-use crate::fd_budget::FdBudget;
-use crate::host::Host;
-use crate::notify::{PeriodicNotification, ServiceManager};
-use crate::occupancy::Occupancy;
+use crate::metrics;
 use crate::options::{gateway_options, node_options, read_descriptors};
-use crate::peer_bridge::{PeerRequestHandler, StatusBridge};
-use crate::repairs::{self, Corrupt};
-use crate::replacement::JoinHandler;
+use crate::process::fd_budget::FdBudget;
+use crate::process::host::Host;
+use crate::process::notify::{PeriodicNotification, ServiceManager};
+use crate::process::occupancy::Occupancy;
+use crate::process::signal;
+use crate::process::system_memory;
 use crate::traces::TraceExport;
-use crate::{metrics, mixed_cluster, signal, system_memory};
 use anyhow::Context;
 use config::Config;
 use config::address::texts;
@@ -153,7 +156,7 @@ impl Running {
         started.supervisor.spawn(Arc::new(node.weak()));
         let _ = weak_node.set(node.weak());
         peers.attach(Arc::new(node.raft().clone()));
-        let key_limit = tokio::spawn(crate::key_limit::follow(node.weak(), peers.clone()));
+        let key_limit = tokio::spawn(crate::cluster::key_limit::follow(node.weak(), peers.clone()));
         let status = StatusBridge::new(peers.clone());
         let handler = Arc::new(PeerRequestHandler {
             node: node.weak(),

@@ -2,7 +2,7 @@
 
 use crate::grpc::{Client, chain};
 use crate::messages::{EXPORT, ExportTraceServiceResponse, Resource};
-use crate::retry::Backoff;
+use crate::retry::Retries;
 use crate::{Environment, Signal, encode};
 use distributed_tracing::{Span, Tracer};
 use prometheus::core::Collector;
@@ -50,7 +50,7 @@ pub struct Exporter {
     client: Client,
     batch_max: usize,
     interval: Duration,
-    backoff: Backoff,
+    retries: Retries,
     resource: Resource,
     /// Spans that have been taken from the queue. Kept until the collector has accepted or rejected them.
     batch: Vec<Span>,
@@ -97,7 +97,7 @@ impl Exporter {
             client,
             batch_max: environment.batch_max.unwrap_or(BATCH_MAX),
             interval: environment.interval.unwrap_or(INTERVAL),
-            backoff: backoff(),
+            retries: retries(),
             resource,
             batch: Vec::new(),
             is_failing: false,
@@ -161,7 +161,7 @@ impl Exporter {
                 self.rejected.inc_by(rejected);
             }
             Err(status) => {
-                let pause = self.backoff.after(&status, rand::random());
+                let pause = self.retries.after(&status, rand::random());
                 if !std::mem::replace(&mut self.is_failing, true) {
                     tracing::warn!(
                         error = %chain(&status),
@@ -176,7 +176,7 @@ impl Exporter {
             }
         }
         self.batch.clear();
-        self.backoff = backoff();
+        self.retries = retries();
         None
     }
 
@@ -192,8 +192,8 @@ impl Exporter {
     }
 }
 
-fn backoff() -> Backoff {
-    Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX, RETRY_TIME)
+fn retries() -> Retries {
+    Retries::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX, RETRY_TIME)
 }
 
 /// Metric for the spans that the tracer has dropped.

@@ -5,7 +5,7 @@ use crate::log_messages::{
     EXPORT, ExportLogsServiceRequest, ExportLogsServiceResponse, LogRecord, ResourceLogs, ScopeLogs,
 };
 use crate::messages::{InstrumentationScope, Resource};
-use crate::retry::Backoff;
+use crate::retry::Retries;
 use crate::{Environment, Options, Signal, encode};
 use std::io;
 use std::time::Duration;
@@ -57,13 +57,13 @@ impl LogExporter {
         };
         let response: ExportLogsServiceResponse = self.runtime.block_on(async {
             let started = Instant::now();
-            let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX, RETRY_TIME);
+            let mut retries = Retries::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX, RETRY_TIME);
             loop {
                 let status = match self.client.call(EXPORT, request.clone()).await {
                     Ok(response) => return Ok(response),
                     Err(status) => status,
                 };
-                match backoff.after(&status, rand::random()) {
+                match retries.after(&status, rand::random()) {
                     Some(pause) if started.elapsed() + pause < RETRY_TIME => tokio::time::sleep(pause).await,
                     _ => return Err(io::Error::other(chain(&status))),
                 }

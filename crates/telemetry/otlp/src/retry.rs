@@ -2,22 +2,21 @@
 
 use prost::Message;
 use std::time::Duration;
+use support::Backoff;
 use tonic::{Code, Status};
 
 /// Pauses between the attempts of a request. They double, unless the collector names one.
-pub(crate) struct Backoff {
-    next: Duration,
-    max: Duration,
+pub(crate) struct Retries {
+    backoff: Backoff,
     /// Time that the remaining pauses may take together.
     left: Duration,
 }
 
-impl Backoff {
+impl Retries {
     /// Creates pauses from `first` to `max`, which end after `total`.
-    pub fn new(first: Duration, max: Duration, total: Duration) -> Backoff {
-        Backoff {
-            next: first,
-            max,
+    pub fn new(first: Duration, max: Duration, total: Duration) -> Retries {
+        Retries {
+            backoff: Backoff::new(first, max),
             left: total,
         }
     }
@@ -41,9 +40,8 @@ impl Backoff {
         if !is_retryable {
             return None;
         }
-        let pause = self.next.mul_f64(0.5 + jitter / 2.0);
+        let pause = self.backoff.pause().mul_f64(0.5 + jitter / 2.0);
         let pause = pause.max(requested.unwrap_or_default());
-        self.next = (2 * self.next).min(self.max);
         self.left = self.left.checked_sub(pause)?;
         Some(pause)
     }
@@ -101,9 +99,9 @@ fn requested_delay(status: &Status) -> Option<Duration> {
 mod tests {
     use super::*;
 
-    fn backoff() -> Backoff {
+    fn retries() -> Retries {
         let [first, max, total] = [2, 8, 30].map(Duration::from_secs);
-        Backoff::new(first, max, total)
+        Retries::new(first, max, total)
     }
 
     fn with_retry_info(code: Code, seconds: u8) -> Status {
@@ -118,14 +116,14 @@ mod tests {
 
     #[test]
     fn pauses_double_and_end() {
-        let mut pauses = backoff();
+        let mut pauses = retries();
         let pauses = std::iter::from_fn(|| pauses.after(&Status::unavailable(""), 1.0));
         assert_eq!(
             pauses.map(|pause| pause.as_secs()).collect::<Vec<_>>(),
             [2, 4, 8, 8, 8]
         );
         assert_eq!(
-            backoff().after(&Status::unavailable(""), 0.0),
+            retries().after(&Status::unavailable(""), 0.0),
             Some(Duration::from_secs(1))
         );
     }
@@ -133,7 +131,7 @@ mod tests {
     /// Catches a batch that is too large for the collector and blocks all later ones.
     #[test]
     fn the_collector_decides_about_exhausted_resources() {
-        let after = |status| backoff().after(&status, 1.0).map(|pause| pause.as_secs());
+        let after = |status| retries().after(&status, 1.0).map(|pause| pause.as_secs());
         assert_eq!(after(Status::resource_exhausted("too large")), None);
         assert_eq!(after(with_retry_info(Code::ResourceExhausted, 7)), Some(7));
         assert_eq!(after(with_retry_info(Code::Unavailable, 20)), Some(20));

@@ -2,7 +2,7 @@
 
 use super::Config;
 use crate::address::Address;
-use crate::discover::Source;
+use crate::sections::discover::Source;
 use crate::settings::{Settings, SettingsError};
 
 const ELECTION_MS_MAX: u64 = 50_000;

@@ -1,9 +1,10 @@
 //! Fields of the configuration that need more than the type of one flag.
 
-use super::{AutoCompaction, Backup};
+use super::{AutoCompaction, Backup, Engine, Storage};
 use crate::address::Address;
-use crate::discover::DEFAULT_INITIAL_CLUSTER;
 use crate::flag::Values;
+use crate::sections::discover::DEFAULT_INITIAL_CLUSTER;
+use crate::sections::quotas;
 use crate::settings::SettingsError;
 use crate::value;
 use std::time::Duration;
@@ -15,6 +16,35 @@ pub fn urls(texts: &[String]) -> Result<Vec<Address>, SettingsError> {
     urls.sort_by_key(Address::to_string);
     urls.dedup();
     Ok(urls)
+}
+
+pub fn bcrypt_cost(values: &Values, warnings: &mut Vec<String>) -> u32 {
+    match values.bcrypt_cost {
+        cost @ 4..=31 => cost as u32,
+        cost => {
+            warnings.push(format!("bcrypt-cost {cost} is outside 4..31, using 10"));
+            10
+        }
+    }
+}
+
+pub fn space(values: &Values) -> Result<node::SpaceOptions, SettingsError> {
+    Ok(node::SpaceOptions {
+        alarm_clear_delay: Some(values.quota_alarm_clear_delay).filter(|delay| !delay.is_zero()),
+        warning_percent: Some(values.quota_warning_percent).filter(|percent| *percent != 0),
+        quotas: quotas::parse(&values.quota_prefixes.join(","), &values.quota_users.join(","))?,
+    })
+}
+
+pub fn storage(values: &Values) -> Storage {
+    Storage {
+        engine: match &*values.storage_backend {
+            "fjall" => Engine::Fjall,
+            "memory" => Engine::Memory,
+            _ => Engine::RocksDb,
+        },
+        memory_bytes: values.storage_memory_bytes,
+    }
 }
 
 pub fn initial_cluster(values: &Values, advertised: &[Address]) -> String {

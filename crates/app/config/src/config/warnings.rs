@@ -1,8 +1,9 @@
 //! Warnings about settings that do not prevent the start.
 
+use crate::cli::suggest;
 use crate::flag::{FLAGS, Support, Values};
 use crate::settings::Settings;
-use crate::{suggest, value};
+use crate::value;
 
 /// Request size above which etcd logs a warning.
 const REQUEST_BYTES_WARN: u64 = 10 << 20;

@@ -2,9 +2,10 @@
 
 use super::yaml::{Entry, Node};
 use super::{STRUCTURED_KEYS, join, text_of};
+use crate::cli::suggest;
 use crate::flag::{self, FLAGS, Flag};
 use crate::settings::Settings;
-use crate::{suggest, value};
+use crate::value;
 
 /// Starts of the keys and groups that protect a member or its data.
 const SECURITY_KEYS: &[&str] = &[

@@ -87,7 +87,9 @@ mod tests {
         }
         for (_, gate) in GATES {
             assert!(
-                crate::feature::GATES.iter().any(|known| known.0 == *gate),
+                crate::sections::feature::GATES
+                    .iter()
+                    .any(|known| known.0 == *gate),
                 "{gate}"
             );
         }

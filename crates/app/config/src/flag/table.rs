@@ -1,7 +1,7 @@
 //! The table of flags, most important first. Names, defaults and file keys are etcd's (etcd server/embed/config.go), so
 //! that a unit file written for etcd starts Quorate; groups and descriptions are ours.
 
-crate::flags! {
+flags! {
     "Member" {
         "name" Text, "NAME", "default" => Full,
             "Name of this member, also in --initial-cluster";

@@ -10,7 +10,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     // Small helpers for any crate.
     ("support", &[]),
     ("distributed-tracing", &[]),
-    ("otlp", &["distributed-tracing", "tls"]),
+    ("otlp", &["distributed-tracing", "support", "tls"]),
     ("net", &[]),
     ("model", &[]),
     ("x509", &[]),
@@ -268,6 +268,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "storage",
             "storage-fjall",
             "storage-rocksdb",
+            "support",
             "tls",
             "wal",
             "watch",

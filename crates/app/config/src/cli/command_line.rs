@@ -1,14 +1,14 @@
 //! Parses the process's arguments and environment into a configuration or a text to print.
 
-use crate::commands::COMMANDS;
-use crate::completion;
+use crate::cli::commands::{COMMANDS, SHELLS};
+use crate::cli::grammar;
+use crate::cli::help;
+use crate::cli::manual;
+use crate::cli::suggest;
 use crate::config::Config;
 use crate::flag::FLAGS;
-use crate::help;
-use crate::manual;
 use crate::settings::{Settings, UsageError};
 use crate::sources;
-use crate::suggest;
 use crate::value;
 use std::ffi::OsString;
 use std::io::{ErrorKind, IsTerminal, Write};
@@ -123,12 +123,14 @@ pub fn parse(
         [] => {}
         ["help"] => return Ok(Request::Print(help::long())),
         ["man"] => return Ok(Request::Print(manual::page())),
-        ["completion", shell] if completion::SHELLS.contains(&shell) => {
-            return Ok(Request::Print(completion::script(shell)));
-        }
-        ["completion", ..] => {
-            let shells = completion::SHELLS.join(", ");
-            return refuse(format!("quorate completion needs one shell: {shells}"));
+        ["completion", ref shells @ ..] => {
+            return match grammar::completion(&shells.join(" ")) {
+                Some(script) => Ok(Request::Print(script)),
+                None => refuse(format!(
+                    "quorate completion needs one shell: {}",
+                    SHELLS.join(", ")
+                )),
+            };
         }
         [word, ..] => return refuse(format!("{word:?} is not a valid flag{}", hint(word))),
     }

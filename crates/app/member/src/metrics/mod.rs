@@ -1,8 +1,12 @@
 //! Metrics of the process.
 
-use crate::certificate_metrics::CertificateMetrics;
-use crate::go_metrics::GoMetrics;
-use crate::log_metrics::LogMetrics;
+pub(crate) mod certificates;
+pub(crate) mod go_runtime;
+pub(crate) mod log_outputs;
+
+use crate::metrics::certificates::CertificateMetrics;
+use crate::metrics::go_runtime::GoMetrics;
+use crate::metrics::log_outputs::LogMetrics;
 use config::Config;
 use config::feature::{GATES, Stage};
 use prometheus::core::{Collector, Desc};

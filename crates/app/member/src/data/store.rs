@@ -1,6 +1,6 @@
 //! Selection of the storage engine.
 
-use crate::system_memory;
+use crate::process::system_memory;
 use config::{Config, Engine, Storage};
 use node::StoreOpener;
 use std::sync::Arc;

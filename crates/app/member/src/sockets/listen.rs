@@ -1,6 +1,6 @@
 //! Sockets that the member listens on.
 
-use crate::port;
+use crate::sockets::port;
 use anyhow::{Context, bail};
 use config::address::Address;
 use gateway::Accept;

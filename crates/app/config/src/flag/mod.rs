@@ -1,6 +1,7 @@
 //! Command-line flags: their names, value types and keys in a configuration file.
 
 #[doc(hidden)]
+#[macro_use]
 pub mod define;
 pub(crate) mod experimental;
 pub(crate) mod obsolete;

@@ -7,7 +7,10 @@ mod certificates;
 mod directories;
 mod process;
 
-use crate::{discover, listeners, options, store};
+use crate::cluster::discover;
+use crate::data::store;
+use crate::options;
+use crate::sockets::listeners;
 use anyhow::{Context, bail};
 use config::Config;
 use config::command_line::{self, CommandLineError};

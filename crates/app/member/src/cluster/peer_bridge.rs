@@ -1,6 +1,6 @@
 //! Connects the node with the peer transport: outgoing requests to other members, and handlers for incoming ones.
 
-use crate::replacement::JoinHandler;
+use crate::cluster::replacement::JoinHandler;
 use config::command_line::{ETCD_VERSION, VERSION};
 use distributed_tracing::TracedRequest;
 use gateway::{MemberStatus, StatusExchange, StatusSource};

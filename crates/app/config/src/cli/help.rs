@@ -1,7 +1,7 @@
 //! Text of `quorate --help`, and of `quorate -h`, which fits on one screen.
 
-use crate::command_line::{ETCD_VERSION, VERSION};
-use crate::commands::COMMANDS;
+use crate::cli::command_line::{ETCD_VERSION, VERSION};
+use crate::cli::commands::COMMANDS;
 use crate::flag::{FLAGS, Flag, Support};
 use std::fmt::Write;
 

@@ -122,7 +122,7 @@ mod tests {
         let config = Config::from_settings(&Settings::from_args(flags).unwrap().0).unwrap();
         let member = dir.path().join("member");
         std::fs::create_dir(&member).unwrap();
-        let store = crate::store::opener(config.storage, 64).unwrap()(&member.join("store")).unwrap();
+        let store = crate::data::store::opener(config.storage, 64).unwrap()(&member.join("store")).unwrap();
         let mut batch = storage::Batch::new();
         // The first byte is the format.
         batch.put(storage::ColumnFamily::Meta, "mvcc/head", vec![99; 41]);

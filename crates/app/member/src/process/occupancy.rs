@@ -1,6 +1,6 @@
 //! Differences between a member that runs alone in its process and one of several members.
 
-use crate::signal::Signals;
+use crate::process::signal::Signals;
 use std::io;
 use tokio::sync::oneshot;
 

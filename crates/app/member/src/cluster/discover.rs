@@ -1,6 +1,6 @@
 //! Discovery of the initial members: in DNS, in a running cluster, or at a discovery URL.
 
-use crate::peer_urls;
+use crate::cluster::peer_urls;
 use anyhow::{Context, bail};
 use client::{Client, Tls};
 use config::Config;

@@ -1,6 +1,6 @@
 //! The section `audit` of a configuration file.
 
-use crate::audit_otlp::CollectorOutput;
+use crate::sections::audit_otlp::CollectorOutput;
 use crate::settings::SettingsError;
 use gateway::audit::{Level, OpenOutput, Options, Policy, RequestType, Rule};
 use logging::rotation::{RotatingFile, Rotation};

@@ -1,8 +1,9 @@
 //! The parser of command lines, for the member and for the proxies.
 
+use crate::cli::suggest;
 use crate::flag::{Flag, Kind, Support};
 use crate::settings::UsageError;
-use crate::{suggest, value};
+use crate::value;
 use std::collections::BTreeMap;
 
 /// The library whose syntax a command of etcd has.

@@ -7,13 +7,12 @@ mod tests;
 mod warnings;
 
 use crate::address::Address;
-use crate::audit_settings::{AuditSettings, default_rules};
-use crate::discover;
-use crate::feature::Features;
-use crate::quotas;
+use crate::sections::audit_settings::{AuditSettings, default_rules};
+use crate::sections::discover;
+use crate::sections::feature::Features;
+use crate::sections::tls_config::Security;
+use crate::sections::trace_settings::Tracing;
 use crate::settings::{Settings, SettingsError};
-use crate::tls_config::Security;
-use crate::trace_settings::Tracing;
 use crate::value;
 use gateway::client_limits::{self, Limits};
 use std::path::PathBuf;
@@ -215,7 +214,12 @@ pub enum AutoCompaction {
     Revisions(i64),
 }
 
-const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
+const DEFAULT_QUOTA_BYTES: i64 = 2 << 30;
+
+/// Returns the default for a value of zero.
+fn or<T: Default + PartialEq>(given: T, default: T) -> T {
+    if given == T::default() { default } else { given }
+}
 
 impl Config {
     /// Returns the directory of the Raft log.
@@ -229,9 +233,9 @@ impl Config {
     pub fn from_settings(settings: &Settings) -> Result<Config, SettingsError> {
         let values = settings.values();
         let urls = derived::urls;
-        let or = |given: Duration, otherwise: Duration| if given.is_zero() { otherwise } else { given };
         let advertise_peer = urls(&values.initial_advertise_peer_urls)?;
         let election_timeout = Duration::from_millis(values.election_timeout);
+        let defrag_megabytes = values.bootstrap_defrag_threshold_megabytes;
         let mut warnings = warnings::collect(settings, &values);
 
         let config = Config {
@@ -251,33 +255,16 @@ impl Config {
             election_timeout,
             election_tick_advance: values.initial_election_tick_advance,
             pre_vote: values.pre_vote,
-            snapshot_count: match values.snapshot_count {
-                0 => 10_000,
-                count => count,
-            },
-            catchup_entries: match values.snapshot_catchup_entries {
-                0 => 5000,
-                count => count,
-            },
-            quota_bytes: match values.quota_backend_bytes {
-                0 => Some(DEFAULT_QUOTA_BYTES),
-                negative if negative < 0 => None,
-                bytes => Some(bytes as u64),
-            },
-            space: node::SpaceOptions {
-                alarm_clear_delay: Some(values.quota_alarm_clear_delay).filter(|delay| !delay.is_zero()),
-                warning_percent: Some(values.quota_warning_percent).filter(|percent| *percent != 0),
-                quotas: quotas::parse(&values.quota_prefixes.join(","), &values.quota_users.join(","))?,
-            },
+            snapshot_count: or(values.snapshot_count, 10_000),
+            catchup_entries: or(values.snapshot_catchup_entries, 5000),
+            quota_bytes: u64::try_from(or(values.quota_backend_bytes, DEFAULT_QUOTA_BYTES)).ok(),
+            space: derived::space(&values)?,
             txn_ops_max: values.max_txn_ops as usize,
             txn_keys_max: values.max_txn_keys,
             leader_loss_timeout: derived::leader_loss_timeout(&values.leader_loss_timeout, election_timeout)?,
             leader_priority: derived::leader_priority(values.leader_priority)?,
             request_bytes_max: values.max_request_bytes as usize,
-            concurrent_streams_max: match u32::try_from(values.max_concurrent_streams) {
-                Ok(0) | Err(_) => u32::MAX,
-                Ok(streams) => streams,
-            },
+            concurrent_streams_max: or(values.max_concurrent_streams.try_into().unwrap_or(0), u32::MAX),
             keepalive_interval: values.grpc_keepalive_interval,
             keepalive_timeout: values.grpc_keepalive_timeout,
             // As in etcd, where 0 leaves grpc-go's default.
@@ -285,35 +272,20 @@ impl Config {
             strict_reconfig_check: values.strict_reconfig_check,
             keep_cluster_version: values.keep_cluster_version,
             learners_max: values.max_learners.max(0) as usize,
-            replacement: crate::replacement::policy(&values)?,
+            replacement: crate::sections::replacement::policy(&values)?,
             auto_compaction: derived::auto_compaction(&values, &mut warnings)?,
-            compaction_batch: match values.compaction_batch_limit {
-                ..=0 => 1000,
-                rows => rows as usize,
-            },
+            compaction_batch: or(values.compaction_batch_limit.max(0) as usize, 1000),
             corrupt_check_interval: values.corrupt_check_time,
             compact_hash_check_interval: values.compact_hash_check_time,
             verify_files_interval: values.verify_files_interval,
             auto_repair: values.auto_repair,
             compaction_pause: or(values.compaction_sleep_interval, Duration::from_millis(10)),
-            defrag_threshold: match values.bootstrap_defrag_threshold_megabytes {
-                0 => None,
-                megabytes => Some(megabytes.saturating_mul(1 << 20)),
-            },
+            defrag_threshold: (defrag_megabytes != 0).then(|| defrag_megabytes.saturating_mul(1 << 20)),
             progress_interval: or(values.watch_progress_notify_interval, Duration::from_secs(600))
                 .max(Duration::from_millis(100)),
-            bcrypt_cost: match values.bcrypt_cost {
-                cost @ 4..=31 => cost as u32,
-                cost => {
-                    warnings.push(format!("bcrypt-cost {cost} is outside 4..31, using 10"));
-                    10
-                }
-            },
+            bcrypt_cost: derived::bcrypt_cost(&values, &mut warnings),
             auth_token: values.auth_token.clone(),
-            auth_token_ttl: Duration::from_secs(match values.auth_token_ttl {
-                0 => 300,
-                seconds => seconds,
-            }),
+            auth_token_ttl: Duration::from_secs(or(values.auth_token_ttl, 300)),
             warn_apply: values.warning_apply_duration,
             warn_request: or(values.warning_unary_request_duration, Duration::from_millis(300)),
             extensive_metrics: values.metrics == "extensive",
@@ -328,14 +300,7 @@ impl Config {
             unsafe_no_fsync: values.unsafe_no_fsync,
             force_new_cluster: values.force_new_cluster,
             features: Features::parse(&settings.feature_gates())?,
-            storage: Storage {
-                engine: match &*values.storage_backend {
-                    "fjall" => Engine::Fjall,
-                    "memory" => Engine::Memory,
-                    _ => Engine::RocksDb,
-                },
-                memory_bytes: values.storage_memory_bytes,
-            },
+            storage: derived::storage(&values),
             tracing: Tracing::from_settings(settings)?,
             backup: derived::backup(&values)?,
             restore_on_start: derived::restore_on_start(&values)?,

@@ -1,7 +1,7 @@
 //! All sockets that a member listens on, with their TLS settings, and the connector to its peers.
 
-use crate::listen::{self, bind};
-use crate::tls_sockets::{ClientTlsAcceptor, PeerConnector, PeerTlsAcceptor, accept_peers};
+use crate::sockets::listen::{self, bind};
+use crate::sockets::tls_sockets::{ClientTlsAcceptor, PeerConnector, PeerTlsAcceptor, accept_peers};
 use anyhow::{Context, bail};
 use config::Config;
 use config::address::Address;

@@ -1,6 +1,6 @@
 //! The program around a member.
 
-use crate::occupancy::Occupancy;
+use crate::process::occupancy::Occupancy;
 
 /// The program around a member.
 pub(crate) struct Host {

@@ -1,6 +1,7 @@
 //! The commands of the binary besides running a member.
 
-use crate::completion::SHELLS;
+/// Shells for which there is a completion script.
+pub(crate) const SHELLS: &[&str] = &["bash", "zsh", "fish"];
 
 /// A command: the first word after `quorate`.
 pub struct Command {

@@ -1,0 +1,6 @@
+//! The sockets of a member, with their TLS.
+
+pub mod listen;
+pub(crate) mod listeners;
+pub(crate) mod port;
+pub(crate) mod tls_sockets;
