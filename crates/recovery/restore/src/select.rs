@@ -204,7 +204,7 @@ pub(crate) fn untimed(
 
 #[seeded_bug(RangeBug::IgnoresIdleSnapshot, range.last_index == reached.index => false)]
 #[seeded_bug(RestoreBug::IgnoresGap, end.index > reached.index => false)]
-#[seeded_bug(MarkBug::IgnoresClaims, claimed > end.index.max(reached.index) + 1 => false)]
+#[seeded_bug(MarkBug::IgnoresClaims, usage.claimed(timeline) => 0)]
 #[seeded_bug(RestoreBug::IgnoresLaterTimeline, usage.rank(**later) > usage.rank(timeline) => false)]
 #[seeded_bug(RangeBug::AssumesIdleCluster, Cause::End => return None)]
 pub(crate) fn shortfall_used(
@@ -246,7 +246,7 @@ pub(crate) fn shortfall_used(
     let cause = match later {
         _ if is_reached => return None,
         _ if end.index > reached.index => Cause::Gap(end),
-        _ if claimed > end.index.max(reached.index) + 1 => Cause::Claimed(claimed),
+        _ if claimed > end.index.max(reached.index).saturating_add(1) => Cause::Claimed(claimed),
         Some(later) => Cause::LaterTimeline(*later),
         _ if is_near_end => return None,
         _ => Cause::End,

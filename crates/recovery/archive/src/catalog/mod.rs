@@ -113,13 +113,13 @@ impl TimelineObjects {
         let (mut chain, mut reached) = (Vec::new(), index);
         let mut best: Option<SegmentName> = None;
         for segment in &self.segments {
-            if segment.first > reached + 1 {
+            if segment.first > reached.saturating_add(1) {
                 let Some(next) = best.take().filter(|best| best.last > reached) else {
                     return (chain, reached);
                 };
                 reached = next.last;
                 chain.push(next);
-                if segment.first > reached + 1 {
+                if segment.first > reached.saturating_add(1) {
                     return (chain, reached);
                 }
             }
@@ -211,7 +211,7 @@ impl Catalog {
             timeline,
             snapshot,
             segments,
-            gap: gap.then_some(reached + 1),
+            gap: gap.then_some(reached.saturating_add(1)),
         })
     }
 

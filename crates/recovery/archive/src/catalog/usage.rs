@@ -221,7 +221,7 @@ impl Usage {
     /// Returns the span of [`Usage::untimed`] that makes it unknown whether the entry after `index` came after a time.
     pub fn untimed_at(&self, timeline: Timeline, index: u64, time_ms: u64) -> Option<(u64, u64)> {
         let spans = self.marks(timeline).untimed.iter();
-        let next = spans.filter(|span| (span.first..=span.last).contains(&(index + 1)));
+        let next = spans.filter(|span| span.first <= index.saturating_add(1) && index < span.last);
         let mut times = next.map(|span| (span.from_ms, span.to_ms));
         times.find(|(from_ms, to_ms)| *from_ms < time_ms && time_ms < *to_ms)
     }

@@ -89,7 +89,7 @@ impl Snapshots {
         let same = history.contents(facts).and_then(|contents| contents.newest);
         let same_ms = same
             .filter(|name| name.index == taken.index)
-            .map_or(0, |name| name.time_ms + 1);
+            .map_or(0, |name| name.time_ms.saturating_add(1));
         let name = SnapshotName {
             index: taken.index,
             revision: taken.revision,
@@ -108,7 +108,11 @@ impl Snapshots {
         let timelines = facts.inventory.timelines.iter();
         let others = timelines.filter(|(timeline, _)| !facts.is_own(**timeline));
         let ends = others.map(|(_, contents)| contents.end_ms());
-        let earliest_ms = facts.inventory.usage.next_rank_ms().max(self.begun_ms + 1);
+        let earliest_ms = facts
+            .inventory
+            .usage
+            .next_rank_ms()
+            .max(self.begun_ms.saturating_add(1));
         self.begun_ms = ends.fold(facts.now_ms.max(earliest_ms), u64::max);
         Timeline {
             started_ms: self.begun_ms,
