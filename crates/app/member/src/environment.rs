@@ -1,9 +1,8 @@
 //! Connects the crate `startup` with sockets, discovery, the backup and the service manager.
 
-use crate::cluster::discover;
-use crate::cluster::mixed_cluster;
 use crate::cluster::peer_urls::Resolved;
 use crate::cluster::replacement::ask_leader;
+use crate::cluster::{discover, mixed_cluster};
 use crate::process::notify::{PeriodicNotification, ServiceManager};
 use crate::sockets::listeners::{self, Listeners};
 use anyhow::{Context, bail};

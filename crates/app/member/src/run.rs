@@ -1,8 +1,7 @@
 //! Runs a member: starts listeners, raft and the client gateway, and stops them in reverse order.
 
-use crate::data::data_dir;
 use crate::data::repairs::Corrupt;
-use crate::data::store;
+use crate::data::{data_dir, store};
 use crate::environment::Process;
 use crate::options::start_settings;
 use crate::process::fd_budget::FdBudget;

@@ -1,10 +1,7 @@
 //! Parses the process's arguments and environment into a configuration or a text to print.
 
 use crate::cli::commands::{COMMANDS, SHELLS};
-use crate::cli::grammar;
-use crate::cli::help;
-use crate::cli::manual;
-use crate::cli::suggest;
+use crate::cli::{grammar, help, manual, suggest};
 use crate::config::Config;
 use crate::flag::FLAGS;
 use crate::settings::{Settings, UsageError};

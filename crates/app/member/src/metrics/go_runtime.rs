@@ -2,87 +2,25 @@
 //! equivalents in this process: anonymous memory for the heap, threads for goroutines. Metrics without an equivalent,
 //! such as those of the garbage collector, are zero.
 
+use super::scraped::Readings;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Metric, MetricFamily, MetricType, Summary};
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts};
 use std::collections::HashMap;
 
-/// Name of a gauge, its value, and its help text.
-type Gauge = (&'static str, fn(&Process) -> u64, &'static str);
-
-const GAUGES: &[Gauge] = &[
-    (
-        "go_goroutines",
-        |process| process.threads,
-        "Number of threads: this server is not written in Go.",
-    ),
-    ("go_threads", |process| process.threads, "Number of threads."),
-    (
-        "go_sched_gomaxprocs_threads",
-        |process| process.processors,
-        "Number of available processors.",
-    ),
-    (
-        "go_memstats_alloc_bytes",
-        |process| process.resident,
-        "Resident anonymous memory.",
-    ),
-    (
-        "go_memstats_heap_alloc_bytes",
-        |process| process.resident,
-        "Resident anonymous memory.",
-    ),
-    (
-        "go_memstats_heap_inuse_bytes",
-        |process| process.resident,
-        "Resident anonymous memory.",
-    ),
-    (
-        "go_memstats_heap_sys_bytes",
-        |process| process.mapped,
-        "Mapped anonymous memory.",
-    ),
-    (
-        "go_memstats_heap_idle_bytes",
-        Process::idle,
-        "Mapped anonymous memory that is not resident.",
-    ),
-    (
-        "go_memstats_heap_released_bytes",
-        Process::idle,
-        "Mapped anonymous memory that is not resident.",
-    ),
-    (
-        "go_memstats_stack_inuse_bytes",
-        |process| process.stack,
-        "Stack size of the main thread.",
-    ),
-    (
-        "go_memstats_stack_sys_bytes",
-        |process| process.stack,
-        "Stack size of the main thread.",
-    ),
-    (
-        "go_memstats_sys_bytes",
-        |process| process.mapped + process.stack,
-        "Mapped anonymous memory and stack.",
-    ),
-    (
-        "go_gc_gomemlimit_bytes",
-        |_| i64::MAX as u64,
-        "No limit: there is no garbage collector.",
-    ),
-    ("go_gc_gogc_percent", |_| 0, NOTHING),
-    ("go_memstats_buck_hash_sys_bytes", |_| 0, NOTHING),
-    ("go_memstats_gc_sys_bytes", |_| 0, NOTHING),
-    ("go_memstats_heap_objects", |_| 0, NOTHING),
-    ("go_memstats_last_gc_time_seconds", |_| 0, NOTHING),
-    ("go_memstats_mcache_inuse_bytes", |_| 0, NOTHING),
-    ("go_memstats_mcache_sys_bytes", |_| 0, NOTHING),
-    ("go_memstats_mspan_inuse_bytes", |_| 0, NOTHING),
-    ("go_memstats_mspan_sys_bytes", |_| 0, NOTHING),
-    ("go_memstats_next_gc_bytes", |_| 0, NOTHING),
-    ("go_memstats_other_sys_bytes", |_| 0, NOTHING),
+/// Gauges without an equivalent.
+const GAUGES: [&str; 11] = [
+    "go_gc_gogc_percent",
+    "go_memstats_buck_hash_sys_bytes",
+    "go_memstats_gc_sys_bytes",
+    "go_memstats_heap_objects",
+    "go_memstats_last_gc_time_seconds",
+    "go_memstats_mcache_inuse_bytes",
+    "go_memstats_mcache_sys_bytes",
+    "go_memstats_mspan_inuse_bytes",
+    "go_memstats_mspan_sys_bytes",
+    "go_memstats_next_gc_bytes",
+    "go_memstats_other_sys_bytes",
 ];
 
 /// Counters without an equivalent.
@@ -137,74 +75,81 @@ impl Process {
     }
 }
 
-/// Collector that reads the values at each scrape.
-pub struct GoMetrics {
-    gauges: Vec<IntGauge>,
-    counters: Vec<IntCounter>,
-    language: IntGaugeVec,
-}
-
-impl GoMetrics {
-    /// Creates the collector. Register it only once.
-    pub fn new() -> prometheus::Result<GoMetrics> {
-        let gauges = GAUGES.iter().map(|(name, _, help)| IntGauge::new(*name, *help));
-        let counters = COUNTERS.iter().map(|name| IntCounter::new(*name, NOTHING));
-        let language = IntGaugeVec::new(
-            Opts::new("go_info", "Language of the server; the value is always 1."),
-            &["version"],
-        )?;
-        language.with_label_values(&["none (rust)"]).set(1);
-        Ok(GoMetrics {
-            gauges: gauges.collect::<Result<_, _>>()?,
-            counters: counters.collect::<Result<_, _>>()?,
-            language,
-        })
+/// Reads all of these metrics.
+pub fn read() -> prometheus::Result<Readings> {
+    let (process, mut readings) = (Process::now(), Readings::new());
+    let mut add = |names: &[&str], value: u64, help: &str| {
+        for name in names {
+            let gauge = IntGauge::new(*name, help)?;
+            gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
+            readings.push(Box::new(gauge));
+        }
+        prometheus::Result::Ok(())
+    };
+    let help = "Number of threads: this server is not written in Go.";
+    add(&["go_goroutines"], process.threads, help)?;
+    add(&["go_threads"], process.threads, "Number of threads.")?;
+    let help = "Number of available processors.";
+    add(&["go_sched_gomaxprocs_threads"], process.processors, help)?;
+    let names = [
+        "go_memstats_alloc_bytes",
+        "go_memstats_heap_alloc_bytes",
+        "go_memstats_heap_inuse_bytes",
+    ];
+    add(&names, process.resident, "Resident anonymous memory.")?;
+    let help = "Mapped anonymous memory.";
+    add(&["go_memstats_heap_sys_bytes"], process.mapped, help)?;
+    let help = "Mapped anonymous memory that is not resident.";
+    let names = ["go_memstats_heap_idle_bytes", "go_memstats_heap_released_bytes"];
+    add(&names, process.idle(), help)?;
+    let names = ["go_memstats_stack_inuse_bytes", "go_memstats_stack_sys_bytes"];
+    add(&names, process.stack, "Stack size of the main thread.")?;
+    let help = "Mapped anonymous memory and stack.";
+    add(&["go_memstats_sys_bytes"], process.mapped + process.stack, help)?;
+    let help = "No limit: there is no garbage collector.";
+    add(&["go_gc_gomemlimit_bytes"], u64::MAX, help)?;
+    add(&GAUGES, 0, NOTHING)?;
+    for name in COUNTERS {
+        readings.push(Box::new(IntCounter::new(name, NOTHING)?));
     }
+    let opts = Opts::new("go_info", "Language of the server; the value is always 1.");
+    let language = IntGaugeVec::new(opts, &["version"])?;
+    language.with_label_values(&["none (rust)"]).set(1);
+    readings.push(Box::new(language));
+    readings.push(Box::new(Collections));
+    Ok(readings)
 }
 
-impl Collector for GoMetrics {
+/// An empty summary, which the library cannot create itself.
+struct Collections;
+
+impl Collector for Collections {
     fn desc(&self) -> Vec<&Desc> {
-        let gauges = self.gauges.iter().flat_map(|gauge| gauge.desc());
-        let counters = self.counters.iter().flat_map(|counter| counter.desc());
-        gauges.chain(counters).chain(self.language.desc()).collect()
+        Vec::new()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let process = Process::now();
-        for (gauge, (_, value, _)) in self.gauges.iter().zip(GAUGES) {
-            gauge.set(i64::try_from(value(&process)).unwrap_or(i64::MAX));
-        }
-        let gauges = self.gauges.iter().flat_map(|gauge| gauge.collect());
-        let counters = self.counters.iter().flat_map(|counter| counter.collect());
-        gauges
-            .chain(counters)
-            .chain(self.language.collect())
-            .chain([collections()])
-            .collect()
+        let mut metric = Metric::default();
+        metric.set_summary(Summary::default());
+        let mut family = MetricFamily::default();
+        family.set_name("go_gc_duration_seconds".to_owned());
+        family.set_help("Always empty: this server has no garbage collector.".to_owned());
+        family.set_field_type(MetricType::SUMMARY);
+        family.set_metric(vec![metric]);
+        vec![family]
     }
-}
-
-/// Returns an empty summary, which the library cannot create itself.
-fn collections() -> MetricFamily {
-    let mut metric = Metric::default();
-    metric.set_summary(Summary::default());
-    let mut family = MetricFamily::default();
-    family.set_name("go_gc_duration_seconds".to_owned());
-    family.set_help("Always empty: this server has no garbage collector.".to_owned());
-    family.set_field_type(MetricType::SUMMARY);
-    family.set_metric(vec![metric]);
-    family
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metrics::scraped::Scraped;
     use prometheus::{Registry, TextEncoder};
 
     #[test]
     fn go_runtime_metrics_are_exported() {
         let registry = Registry::new();
-        registry.register(Box::new(GoMetrics::new().unwrap())).unwrap();
+        registry.register(Box::new(Scraped::new(read).unwrap())).unwrap();
         let text = TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
         for line in [
             "# TYPE go_gc_duration_seconds summary",

@@ -1,12 +1,8 @@
 //! Metrics of the process.
 
-pub(crate) mod certificates;
-pub(crate) mod go_runtime;
-pub(crate) mod log_outputs;
+mod go_runtime;
+mod scraped;
 
-use crate::metrics::certificates::CertificateMetrics;
-use crate::metrics::go_runtime::GoMetrics;
-use crate::metrics::log_outputs::LogMetrics;
 use config::Config;
 use config::feature::{GATES, Stage};
 use prometheus::core::{Collector, Desc};
@@ -14,6 +10,7 @@ use prometheus::process_collector::ProcessCollector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Gauge, IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
 use rustix::process::{Resource, getrlimit};
+use scraped::{Readings, Scraped};
 use std::sync::{Mutex, PoisonError};
 
 /// Creates a registry with the metrics of any process.
@@ -25,10 +22,36 @@ pub fn process_registry() -> prometheus::Result<Registry> {
     let address_space = Gauge::new("process_virtual_memory_max_bytes", "Limit of the virtual memory.")?;
     address_space.set(getrlimit(Resource::As).current.unwrap_or(u64::MAX) as f64);
     registry.register(Box::new(address_space))?;
-    registry.register(Box::new(GoMetrics::new()?))?;
-    registry.register(Box::new(CertificateMetrics::new()?))?;
-    registry.register(Box::new(LogMetrics::new()?))?;
+    for read in [go_runtime::read, certificates, dropped_log_lines] {
+        registry.register(Box::new(Scraped::new(read)?))?;
+    }
     Ok(registry)
+}
+
+/// Reads the validity of the certificates that the process presents or trusts. It changes when a file is replaced.
+fn certificates() -> prometheus::Result<Readings> {
+    let gauge = |name, help| IntGaugeVec::new(Opts::new(name, help), &["file", "subject"]);
+    let not_before = gauge(
+        "quorate_tls_certificate_not_before_timestamp_seconds",
+        "Time from which a presented or trusted certificate is valid.",
+    )?;
+    let not_after = gauge(
+        "quorate_tls_certificate_not_after_timestamp_seconds",
+        "Time at which a presented or trusted certificate expires.",
+    )?;
+    for certificate in tls::certificates_in_use() {
+        let labels = [certificate.file.display().to_string(), certificate.subject];
+        not_before.with_label_values(&labels).set(certificate.not_before);
+        not_after.with_label_values(&labels).set(certificate.not_after);
+    }
+    Ok(vec![Box::new(not_before), Box::new(not_after)])
+}
+
+fn dropped_log_lines() -> prometheus::Result<Readings> {
+    let help = "Log lines that were dropped because their output was stuck or failed.";
+    let dropped = IntCounter::new("quorate_log_dropped_lines_total", help)?;
+    dropped.inc_by(logging::dropped_lines());
+    Ok(vec![Box::new(dropped)])
 }
 
 /// Creates the registry with the process metrics and constant metrics.
@@ -74,10 +97,7 @@ impl Descriptors {
 
 impl Collector for Descriptors {
     fn desc(&self) -> Vec<&Desc> {
-        [&self.limit, &self.used]
-            .into_iter()
-            .flat_map(|gauge| gauge.desc())
-            .collect()
+        [self.limit.desc(), self.used.desc()].concat()
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
@@ -89,10 +109,7 @@ impl Collector for Descriptors {
             // Excludes the descriptor of the directory being read.
             self.used.set(open.count().saturating_sub(1) as i64);
         }
-        [&self.limit, &self.used]
-            .into_iter()
-            .flat_map(|gauge| gauge.collect())
-            .collect()
+        [self.limit.collect(), self.used.collect()].concat()
     }
 }
 

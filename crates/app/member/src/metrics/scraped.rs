@@ -1,0 +1,31 @@
+//! Metrics whose values are read at each scrape.
+
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::MetricFamily;
+
+/// Metrics with their present values.
+pub type Readings = Vec<Box<dyn Collector>>;
+
+/// Collector that creates its metrics anew for each scrape, because scrapes can overlap.
+pub struct Scraped {
+    read: fn() -> prometheus::Result<Readings>,
+    /// Only for their descriptions.
+    described: Readings,
+}
+
+impl Scraped {
+    pub fn new(read: fn() -> prometheus::Result<Readings>) -> prometheus::Result<Scraped> {
+        read().map(|described| Scraped { read, described })
+    }
+}
+
+impl Collector for Scraped {
+    fn desc(&self) -> Vec<&Desc> {
+        self.described.iter().flat_map(|metric| metric.desc()).collect()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        let readings = (self.read)().unwrap_or_default();
+        readings.iter().flat_map(|metric| metric.collect()).collect()
+    }
+}
