@@ -29,7 +29,7 @@ mod options;
 mod reader;
 mod schedule;
 #[cfg(test)]
-#[allow(deprecated, reason = "members of older versions have the old schedule")]
+#[allow(deprecated, reason = "it also runs members of older versions")]
 mod sim;
 mod upload;
 

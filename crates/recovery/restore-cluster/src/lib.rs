@@ -15,6 +15,7 @@ mod start;
 pub use decide::{Decision, Peer, Proposal, decide};
 pub use error::Error;
 pub use stage::{backup_members, stage};
+#[allow(deprecated, reason = "released paths")]
 pub use start::{Outcome, Settings, prepare, run};
 
 seeded_bugs::declare! {

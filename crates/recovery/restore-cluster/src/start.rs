@@ -64,12 +64,14 @@ pub enum Outcome {
 
 /// Completes a restore that a crash interrupted after the members had agreed. Returns whether the data directory is
 /// empty. Must run at each start, before any other code opens the store or the log.
+#[deprecated(note = "use `startup::start`")]
 pub fn prepare(data_dir: &Path, log_dir: &Path) -> Result<bool, Error> {
     Ok(Staging::recover(data_dir, log_dir, Disk::default())?)
 }
 
 /// Waits until all initial members have restored the same state, and creates this member from it. Returns early if the
 /// cluster is running. The data directory must be empty, see [`prepare`].
+#[deprecated(note = "use `startup::start`")]
 pub async fn run(
     settings: Settings,
     connector: &dyn Connector,

@@ -210,6 +210,7 @@ impl LogBuffer {
     }
 
     /// Returns the checksum of the log at `index`, if the buffer has that entry.
+    #[deprecated(note = "only `Schedule` needs it")]
     pub fn link_at(&mut self, index: u64) -> Option<u32> {
         if (self.open.first..=self.last).contains(&index) {
             self.close_block();
@@ -246,6 +247,7 @@ impl LogBuffer {
     }
 
     /// Returns the time of the oldest entry that is not in the destination, or `None` if it has all.
+    #[deprecated(note = "use `Archive::problem`")]
     pub fn oldest_pending(&self) -> Option<u64> {
         if self.last <= self.covered {
             return None;
@@ -257,6 +259,8 @@ impl LogBuffer {
 
 #[cfg(test)]
 mod tests {
+    #![allow(deprecated, reason = "released functions must keep working")]
+
     use super::*;
     use crate::decode_entries;
 

@@ -172,6 +172,7 @@ impl Catalog {
     }
 
     /// Selects the objects that restore `target`, from one timeline if it is given.
+    #[deprecated(note = "ignores the marks of timelines; use the crate `restore`")]
     pub fn plan(&self, target: Target, timeline: Option<Timeline>) -> Result<Plan, PlanError> {
         let usable: Vec<(Timeline, &TimelineObjects)> = self
             .timelines
@@ -217,6 +218,7 @@ impl Catalog {
 
     /// Returns the objects that are not needed to restore any point since `keep_since_ms`. The newest snapshot of the
     /// newest timeline and the log after it never expire.
+    #[deprecated(note = "trusts one clock; use `expired_objects`")]
     pub fn expired(&self, keep_since_ms: u64) -> Vec<Object> {
         let mut expired = Vec::new();
         let newest = self

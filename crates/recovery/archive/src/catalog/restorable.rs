@@ -139,6 +139,7 @@ impl TimelineObjects {
     /// Age does not come from the time of day. It is `newest_age`, measured with a monotonic clock, plus the times
     /// between the snapshots. Each of these counts as at most `snapshot_interval`, which limits the effect of a jump.
     #[seeded_bug(PruneBug::TrustsClock, between.min(snapshot_interval) => between)]
+    #[deprecated(note = "use `expired_objects`")]
     pub fn beyond_retention(
         &self,
         timeline: Timeline,

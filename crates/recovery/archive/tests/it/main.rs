@@ -1,8 +1,9 @@
 //! Tests of the archive without a cluster.
 
+#![allow(deprecated, reason = "released items must keep working")]
+
 mod catalog;
 mod faulty;
 mod pruning;
-#[allow(deprecated, reason = "the released schedule must keep working")]
 mod schedule;
 mod uploads;

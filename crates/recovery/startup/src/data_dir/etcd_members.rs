@@ -15,6 +15,7 @@ use crate::bugs::DataDirBug;
 use crate::data_dir::log::membership_change;
 use crate::files::Result;
 use crate::files::error::fail;
+use crate::history::unnamed;
 use membership::{Change, Cluster, Member, Version};
 use model::{LogIndex, MemberId, Request};
 use raft_engine::Configuration;
@@ -76,7 +77,7 @@ impl Membership {
         let mut result = Membership::default();
         for id in configuration.members().into_iter().map(MemberId) {
             let known = v2.members.get(&id).or(database.members.get(&id));
-            let mut member = known.cloned().unwrap_or_else(|| unknown_member(id));
+            let mut member = known.cloned().unwrap_or_else(|| unnamed(id.0, Vec::new()));
             member.is_learner = !configuration.is_voter(id.0);
             result.members.insert(id, member);
         }
@@ -163,16 +164,6 @@ impl Membership {
         let theirs: BTreeSet<_> = database.members().map(role).collect();
         let ids: BTreeSet<_> = ours.symmetric_difference(&theirs).map(|(id, _)| *id).collect();
         ids.into_iter().collect()
-    }
-}
-
-fn unknown_member(id: MemberId) -> Member {
-    Member {
-        id,
-        peer_urls: Vec::new(),
-        is_learner: false,
-        name: String::new(),
-        client_urls: Vec::new(),
     }
 }
 

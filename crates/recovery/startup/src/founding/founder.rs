@@ -151,6 +151,7 @@ impl Founder {
     }
 
     /// Returns the voters of another founding, if they are so many that this member must stop.
+    #[deprecated(note = "`Supervisor` decides whether a member stops")]
     pub fn outvoted_by(&self) -> Option<Vec<u64>> {
         let voters = &self.own.record.voters;
         let mut refusing: Vec<u64> = self.refusing.keys().copied().collect();
