@@ -3,31 +3,15 @@
 //! coverage. The tests of this crate call them with mutations of `seeds/`, which needs no special compiler. Uses only
 //! the decoders of the other crates.
 
-mod apply;
-mod backup;
-mod certificates;
-mod dns;
-mod flags;
-mod http;
-mod http2;
-mod json;
+mod continuous_backup;
+mod files;
 mod mutate;
-mod peer;
-mod raft;
-mod rafthttp;
-mod requests;
-mod responses;
-mod rows;
+mod network;
 mod scratch;
 mod seeds;
-mod store;
 mod targets;
-mod text_parsers;
-mod tokens;
-mod values;
-mod wal;
+mod texts;
 mod wire;
-mod yaml;
 
 pub use mutate::Mutator;
 pub use seeds::seeds;

@@ -48,3 +48,16 @@ pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u8, bytes: &[u8]) {
     put_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
+
+/// Returns `bytes` after the byte `kind`.
+pub(crate) fn with(kind: u8, bytes: impl AsRef<[u8]>) -> Vec<u8> {
+    let mut out = vec![kind];
+    out.extend_from_slice(bytes.as_ref());
+    out
+}
+
+/// Appends length-prefixed bytes, as [`Input::piece`] reads them.
+pub(crate) fn put_piece(out: &mut Vec<u8>, piece: &[u8]) {
+    out.extend((piece.len() as u16).to_le_bytes());
+    out.extend_from_slice(piece);
+}

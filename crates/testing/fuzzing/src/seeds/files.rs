@@ -1,7 +1,7 @@
 //! Seeds: files and rows of a store.
 
 use super::requests::history;
-use super::{put_piece, with};
+use crate::wire::{put_piece, with};
 use apply::StateMachine;
 use model::{Command, LogIndex, Term};
 use std::ops::Bound;
@@ -16,7 +16,7 @@ type Seeds = Vec<(&'static str, Vec<u8>)>;
 fn machine() -> (Arc<MemoryBackend>, StateMachine) {
     let backend = Arc::new(MemoryBackend::new());
     let mut machine =
-        StateMachine::open(backend.clone(), crate::store::options()).expect("an empty store opens");
+        StateMachine::open(backend.clone(), crate::files::store::options()).expect("an empty store opens");
     let initial = membership::InitialCluster::parse("one=http://10.0.0.1:2380").expect("a sound list");
     let cluster = membership::Cluster::bootstrap(&initial, "token").expect("a sound list");
     let mut index = 0;
@@ -114,13 +114,13 @@ pub(super) fn backup() -> Seeds {
     let plan = backup::compute_layout(&source).expect("memory does not fail");
     let mut file = Vec::new();
     backup::write(&source, plan, &mut file).expect("memory does not fail");
-    vec![("database", crate::backup::compress(&file))]
+    vec![("database", crate::files::backup::compress(&file))]
 }
 
 pub(super) fn wal() -> Seeds {
     let dir = Arc::new(MemoryDir::new());
     let mut log =
-        Wal::create_in(dir.clone(), b"metadata", crate::wal::options()).expect("memory does not fail");
+        Wal::create_in(dir.clone(), b"metadata", crate::files::wal::options()).expect("memory does not fail");
     let entry = |index, data| Record::Entry {
         kind: 0,
         index,

@@ -1,8 +1,7 @@
 //! Seeds: data on network connections.
 
 use super::requests::{put, watch};
-use super::{put_piece, with};
-use crate::wire::{put_bytes, put_number};
+use crate::wire::{put_bytes, put_number, put_piece, with};
 use model::pb::etcdserverpb as pb;
 use prost::Message;
 use raft_engine::Configuration;
@@ -145,7 +144,7 @@ pub(super) fn gateway() -> Seeds {
     ]
 }
 
-/// Returns steps for [`crate::http2`].
+/// Returns steps for [`crate::network::http2`].
 pub(super) fn http2() -> Seeds {
     let put = ("/etcdserverpb.KV/Put", put("a", "b", 0).encode_to_vec());
     let mut unary = vec![0];
@@ -269,7 +268,7 @@ fn snapshot_body() -> Vec<u8> {
     out
 }
 
-/// Returns data for [`crate::rafthttp`].
+/// Returns data for [`crate::network::rafthttp`].
 pub(super) fn rafthttp() -> Seeds {
     let entry = |index| {
         let (mut request, mut entry) = (vec![0xa2, 6, 2, 8, 1], Vec::new());
@@ -364,7 +363,7 @@ pub(super) fn peer() -> Seeds {
     ]
 }
 
-/// Returns sequences of steps for [`crate::raft`].
+/// Returns sequences of steps for [`crate::network::raft`].
 pub(super) fn raft() -> Seeds {
     let crafted = |flags: u8, kind: u8, from: u8, offsets: [i8; 4]| {
         let mut out = vec![0x60 + flags, kind, from];

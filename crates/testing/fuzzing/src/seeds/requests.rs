@@ -1,6 +1,6 @@
 //! Seeds: requests, and log entries that contain them.
 
-use super::{put_piece, with};
+use crate::wire::{put_piece, with};
 use model::pb::authpb;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};

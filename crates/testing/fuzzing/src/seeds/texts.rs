@@ -1,6 +1,6 @@
 //! Seeds: text formats.
 
-use super::with;
+use crate::wire::with;
 
 type Seeds = Vec<(&'static str, Vec<u8>)>;
 
@@ -85,7 +85,10 @@ pub(super) fn tokens() -> Seeds {
         ("simple", with(5, "abcdefghijklmnop.12")),
         (
             "signed",
-            with(5, crate::tokens::signed(br#"{"username":"root","revision":5}"#)),
+            with(
+                5,
+                crate::texts::tokens::signed(br#"{"username":"root","revision":5}"#),
+            ),
         ),
     ]
 }

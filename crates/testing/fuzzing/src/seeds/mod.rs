@@ -1,5 +1,6 @@
 //! Seeds for mutations: valid inputs from the product's own encoders.
 
+mod continuous_backup;
 mod files;
 mod network;
 mod requests;
@@ -18,6 +19,8 @@ pub fn seeds(target: &str) -> Vec<(&'static str, Vec<u8>)> {
         "http2" => network::http2(),
         "json" => texts::json(),
         "link" => network::link(),
+        "listing" => continuous_backup::listing(),
+        "objects" => continuous_backup::objects(),
         "peer" => network::peer(),
         "raft" => network::raft(),
         "rafthttp" => network::rafthttp(),
@@ -25,23 +28,11 @@ pub fn seeds(target: &str) -> Vec<(&'static str, Vec<u8>)> {
         "rows" => files::rows(),
         "store" => files::store(),
         "tokens" => texts::tokens(),
+        "uploader" => continuous_backup::uploader(),
         "values" => texts::values(),
         "wal" => files::wal(),
         "words" => texts::words(),
         "yaml" => texts::yaml(),
         other => panic!("there is no target {other}"),
     }
-}
-
-/// Returns `bytes` after the byte `kind`.
-fn with(kind: u8, bytes: impl AsRef<[u8]>) -> Vec<u8> {
-    let mut out = vec![kind];
-    out.extend_from_slice(bytes.as_ref());
-    out
-}
-
-/// Appends length-prefixed bytes, as [`crate::wire::Input::piece`] reads them.
-fn put_piece(out: &mut Vec<u8>, piece: &[u8]) {
-    out.extend((piece.len() as u16).to_le_bytes());
-    out.extend_from_slice(piece);
 }

@@ -13,7 +13,7 @@ use storage::memory::MemoryBackend;
 pub(crate) fn run(data: &[u8]) -> bool {
     let backend = Arc::new(MemoryBackend::new());
     let mut machine =
-        StateMachine::open(backend.clone(), crate::store::options()).expect("an empty store opens");
+        StateMachine::open(backend.clone(), crate::files::store::options()).expect("an empty store opens");
     let mut input = Input(data);
     let (mut index, mut accepted) = (0, 0);
     while let Some(step) = input.byte() {
@@ -69,7 +69,8 @@ pub(crate) fn run(data: &[u8]) -> bool {
     machine.commit().expect("memory does not fail");
     let store = machine.applied_state().store.clone();
     store.verify().expect("the store is consistent");
-    let again = StateMachine::open(backend, crate::store::options()).expect("a written store opens again");
+    let again =
+        StateMachine::open(backend, crate::files::store::options()).expect("a written store opens again");
     let hash = |store: &mvcc::Store| {
         store
             .hash_kv(Revision(0))

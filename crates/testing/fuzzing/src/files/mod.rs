@@ -1,0 +1,7 @@
+//! Targets for the files of a member, and for files that an operator gives to it.
+
+pub(crate) mod backup;
+pub(crate) mod certificates;
+pub(crate) mod rows;
+pub(crate) mod store;
+pub(crate) mod wal;
