@@ -207,6 +207,14 @@ pub fn of_endpoint(error: &client::Error) -> Option<&'static str> {
     }
 }
 
+/// Returns the reason of a failure in a message that names the endpoint already.
+pub fn reason(error: &client::Error) -> String {
+    match error {
+        client::Error::Unreachable(endpoints) if endpoints.len() == 1 => endpoints[0].reason.clone(),
+        error => without_transport_errors(&error.to_string()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

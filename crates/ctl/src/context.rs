@@ -1,12 +1,13 @@
 //! The client and the printer of all commands.
 
-use crate::cli::{Command, Global, Invocation};
 use crate::exit::{Failure, Result};
+use crate::global_flags::{Global, show_flags};
 use crate::go;
+use crate::output::{print_line, write_out};
 use crate::print::{Format, Printer, Report};
 use client::pb::etcdserverpb::{MemberListRequest, ResponseHeader};
 use client::{Client, Options, Tls, Unreachable};
-use std::io::{ErrorKind, IsTerminal, Write};
+use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -33,18 +34,16 @@ pub enum Purpose {
 }
 
 impl Context {
-    pub async fn new(invocation: Invocation) -> Result<(Context, Command)> {
-        let global = &invocation.global;
+    pub async fn new(global: &Global) -> Result<Context> {
         if global.debug {
-            crate::debug::show_flags(global);
+            show_flags(global);
         }
-        for flag in ["cert", "key", "cacert"] {
-            let value = match flag {
-                "cert" => &global.cert,
-                "key" => &global.key,
-                _ => &global.cacert,
-            };
-            if value.is_empty() && invocation.is_given(flag) {
+        for (flag, value) in [
+            ("cert", &global.cert),
+            ("key", &global.key),
+            ("cacert", &global.cacert),
+        ] {
+            if value.is_empty() && global.is_given(flag) {
                 let message = format!("empty string is passed to --{flag} option");
                 return Err(Failure::settings(message));
             }
@@ -59,7 +58,7 @@ impl Context {
                 endpoints.retain(|endpoint| !endpoint.is_empty());
             }
         }
-        let context = Context {
+        Ok(Context {
             printer: Printer {
                 format,
                 hex: global.hex,
@@ -67,13 +66,12 @@ impl Context {
                 width: terminal_width(),
             },
             timeout: global.command_timeout,
-            timeout_given: invocation.is_given("command-timeout"),
-            endpoints_given: invocation.is_given("endpoints") || !global.discovery_srv.is_empty(),
+            timeout_given: global.is_given("command-timeout"),
+            endpoints_given: global.is_given("endpoints") || !global.discovery_srv.is_empty(),
             options: options(global)?,
             last_client: Mutex::default(),
             endpoints,
-        };
-        Ok((context, invocation.command))
+        })
     }
 
     /// Connects to one of the endpoints. Each call has the command's timeout.
@@ -261,30 +259,6 @@ fn connect_failure(error: client::Error) -> Failure {
         client::Error::Endpoint { .. } | client::Error::Certificate { .. } => Failure::settings(error),
         _ => Failure::connection(error),
     }
-}
-
-/// Returns the reason of a failure in a message that names the endpoint already.
-pub fn reason(error: &client::Error) -> String {
-    match error {
-        client::Error::Unreachable(endpoints) if endpoints.len() == 1 => endpoints[0].reason.clone(),
-        error => crate::advice::without_transport_errors(&error.to_string()),
-    }
-}
-
-/// Writes to standard output without buffering.
-pub fn write_out(bytes: &[u8]) -> Result {
-    let mut out = std::io::stdout().lock();
-    let written = out.write_all(bytes).and_then(|()| out.flush());
-    written.map_err(|error| match error.kind() {
-        // The reader has closed the pipe. Shells report this code for a program that SIGPIPE ended.
-        ErrorKind::BrokenPipe => Failure::silent(141),
-        _ => Failure::io(error),
-    })
-}
-
-/// Writes a line to standard output.
-pub fn print_line(line: impl std::fmt::Display) -> Result {
-    write_out(format!("{line}\n").as_bytes())
 }
 
 fn options(global: &Global) -> Result<Options> {

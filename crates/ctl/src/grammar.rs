@@ -1,8 +1,8 @@
 //! Rules of cobra, the Go library behind etcd's command lines.
 
-use crate::context::write_out;
 use crate::exit::Failure;
 use crate::go;
+use crate::output::write_out;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction};
 use std::any::TypeId;
@@ -308,4 +308,9 @@ pub fn program_name(theirs: &str, ours: &str) -> String {
         Some(name) if name == theirs => theirs.to_owned(),
         _ => ours.to_owned(),
     }
+}
+
+/// Returns `etcdctl` if the program is installed under that name, else `quoratectl`.
+pub(crate) fn ctl_name() -> String {
+    program_name("etcdctl", "quoratectl")
 }

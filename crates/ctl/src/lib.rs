@@ -8,35 +8,30 @@ mod cli;
 mod command;
 pub mod completion;
 mod context;
-mod debug;
 mod exit;
+mod global_flags;
 pub mod go;
 pub mod grammar;
-mod help;
-mod job;
-mod log;
 pub mod manual;
+mod output;
 pub mod print;
 pub mod progress;
 pub mod ui;
 mod web;
 
+pub use cli::dispatch::ETCD_VERSION;
+pub use cli::help::documented as command_line;
 pub use command::completion::{PAGES as COMPLETION_PAGES, print_script};
-pub use command::{txn, watch_args};
-pub use context::write_out;
+pub use command::keys::{txn, watch_args};
 pub use exit::Failure;
-pub use help::documented as command_line;
-use log::log;
+pub use output::write_out;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-/// Version of etcd with the same command line.
-pub const ETCD_VERSION: &str = "3.7.1";
-
 /// Runs a command line, which begins with the name of the program.
 pub fn run(args: Vec<OsString>) -> ExitCode {
-    if let Some(result) = manual::serve(&args, help::documented, &help::pages()) {
+    if let Some(result) = manual::serve(&args, command_line, &cli::help::pages()) {
         return result.map_or_else(Failure::report, |()| ExitCode::SUCCESS);
     }
     let invocation = match cli::parse(args) {
@@ -48,7 +43,7 @@ pub fn run(args: Vec<OsString>) -> ExitCode {
         Err(error) => return Failure::io(error).report(),
     };
     let command = invocation.name.clone();
-    let result = runtime.block_on(command::run(invocation));
+    let result = runtime.block_on(cli::dispatch::run(invocation));
     // Without waiting for a read of standard input, which cannot be interrupted.
     runtime.shutdown_background();
     match result {

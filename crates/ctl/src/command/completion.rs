@@ -1,10 +1,9 @@
 //! `completion`
 
 use crate::completion;
-use crate::context::write_out;
 use crate::exit::{Failure, Result};
-use crate::help::documented;
 use crate::manual::Page;
+use crate::output::write_out;
 use clap::Args;
 
 /// Documentation of the command, for `quorateutl` too.
@@ -33,11 +32,7 @@ pub const PAGES: &[Page] = &[Page {
 
 #[derive(Args, Debug)]
 pub struct Flags {
-    args: Vec<String>,
-}
-
-pub fn run(flags: &Flags) -> Result {
-    print_script(&flags.args, documented())
+    pub args: Vec<String>,
 }
 
 /// Prints the script for the shell that the arguments name.

@@ -1,7 +1,8 @@
 //! Parts of the commands that use the console service.
 
-use crate::context::{Context, write_out};
+use crate::context::Context;
 use crate::exit::{Failure, Result};
+use crate::output::write_out;
 use crate::print::{Format, console};
 use client::Client;
 use prost::Message;

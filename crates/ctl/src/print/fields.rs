@@ -1,18 +1,21 @@
 //! One line per field: `"Name" : value`.
 
-use super::{Printer, Report, event_name, table, unsupported};
+use super::report::{Report, unsupported};
+use super::table;
 use crate::exit::Result;
 use crate::go::quote;
 use bytes::Bytes;
 use client::kv;
 use client::pb::etcdserverpb::response_op::Response;
-use client::pb::etcdserverpb::{ResponseHeader, TxnResponse};
+use client::pb::etcdserverpb::{
+    AuthRoleGetResponse, MemberListResponse, ResponseHeader, StatusResponse, TxnResponse, WatchResponse,
+};
 use client::pb::mvccpb::KeyValue;
 use std::fmt::Display;
 
-pub(super) fn render(printer: &Printer, report: &Report) -> Result<Vec<u8>> {
+pub(super) fn render(hex: bool, report: &Report) -> Result<Vec<u8>> {
     let mut out = Out {
-        hex: printer.hex,
+        hex,
         text: String::new(),
     };
     out.report(report)?;
@@ -45,17 +48,7 @@ impl Out {
                 self.key_values("Prev", &response.prev_kvs)?;
             }
             Report::Txn(response) => self.txn(response)?,
-            Report::Watch(response) => {
-                self.header(&response.header);
-                for event in &response.events {
-                    let event = kv::event(event)?;
-                    self.field("Type", event_name(event.kind));
-                    if let Some(prev) = &event.prev_kv {
-                        self.key_value("Prev", prev);
-                    }
-                    self.key_value("", &event.kv);
-                }
-            }
+            Report::Watch(response) => self.watch(response)?,
             Report::Grant(response) => {
                 self.header(&response.header);
                 self.lease("ID", response.id);
@@ -82,21 +75,7 @@ impl Out {
                     self.lease("ID", lease.id);
                 }
             }
-            Report::MemberList(response) => {
-                self.header(&response.header);
-                for member in &response.members {
-                    self.member("ID", member.id);
-                    self.string("Name", &member.name);
-                    for url in &member.peer_urls {
-                        self.string("PeerURL", url);
-                    }
-                    for url in &member.client_urls {
-                        self.string("ClientURL", url);
-                    }
-                    self.field("IsLearner", member.is_learner);
-                    self.text.push('\n');
-                }
-            }
+            Report::MemberList(response) => self.members(response),
             Report::Health(found) => {
                 for health in *found {
                     self.string("Endpoint", &health.endpoint);
@@ -106,27 +85,7 @@ impl Out {
                     self.text.push('\n');
                 }
             }
-            Report::Status(found) => {
-                for (endpoint, status) in *found {
-                    self.header(&status.header);
-                    self.string("Version", &status.version);
-                    self.string("StorageVersion", &status.storage_version);
-                    self.field("DBSize", status.db_size);
-                    self.field("DBSizeInUse", status.db_size_in_use);
-                    self.field("DBSizeQuota", status.db_size_quota);
-                    self.field("Leader", status.leader);
-                    self.field("IsLearner", status.is_learner);
-                    self.field("RaftIndex", status.raft_index);
-                    self.field("RaftTerm", status.raft_term);
-                    self.field("RaftAppliedIndex", status.raft_applied_index);
-                    self.field("Errors", format!("[{}]", status.errors.join(" ")));
-                    self.string("Endpoint", endpoint);
-                    let downgrade = status.downgrade_info.clone().unwrap_or_default();
-                    self.string("DowngradeTargetVersion", &downgrade.target_version);
-                    self.field("DowngradeEnabled", downgrade.enabled);
-                    self.text.push('\n');
-                }
-            }
+            Report::Status(found) => self.statuses(found),
             Report::HashKv(found) => {
                 for (endpoint, hash) in *found {
                     self.header(&hash.header);
@@ -145,15 +104,7 @@ impl Out {
                 }
             }
             Report::RoleAdd(_, response) => self.header(&response.header),
-            Report::RoleGet(_, response) => {
-                self.header(&response.header);
-                for permission in &response.perm {
-                    // etcdctl prints two spaces here, and only here.
-                    self.field("PermType", format!(" {}", permission.perm_type().as_str_name()));
-                    self.field("Key", quote(&permission.key));
-                    self.field("RangeEnd", quote(&permission.range_end));
-                }
-            }
+            Report::RoleGet(_, response) => self.role(response),
             Report::RoleDelete(_, response) => self.header(&response.header),
             Report::RoleList(response) => {
                 self.header(&response.header);
@@ -171,6 +122,67 @@ impl Out {
             _ => return Err(unsupported("fields")),
         }
         Ok(())
+    }
+
+    fn watch(&mut self, response: &WatchResponse) -> Result {
+        self.header(&response.header);
+        for event in &response.events {
+            let event = kv::event(event)?;
+            self.field("Type", event.kind.as_str_name());
+            if let Some(prev) = &event.prev_kv {
+                self.key_value("Prev", prev);
+            }
+            self.key_value("", &event.kv);
+        }
+        Ok(())
+    }
+
+    fn members(&mut self, response: &MemberListResponse) {
+        self.header(&response.header);
+        for member in &response.members {
+            self.member("ID", member.id);
+            self.string("Name", &member.name);
+            for url in &member.peer_urls {
+                self.string("PeerURL", url);
+            }
+            for url in &member.client_urls {
+                self.string("ClientURL", url);
+            }
+            self.field("IsLearner", member.is_learner);
+            self.text.push('\n');
+        }
+    }
+
+    fn statuses(&mut self, found: &[(String, StatusResponse)]) {
+        for (endpoint, status) in found {
+            self.header(&status.header);
+            self.string("Version", &status.version);
+            self.string("StorageVersion", &status.storage_version);
+            self.field("DBSize", status.db_size);
+            self.field("DBSizeInUse", status.db_size_in_use);
+            self.field("DBSizeQuota", status.db_size_quota);
+            self.field("Leader", status.leader);
+            self.field("IsLearner", status.is_learner);
+            self.field("RaftIndex", status.raft_index);
+            self.field("RaftTerm", status.raft_term);
+            self.field("RaftAppliedIndex", status.raft_applied_index);
+            self.field("Errors", format!("[{}]", status.errors.join(" ")));
+            self.string("Endpoint", endpoint);
+            let downgrade = status.downgrade_info.clone().unwrap_or_default();
+            self.string("DowngradeTargetVersion", &downgrade.target_version);
+            self.field("DowngradeEnabled", downgrade.enabled);
+            self.text.push('\n');
+        }
+    }
+
+    fn role(&mut self, response: &AuthRoleGetResponse) {
+        self.header(&response.header);
+        for permission in &response.perm {
+            // etcdctl prints two spaces here, and only here.
+            self.field("PermType", format!(" {}", permission.perm_type().as_str_name()));
+            self.field("Key", quote(&permission.key));
+            self.field("RangeEnd", quote(&permission.range_end));
+        }
     }
 
     fn txn(&mut self, response: &TxnResponse) -> Result {

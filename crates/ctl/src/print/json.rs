@@ -1,6 +1,7 @@
 //! JSON of the response structs of etcd's Go client.
 
-use super::{Health, Printer, Report, table};
+use super::report::{Health, Report};
+use super::table;
 use crate::exit::Result;
 use crate::go::{Array, Object, json_bytes, json_string};
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use client::pb::etcdserverpb::response_op::Response;
 use client::pb::etcdserverpb::*;
 use client::pb::mvccpb::KeyValue;
 
-pub(super) fn render(printer: &Printer, report: &Report) -> Result<Vec<u8>> {
+pub(super) fn render(hex: bool, report: &Report) -> Result<Vec<u8>> {
     let mut text = match report {
         Report::Get(response) => range(response)?,
         Report::Put(response) => put(response)?,
@@ -42,7 +43,7 @@ pub(super) fn render(printer: &Printer, report: &Report) -> Result<Vec<u8>> {
                 .field("leases", Array::from(response.leases.iter().map(lease)).finish())
                 .finish()
         }
-        Report::MemberAdd(response) if printer.hex => Object::new()
+        Report::MemberAdd(response) if hex => Object::new()
             .field("header", hex_header(&response.header))
             .field("member", hex_member(&response.member.clone().unwrap_or_default()))
             .field("members", hex_members(&response.members))
@@ -51,29 +52,13 @@ pub(super) fn render(printer: &Printer, report: &Report) -> Result<Vec<u8>> {
             .optional("member", response.member.as_ref().map(member))
             .list("members", response.members.iter().map(member))
             .finish(),
-        Report::MemberRemove(_, response) => members(printer, &response.header, &response.members),
-        Report::MemberUpdate(_, response) => members(printer, &response.header, &response.members),
-        Report::MemberPromote(_, response) => members(printer, &response.header, &response.members),
-        Report::MemberList(response) => members(printer, &response.header, &response.members),
+        Report::MemberRemove(_, response) => members(hex, &response.header, &response.members),
+        Report::MemberUpdate(_, response) => members(hex, &response.header, &response.members),
+        Report::MemberPromote(_, response) => members(hex, &response.header, &response.members),
+        Report::MemberList(response) => members(hex, &response.header, &response.members),
         Report::Health(found) => Array::from(found.iter().map(health)).finish_or_null(),
-        Report::Status(found) => {
-            let status = |(endpoint, found): &(String, StatusResponse)| {
-                Object::new()
-                    .field("Endpoint", json_string(endpoint))
-                    .field("Status", status(found))
-                    .finish()
-            };
-            Array::from(found.iter().map(status)).finish_or_null()
-        }
-        Report::HashKv(found) => {
-            let hash = |(endpoint, found): &(String, HashKvResponse)| {
-                Object::new()
-                    .field("Endpoint", json_string(endpoint))
-                    .field("HashKV", hash_kv(found))
-                    .finish()
-            };
-            Array::from(found.iter().map(hash)).finish_or_null()
-        }
+        Report::Status(found) => by_endpoint(found, "Status", status),
+        Report::HashKv(found) => by_endpoint(found, "HashKV", hash_kv),
         Report::MoveLeader(_, _, response) => only(&response.header),
         Report::DowngradeValidate(response)
         | Report::DowngradeEnable(response)
@@ -113,6 +98,17 @@ pub(super) fn render(printer: &Printer, report: &Report) -> Result<Vec<u8>> {
     };
     text.push('\n');
     Ok(text.into_bytes())
+}
+
+/// Returns an array with an object for each endpoint, which has the response in `field`.
+fn by_endpoint<T>(found: &[(String, T)], field: &str, print: fn(&T) -> String) -> String {
+    let object = |(endpoint, response): &(String, T)| {
+        Object::new()
+            .field("Endpoint", json_string(endpoint))
+            .field(field, print(response))
+            .finish()
+    };
+    Array::from(found.iter().map(object)).finish_or_null()
 }
 
 fn header_fields(object: Object, header: &ResponseHeader) -> Object {
@@ -254,8 +250,8 @@ fn member_fields(object: Object, member: &Member) -> String {
         .finish()
 }
 
-fn members(printer: &Printer, header: &Option<ResponseHeader>, members: &[Member]) -> String {
-    match printer.hex {
+fn members(hex: bool, header: &Option<ResponseHeader>, members: &[Member]) -> String {
+    match hex {
         true => Object::new()
             .field("header", hex_header(header))
             .field("members", hex_members(members))

@@ -1,6 +1,6 @@
 //! The response messages as they came over the wire.
 
-use super::{Report, unsupported};
+use super::report::{Report, unsupported};
 use crate::exit::Result;
 use client::pb::etcdserverpb::ResponseHeader;
 use prost::Message;

@@ -1,13 +1,17 @@
 //! The default format: short messages, and keys and values without escaping.
 
-use super::{Printer, Report, event_name, table};
+use super::report::Report;
+use super::{Printer, table};
 use crate::exit::Result;
 use bytes::Bytes;
 use client::kv;
 use client::pb::authpb::Permission;
 use client::pb::authpb::permission::Type;
 use client::pb::etcdserverpb::response_op::Response;
-use client::pb::etcdserverpb::{AlarmResponse, AlarmType, AuthRoleGetResponse, ResponseHeader, TxnResponse};
+use client::pb::etcdserverpb::{
+    AlarmResponse, AlarmType, AuthRoleGetResponse, LeaseTimeToLiveResponse, ResponseHeader, TxnResponse,
+    WatchResponse,
+};
 use client::pb::mvccpb::KeyValue;
 use std::io::Write;
 
@@ -44,47 +48,13 @@ impl Out<'_> {
                 self.key_values(&response.prev_kvs)?;
             }
             Report::Txn(response) => self.txn(response)?,
-            Report::Watch(response) => {
-                for event in &response.events {
-                    let event = kv::event(event)?;
-                    line!(self, "{}", event_name(event.kind));
-                    if let Some(prev) = &event.prev_kv {
-                        self.key_value(prev);
-                    }
-                    self.key_value(&event.kv);
-                }
-            }
-            Report::Grant(response) => {
-                line!(
-                    self,
-                    "lease {:016x} granted with TTL({}s)",
-                    response.id,
-                    response.ttl
-                );
-            }
+            Report::Watch(response) => self.watch(response)?,
+            Report::Grant(lease) => line!(self, "lease {:016x} granted with TTL({}s)", lease.id, lease.ttl),
             Report::Revoke(id, _) => line!(self, "lease {id:016x} revoked"),
-            Report::KeepAlive(response) => {
-                line!(
-                    self,
-                    "lease {:016x} keepalived with TTL({})",
-                    response.id,
-                    response.ttl
-                );
+            Report::KeepAlive(lease) => {
+                line!(self, "lease {:016x} keepalived with TTL({})", lease.id, lease.ttl)
             }
-            Report::TimeToLive(response, _) if response.granted_ttl == 0 && response.ttl == -1 => {
-                line!(self, "lease {:016x} already expired", response.id);
-            }
-            Report::TimeToLive(response, keys) => {
-                let (id, granted, left) = (response.id, response.granted_ttl, response.ttl);
-                let text = format!("lease {id:016x} granted with TTL({granted}s), remaining({left}s)");
-                self.bytes.extend_from_slice(text.as_bytes());
-                if *keys {
-                    self.bytes.extend_from_slice(b", attached keys([");
-                    self.bytes.extend_from_slice(&response.keys.join(&b' '));
-                    self.bytes.extend_from_slice(b"])");
-                }
-                self.bytes.push(b'\n');
-            }
+            Report::TimeToLive(response, keys) => self.time_to_live(response, *keys),
             Report::Leases(response) => {
                 line!(self, "found {} leases", response.leases.len());
                 for lease in &response.leases {
@@ -93,73 +63,33 @@ impl Out<'_> {
             }
             Report::MemberAdd(response) => {
                 let member = response.member.clone().unwrap_or_default();
-                let role = if member.is_learner { "as learner " } else { "" };
-                let cluster = cluster(&response.header);
-                line!(
-                    self,
-                    "Member {:16x} added {role}to cluster {cluster:16x}",
-                    member.id
-                );
+                let change = if member.is_learner {
+                    "added as learner to"
+                } else {
+                    "added to"
+                };
+                self.member(member.id, change, &response.header);
             }
-            Report::MemberRemove(id, response) => {
-                line!(
-                    self,
-                    "Member {id:16x} removed from cluster {:16x}",
-                    cluster(&response.header)
-                );
-            }
-            Report::MemberUpdate(id, response) => {
-                line!(
-                    self,
-                    "Member {id:16x} updated in cluster {:16x}",
-                    cluster(&response.header)
-                );
-            }
-            Report::MemberPromote(id, response) => {
-                line!(
-                    self,
-                    "Member {id:16x} promoted in cluster {:16x}",
-                    cluster(&response.header)
-                );
-            }
+            Report::MemberRemove(id, response) => self.member(*id, "removed from", &response.header),
+            Report::MemberUpdate(id, response) => self.member(*id, "updated in", &response.header),
+            Report::MemberPromote(id, response) => self.member(*id, "promoted in", &response.header),
             Report::MemberList(response) => self.rows(table::members(response)),
             // The caller prints unhealthy endpoints to standard error.
             Report::Health(found) => {
                 for health in found.iter().filter(|health| health.error.is_empty()) {
+                    let (endpoint, took) = (&health.endpoint, table::took(health));
                     line!(
                         self,
-                        "{} is healthy: successfully committed proposal: took = {}",
-                        health.endpoint,
-                        table::took(health)
+                        "{endpoint} is healthy: successfully committed proposal: took = {took}"
                     );
                 }
             }
             Report::Status(found) => self.rows(table::statuses(found)),
             Report::HashKv(found) => self.rows(table::hashes(found)),
-            Report::MoveLeader(from, to, _) => {
-                line!(self, "Leadership transferred from {from:x} to {to:x}");
-            }
-            Report::DowngradeValidate(response) => {
-                line!(
-                    self,
-                    "Downgrade validate success, cluster version {}",
-                    response.version
-                );
-            }
-            Report::DowngradeEnable(response) => {
-                line!(
-                    self,
-                    "Downgrade enable success, cluster version {}",
-                    response.version
-                );
-            }
-            Report::DowngradeCancel(response) => {
-                line!(
-                    self,
-                    "Downgrade cancel success, cluster version {}",
-                    response.version
-                );
-            }
+            Report::MoveLeader(from, to, _) => line!(self, "Leadership transferred from {from:x} to {to:x}"),
+            Report::DowngradeValidate(response) => self.downgrade("validate", &response.version),
+            Report::DowngradeEnable(response) => self.downgrade("enable", &response.version),
+            Report::DowngradeCancel(response) => self.downgrade("cancel", &response.version),
             Report::Alarm(response) => self.alarms(response),
             Report::RoleAdd(role, _) => line!(self, "Role {role} created"),
             Report::RoleGet(role, response) => self.role(role, response),
@@ -167,20 +97,12 @@ impl Out<'_> {
             Report::RoleList(response) => self.names(&response.roles),
             Report::RoleGrantPermission(role, _) => line!(self, "Role {role} updated"),
             Report::RoleRevokePermission(role, key, end, _) => {
-                let end = String::from_utf8_lossy(end);
-                match &*end {
-                    "" => line!(self, "Permission of key {key} is revoked from role {role}"),
-                    "\0" => {
-                        line!(
-                            self,
-                            "Permission of range [{key}, <open ended> is revoked from role {role}"
-                        );
-                    }
-                    _ => line!(
-                        self,
-                        "Permission of range [{key}, {end}) is revoked from role {role}"
-                    ),
-                }
+                let keys = match &*String::from_utf8_lossy(end) {
+                    "" => format!("key {key}"),
+                    "\0" => format!("range [{key}, <open ended>"),
+                    end => format!("range [{key}, {end})"),
+                };
+                line!(self, "Permission of {keys} is revoked from role {role}");
             }
             Report::UserAdd(user, _) => line!(self, "User {user} created"),
             Report::UserGet(user, response) => {
@@ -197,6 +119,18 @@ impl Out<'_> {
                 line!(self, "Authentication Status: {}", response.enabled);
                 line!(self, "AuthRevision: {}", response.auth_revision);
             }
+        }
+        Ok(())
+    }
+
+    fn watch(&mut self, response: &WatchResponse) -> Result {
+        for event in &response.events {
+            let event = kv::event(event)?;
+            line!(self, "{}", event.kind.as_str_name());
+            if let Some(prev) = &event.prev_kv {
+                self.key_value(prev);
+            }
+            self.key_value(&event.kv);
         }
         Ok(())
     }
@@ -221,6 +155,33 @@ impl Out<'_> {
             }
         }
         Ok(())
+    }
+
+    fn time_to_live(&mut self, response: &LeaseTimeToLiveResponse, with_keys: bool) {
+        let (id, granted, left) = (response.id, response.granted_ttl, response.ttl);
+        if granted == 0 && left == -1 {
+            line!(self, "lease {id:016x} already expired");
+            return;
+        }
+        _ = write!(
+            self.bytes,
+            "lease {id:016x} granted with TTL({granted}s), remaining({left}s)"
+        );
+        if with_keys {
+            self.bytes.extend_from_slice(b", attached keys([");
+            self.bytes.extend_from_slice(&response.keys.join(&b' '));
+            self.bytes.extend_from_slice(b"])");
+        }
+        self.bytes.push(b'\n');
+    }
+
+    fn member(&mut self, id: u64, change: &str, header: &Option<ResponseHeader>) {
+        let cluster = header.unwrap_or_default().cluster_id;
+        line!(self, "Member {id:16x} {change} cluster {cluster:16x}");
+    }
+
+    fn downgrade(&mut self, action: &str, version: &str) {
+        line!(self, "Downgrade {action} success, cluster version {version}");
     }
 
     fn key_values(&mut self, kvs: &[Bytes]) -> Result {
@@ -311,8 +272,4 @@ impl Out<'_> {
         text.push(b'\n');
         self.bytes.append(&mut text);
     }
-}
-
-fn cluster(header: &Option<ResponseHeader>) -> u64 {
-    header.as_ref().map_or(0, |header| header.cluster_id)
 }

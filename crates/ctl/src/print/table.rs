@@ -1,6 +1,6 @@
 //! The table format, and the rows that it shares with the simple format.
 
-use super::{Health, Report, unsupported};
+use super::report::{Health, Report, unsupported};
 use crate::exit::Result;
 use crate::go;
 use client::pb::etcdserverpb::{HashKvResponse, MemberListResponse, StatusResponse};

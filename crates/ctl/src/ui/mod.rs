@@ -6,7 +6,7 @@ mod request;
 pub mod screen;
 pub mod view;
 
-use crate::command::none;
+use crate::command::args::none;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;

@@ -4,7 +4,7 @@ use super::app::{Change, Version};
 use super::screen::{Data, Screen};
 use crate::advice::plain;
 use crate::command::console::failure;
-use crate::command::tree;
+use crate::command::exploration::tree;
 use bytes::Bytes;
 use client::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use client::pb::etcdserverpb::request_op::Request as Op;

@@ -10,10 +10,12 @@ mod plain;
 mod routes;
 mod watch;
 
-use crate::command::{console, none};
-use crate::context::{Context, print_line};
+use crate::command::args::none;
+use crate::command::console;
+use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
+use crate::output::print_line;
 use clap::Args;
 use client::pb::etcdserverpb::StatusRequest;
 use client::pb::quorate::console::v1::OverviewRequest;

@@ -1,8 +1,8 @@
 //! `migrate check`: conditions for replacing the members of an etcd cluster one by one.
 
 use super::ClusterState;
-use crate::context::print_line;
 use crate::exit::{Failure, Result};
+use crate::output::print_line;
 use client::pb::etcdserverpb::HashKvResponse;
 use std::ops::RangeInclusive;
 

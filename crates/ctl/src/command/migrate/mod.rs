@@ -3,7 +3,8 @@
 mod check;
 mod status;
 
-use crate::context::{Context, Purpose, reason};
+use crate::advice::reason;
+use crate::context::{Context, Purpose};
 use crate::exit::Result;
 use crate::manual::Page;
 use clap::Subcommand;
@@ -66,7 +67,7 @@ async fn observe(context: &Context) -> Result<ClusterState> {
     let request = MemberListRequest { linearizable: true };
     let mut cluster = ClusterState {
         members: client.member_list(request).await?.members,
-        alarms: super::alarm::list(&client).await?.alarms,
+        alarms: super::cluster::alarm::list(&client).await?.alarms,
         ..ClusterState::default()
     };
     let mut clients = Vec::new();

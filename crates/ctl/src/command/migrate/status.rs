@@ -2,9 +2,9 @@
 
 use super::ClusterState;
 use super::check::{Outcome, compare};
-use crate::context::print_line;
 use crate::exit::Result;
 use crate::go::table;
+use crate::output::print_line;
 use client::pb::etcdserverpb::StatusResponse;
 
 /// A member that is further behind has not caught up yet. Some entries are always in flight.

@@ -1,0 +1,90 @@
+//! Runs the command of a parsed command line.
+
+use super::help::documented;
+use super::{Command, Invocation};
+use crate::command::access::{auth, role, user};
+use crate::command::cluster::{
+    alarm, defrag, downgrade, endpoint, events, member, move_leader, snapshot, top,
+};
+use crate::command::coordination::{elect, lease, lock};
+use crate::command::exploration::{diff, history, search, tree};
+use crate::command::keys::{compact, delete, get, put, txn, watch};
+use crate::command::{check, completion, make_mirror, migrate};
+use crate::context::Context;
+use crate::exit::Result;
+use crate::output::print_line;
+use crate::{advice, manual, ui, web};
+
+/// Version of etcd with the same command line.
+pub const ETCD_VERSION: &str = "3.7.1";
+
+/// Runs a command.
+pub async fn run(invocation: Invocation) -> Result {
+    match &invocation.command {
+        Command::Version => return version(),
+        Command::Completion(flags) => return completion::print_script(&flags.args, documented()),
+        Command::Options => return options(),
+        _ => {}
+    }
+    let is_write = advice::is_write(&invocation.name);
+    let context = Context::new(&invocation.global).await?;
+    match run_with(&context, invocation.command).await {
+        Ok(()) => Ok(()),
+        Err(failure) => {
+            let outcome = advice::outcome(&context, &failure).filter(|_| is_write);
+            Err(advice::explain(&context, failure).await.with_line(outcome))
+        }
+    }
+}
+
+async fn run_with(context: &Context, command: Command) -> Result {
+    match command {
+        Command::Get(flags) => get::run(context, flags).await,
+        Command::Put(flags) => put::run(context, flags).await,
+        Command::Del(flags) => delete::run(context, flags).await,
+        Command::Txn(flags) => txn::run(context, flags).await,
+        Command::Compaction(flags) => compact::run(context, flags).await,
+        Command::Watch(flags) => watch::run(context, flags).await,
+        Command::Lease(command) => lease::run(context, command).await,
+        Command::Alarm(command) => alarm::run(context, command).await,
+        Command::Defrag(flags) => defrag::run(context, flags).await,
+        Command::Endpoint(flags) => endpoint::run(context, flags).await,
+        Command::MoveLeader(flags) => move_leader::run(context, flags).await,
+        Command::Member(command) => member::run(context, command).await,
+        Command::Snapshot(command) => snapshot::run(context, command).await,
+        Command::Downgrade(command) => downgrade::run(context, command).await,
+        Command::Lock(flags) => lock::run(context, flags).await,
+        Command::Elect(flags) => elect::run(context, flags).await,
+        Command::Auth(command) => auth::run(context, command).await,
+        Command::User(command) => user::run(context, command).await,
+        Command::Role(command) => role::run(context, command).await,
+        Command::MakeMirror(flags) => make_mirror::run(context, flags).await,
+        Command::Migrate(command) => migrate::run(context, command).await,
+        Command::Check(command) => check::run(context, command).await,
+        Command::Tree(flags) => tree::run(context, flags).await,
+        Command::Search(flags) => search::run(context, flags).await,
+        Command::History(flags) => history::run(context, flags).await,
+        Command::Diff(flags) => diff::run(context, flags).await,
+        Command::Top(flags) => top::run(context, flags).await,
+        Command::Events(flags) => events::run(context, flags).await,
+        Command::Console(flags) => web::run(context, flags).await,
+        Command::Ui(flags) => ui::run(context, flags).await,
+        Command::Version | Command::Completion(_) | Command::Options => Ok(()),
+    }
+}
+
+fn version() -> Result {
+    let (api, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
+    print_line(format!("etcdctl version: {ETCD_VERSION}"))?;
+    print_line(format!("API version: {api}"))?;
+    print_line(format!("quoratectl version: {}", env!("CARGO_PKG_VERSION")))
+}
+
+/// Prints the flags of all commands under cobra's title.
+fn options() -> Result {
+    let flags = manual::flags(&documented(), None);
+    print_line(format!(
+        "The following options can be passed to any command:\n\n{flags}\n"
+    ))?;
+    print_line("Each can also be set by an environment variable: ETCDCTL_ENDPOINTS is --endpoints.")
+}

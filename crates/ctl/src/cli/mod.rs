@@ -1,0 +1,222 @@
+//! The grammar of the command line, and environment variables for global flags.
+
+pub mod dispatch;
+pub mod help;
+
+use crate::command::access::{auth, role, user};
+use crate::command::cluster::{
+    alarm, defrag, downgrade, endpoint, events, member, move_leader, snapshot, top,
+};
+use crate::command::coordination::{elect, lease, lock};
+use crate::command::exploration::{diff, history, search, tree};
+use crate::command::keys::{compact, delete, get, put, txn, watch};
+use crate::command::{check, completion, make_mirror, migrate};
+use crate::exit::{Failure, Result};
+use crate::global_flags::{Global, PREFIX, variable};
+use crate::grammar::{self, ctl_name};
+use crate::output::log;
+use crate::{manual, ui, web};
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use help::{COMMON, GROUPS, documented};
+use std::ffi::OsString;
+
+/// A parsed command line.
+#[derive(Debug)]
+pub struct Invocation {
+    pub global: Global,
+    pub command: Command,
+    /// Names of the program and the command, such as `quoratectl lease grant`.
+    pub name: String,
+}
+
+/// Command-line client for Quorate and etcd
+#[derive(Parser, Debug)]
+#[command(
+    infer_subcommands = true,
+    args_override_self = true,
+    disable_version_flag = true
+)]
+pub struct Cli {
+    #[command(flatten)]
+    global: Global,
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// The commands. `s`, `t` and `u` are aliases, because etcdctl accepts them and has no other commands with these letters.
+#[derive(Subcommand, Debug)]
+pub enum Command {
+    /// Read a key or a range of keys
+    Get(get::Flags),
+    /// Write a key
+    Put(put::Flags),
+    /// Delete a key or a range of keys
+    Del(delete::Flags),
+    /// Execute a transaction read from standard input
+    #[command(alias = "t")]
+    Txn(txn::Flags),
+    /// Compact the event history up to a revision
+    Compaction(compact::Flags),
+    /// Print changes to a key or a range of keys
+    Watch(watch::Flags),
+    /// Grant, renew, inspect and revoke leases
+    #[command(subcommand, infer_subcommands = true)]
+    Lease(lease::Command),
+    /// List and clear alarms
+    #[command(subcommand, infer_subcommands = true)]
+    Alarm(alarm::Command),
+    /// Defragment storage and release free disk space
+    Defrag(defrag::Flags),
+    /// Show health, status and data hashes of members
+    Endpoint(endpoint::Flags),
+    /// Transfer leadership to another member
+    MoveLeader(move_leader::Flags),
+    /// List, add, update, promote and remove members
+    #[command(subcommand, infer_subcommands = true)]
+    Member(member::Command),
+    /// Save a backup of the store
+    #[command(subcommand, infer_subcommands = true, alias = "s")]
+    Snapshot(snapshot::Command),
+    /// Prepare a downgrade of the cluster
+    #[command(subcommand, infer_subcommands = true)]
+    Downgrade(downgrade::Command),
+    /// Acquire a lock, optionally running a command while holding it
+    Lock(lock::Flags),
+    /// Campaign in a leader election, or observe it
+    Elect(elect::Flags),
+    /// Enable, disable and inspect authentication
+    #[command(subcommand, infer_subcommands = true)]
+    Auth(auth::Command),
+    /// Manage users and their roles
+    #[command(subcommand, infer_subcommands = true, alias = "u")]
+    User(user::Command),
+    /// Manage roles and their permissions
+    #[command(subcommand, infer_subcommands = true)]
+    Role(role::Command),
+    /// Copy keys to another cluster and keep them up to date
+    MakeMirror(make_mirror::Flags),
+    /// Prepare the replacement of an etcd cluster
+    #[command(subcommand, infer_subcommands = true)]
+    Migrate(migrate::Command),
+    /// Show where the keys are, like a directory
+    Tree(tree::Flags),
+    /// Find keys by a text or pattern in their names and values
+    Search(search::Flags),
+    /// Show the changes of a key
+    History(history::Flags),
+    /// Compare two revisions
+    Diff(diff::Flags),
+    /// Show the load and the problems of the cluster
+    Top(top::Flags),
+    /// Show elections, alarms and other events of the cluster
+    Events(events::Flags),
+    /// Serve the web console on this machine, with your certificates and login
+    Console(web::Flags),
+    /// Explore the cluster on the whole terminal
+    Ui(ui::Flags),
+    /// Test the performance of the cluster
+    #[command(subcommand, infer_subcommands = true)]
+    Check(check::Command),
+    /// Print the version
+    Version,
+    /// Print a completion script for a shell
+    Completion(completion::Flags),
+    /// List the flags that all commands accept
+    Options,
+}
+
+/// Parses a command line, which begins with the name of the program. If it requests help, prints the help and returns a
+/// silent failure with exit code 0.
+pub fn parse(args: Vec<OsString>) -> Result<Invocation> {
+    let mut args = grammar::accept_version_flag(args);
+    let matches = matches(&args)?;
+    let from_environment = environment(&matches)?;
+    let matches = if from_environment.is_empty() {
+        matches
+    } else {
+        let at = args.len().min(1);
+        args.splice(at..at, from_environment);
+        self::matches(&args)?
+    };
+    let given = grammar()
+        .get_arguments()
+        .filter(|arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine))
+        .filter_map(|arg| arg.get_long().map(str::to_owned))
+        .collect();
+    let name = manual::command_name(&ctl_name(), &matches);
+    let cli = Cli::from_arg_matches(&matches).map_err(Failure::error)?;
+    Ok(Invocation {
+        global: Global { given, ..cli.global },
+        command: cli.command,
+        name,
+    })
+}
+
+fn matches(args: &[OsString]) -> Result<ArgMatches> {
+    manual::parse(args, grammar(), documented, GROUPS, COMMON)
+}
+
+/// Returns the grammar.
+pub fn grammar() -> clap::Command {
+    let name = ctl_name();
+    grammar::adapt(Cli::command()).name(name.clone()).bin_name(name)
+}
+
+/// Returns the global flags that environment variables set.
+fn environment(matches: &ArgMatches) -> Result<Vec<OsString>> {
+    let mut args = Vec::new();
+    let mut known = vec![
+        "ETCDCTL_WATCH_KEY".to_owned(),
+        "ETCDCTL_WATCH_RANGE_END".to_owned(),
+    ];
+    for arg in grammar().get_arguments() {
+        let Some(long) = arg.get_long() else {
+            continue;
+        };
+        let variable = variable(long);
+        known.push(variable.clone());
+        let Some(value) = std::env::var_os(&variable).filter(|value| !value.is_empty()) else {
+            continue;
+        };
+        if matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine) {
+            let message = "conflicting environment variable is shadowed by corresponding command-line flag \
+                           (either unset environment variable or disable flag))";
+            log("fatal", message, &[("environment-variable", &variable)]);
+            return Err(Failure::silent(1));
+        }
+        let mut flag = OsString::from(format!("--{long}="));
+        flag.push(value);
+        // etcdctl continues after an invalid value, and takes a boolean for false.
+        let alone = grammar::adapt(Global::augment_args(
+            clap::Command::new("flag").no_binary_name(true),
+        ));
+        if alone
+            .try_get_matches_from([&flag])
+            .is_err_and(|error| error.kind() == ErrorKind::ValueValidation)
+        {
+            let is_boolean = arg.is_require_equals_set();
+            let message = match is_boolean {
+                true => "environment variable is not a boolean; using false",
+                false => "invalid environment variable; using the default",
+            };
+            log("warn", message, &[("environment-variable", &variable)]);
+            args.extend(is_boolean.then(|| format!("--{long}=false").into()));
+            continue;
+        }
+        args.push(flag);
+    }
+    for (name, value) in std::env::vars_os() {
+        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+        if name.starts_with(PREFIX) && !known.iter().any(|known| *known == name) {
+            let setting = format!("{name}={value}");
+            log(
+                "warn",
+                "unrecognized environment variable",
+                &[("environment-variable", &setting)],
+            );
+        }
+    }
+    Ok(args)
+}

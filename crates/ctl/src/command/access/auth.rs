@@ -1,0 +1,94 @@
+//! `auth`
+
+use crate::command::args::none;
+use crate::context::Context;
+use crate::exit::Result;
+use crate::manual::Page;
+use crate::output::print_line;
+use crate::print::Report;
+use clap::Subcommand;
+use client::Client;
+use client::pb::etcdserverpb::{
+    AuthDisableRequest, AuthEnableRequest, AuthRoleAddRequest, AuthStatusRequest, AuthUserGrantRoleRequest,
+};
+use model::Rejection;
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[
+    Page {
+        path: "auth enable",
+        args: &[],
+        examples: &[(
+            "Create the administrator and require a password from now on",
+            "quoratectl user add root\nquoratectl auth enable",
+        )],
+    },
+    Page {
+        path: "auth disable",
+        args: &[],
+        examples: &[("Stop requiring passwords", "quoratectl --user=root auth disable")],
+    },
+    Page {
+        path: "auth status",
+        args: &[],
+        examples: &[("Show whether passwords are required", "quoratectl auth status")],
+    },
+];
+
+#[derive(Subcommand, Debug)]
+pub enum Command {
+    /// Enable authentication. The user root must exist
+    Enable {
+        #[arg(hide = true)]
+        args: Vec<String>,
+    },
+    /// Disable authentication
+    Disable {
+        #[arg(hide = true)]
+        args: Vec<String>,
+    },
+    /// Show whether authentication is enabled
+    Status {
+        #[arg(hide = true)]
+        args: Vec<String>,
+    },
+}
+
+pub async fn run(context: &Context, command: Command) -> Result {
+    match command {
+        Command::Enable { args } => {
+            none(&args, "auth enable command does not accept any arguments")?;
+            enable(&context.client().await?).await?;
+            print_line("Authentication Enabled")
+        }
+        Command::Disable { args } => {
+            none(&args, "auth disable command does not accept any arguments")?;
+            context
+                .client()
+                .await?
+                .auth_disable(AuthDisableRequest {})
+                .await?;
+            print_line("Authentication Disabled")
+        }
+        Command::Status { args } => {
+            none(&args, "auth status command does not accept any arguments")?;
+            let response = context.client().await?.auth_status(AuthStatusRequest {}).await?;
+            context.print(Report::AuthStatus(&response))
+        }
+    }
+}
+
+/// Enables authentication. Grants the role root to the user root if only that is missing.
+async fn enable(client: &Client) -> client::Result<()> {
+    match client.auth_enable(AuthEnableRequest {}).await {
+        Err(error) if error.is(Rejection::RootRoleNotGranted) => {}
+        other => return other.map(|_| ()),
+    }
+    let role = AuthRoleAddRequest { name: "root".into() };
+    client.role_add(role).await?;
+    let grant = AuthUserGrantRoleRequest {
+        user: "root".into(),
+        role: "root".into(),
+    };
+    client.user_grant_role(grant).await?;
+    client.auth_enable(AuthEnableRequest {}).await.map(|_| ())
+}

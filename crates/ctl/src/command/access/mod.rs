@@ -1,0 +1,5 @@
+//! Commands for authentication, users and roles.
+
+pub mod auth;
+pub mod role;
+pub mod user;

@@ -1,0 +1,262 @@
+//! `user`
+
+use crate::command::args::{none, single};
+use crate::context::{Context, ask_password};
+use crate::exit::{Failure, Result};
+use crate::manual::Page;
+use crate::output::print_line;
+use crate::print::Report;
+use clap::{ArgAction, Subcommand};
+use client::pb::authpb::UserAddOptions;
+use client::pb::etcdserverpb::{
+    AuthRoleGetRequest, AuthUserAddRequest, AuthUserChangePasswordRequest, AuthUserDeleteRequest,
+    AuthUserGetRequest, AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
+};
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[
+    Page {
+        path: "user add",
+        args: &[(
+            "USER",
+            "Name of the user, or NAME:PASSWORD. Asks for the password if none is given",
+        )],
+        examples: &[
+            ("Add a user", "quoratectl user add alice"),
+            (
+                "Add a user that authenticates with a TLS certificate",
+                "quoratectl user add service --no-password",
+            ),
+        ],
+    },
+    Page {
+        path: "user delete",
+        args: &[("USER", "Name of the user")],
+        examples: &[("Delete a user", "quoratectl user delete alice")],
+    },
+    Page {
+        path: "user get",
+        args: &[("USER", "Name of the user")],
+        examples: &[("Show what a user may do", "quoratectl user get --detail alice")],
+    },
+    Page {
+        path: "user list",
+        args: &[],
+        examples: &[("List all users", "quoratectl user list")],
+    },
+    Page {
+        path: "user passwd",
+        args: &[("USER", "Name of the user")],
+        examples: &[("Change a password", "quoratectl user passwd alice")],
+    },
+    Page {
+        path: "user grant-role",
+        args: &[("USER", "Name of the user"), ("ROLE", "Name of the role")],
+        examples: &[(
+            "Grant a role to a user",
+            "quoratectl user grant-role alice reader",
+        )],
+    },
+    Page {
+        path: "user revoke-role",
+        args: &[("USER", "Name of the user"), ("ROLE", "Name of the role")],
+        examples: &[(
+            "Revoke a role from a user",
+            "quoratectl user revoke-role alice reader",
+        )],
+    },
+];
+
+#[derive(Subcommand, Debug)]
+pub enum Command {
+    /// Add a user
+    Add {
+        args: Vec<String>,
+        /// Ask for the password on the terminal instead of reading it from standard input
+        #[arg(value_name = "BOOL", hide_possible_values = true, long, default_value = "true", num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
+        interactive: bool,
+        /// Password of the user
+        #[arg(value_name = "PASSWORD", long, default_value = "", hide_default_value = true)]
+        new_user_password: String,
+        /// Create the user without a password, to authenticate with a TLS certificate
+        #[arg(long)]
+        no_password: bool,
+    },
+    /// Delete a user
+    Delete { args: Vec<String> },
+    /// Show the roles of a user
+    Get {
+        args: Vec<String>,
+        /// Show the permissions of the roles as well
+        #[arg(long)]
+        detail: bool,
+    },
+    /// List all users
+    List {
+        #[arg(hide = true)]
+        args: Vec<String>,
+    },
+    /// Set a user's password
+    Passwd {
+        args: Vec<String>,
+        /// Ask for the password on the terminal instead of reading it from standard input
+        #[arg(value_name = "BOOL", hide_possible_values = true, long, default_value = "true", num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
+        interactive: bool,
+    },
+    /// Grant a role to a user
+    GrantRole { args: Vec<String> },
+    /// Revoke a role from a user
+    RevokeRole { args: Vec<String> },
+}
+
+pub async fn run(context: &Context, command: Command) -> Result {
+    match command {
+        Command::Add {
+            args,
+            interactive,
+            new_user_password,
+            no_password,
+        } => {
+            let user = single(&args, "user add command requires user name as its argument")?;
+            let (name, password) = match user.split_once(':') {
+                _ if no_password => (user.as_str(), String::new()),
+                _ if !new_user_password.is_empty() => (user.as_str(), new_user_password),
+                Some(("", _)) => return Err(Failure::arguments("empty user name is not allowed")),
+                Some((name, password)) => (name, password.to_owned()),
+                None => (user.as_str(), new_password(user, interactive)?),
+            };
+            let request = AuthUserAddRequest {
+                name: name.to_owned(),
+                password,
+                options: Some(UserAddOptions { no_password }),
+                ..Default::default()
+            };
+            let response = context.client_without_timeout().await?.user_add(request).await?;
+            context.print(Report::UserAdd(name, &response))
+        }
+        Command::Delete { args } => {
+            let name = single(&args, "user delete command requires user name as its argument")?;
+            let request = AuthUserDeleteRequest { name: name.clone() };
+            let response = context
+                .client_without_timeout()
+                .await?
+                .user_delete(request)
+                .await?;
+            context.print(Report::UserDelete(name, &response))
+        }
+        Command::Get { args, detail } => {
+            let name = single(&args, "user get command requires user name as its argument")?;
+            get(context, name, detail).await
+        }
+        Command::List { args } => {
+            none(&args, "user list command requires no arguments")?;
+            let response = context
+                .client_without_timeout()
+                .await?
+                .user_list(AuthUserListRequest {})
+                .await?;
+            context.print(Report::UserList(&response))
+        }
+        Command::Passwd { args, interactive } => {
+            let name = single(&args, "user passwd command requires user name as its argument")?;
+            let request = AuthUserChangePasswordRequest {
+                name: name.clone(),
+                password: new_password(name, interactive)?,
+                ..Default::default()
+            };
+            let response = context
+                .client_without_timeout()
+                .await?
+                .user_change_password(request)
+                .await?;
+            context.print(Report::UserChangePassword(&response))
+        }
+        Command::GrantRole { args } => {
+            let usage = "user grant command requires user name and role name as its argument";
+            let (user, role) = user_and_role(args, usage)?;
+            let request = AuthUserGrantRoleRequest {
+                user: user.clone(),
+                role: role.clone(),
+            };
+            let response = context
+                .client_without_timeout()
+                .await?
+                .user_grant_role(request)
+                .await?;
+            context.print(Report::UserGrantRole(&user, &role, &response))
+        }
+        Command::RevokeRole { args } => {
+            let usage = "user revoke-role requires user name and role name as its argument";
+            let (user, role) = user_and_role(args, usage)?;
+            let request = AuthUserRevokeRoleRequest {
+                name: user.clone(),
+                role: role.clone(),
+            };
+            let response = context
+                .client_without_timeout()
+                .await?
+                .user_revoke_role(request)
+                .await?;
+            context.print(Report::UserRevokeRole(&user, &role, &response))
+        }
+    }
+}
+
+async fn get(context: &Context, name: &str, detail: bool) -> Result {
+    let client = context.client_without_timeout().await?;
+    let request = AuthUserGetRequest {
+        name: name.to_owned(),
+    };
+    let response = client.user_get(request).await?;
+    if !detail {
+        return context.print(Report::UserGet(name, &response));
+    }
+    print_line(format!("User: {name}"))?;
+    for role in &response.roles {
+        print_line("")?;
+        let request = AuthRoleGetRequest { role: role.clone() };
+        let response = client.role_get(request).await?;
+        context.print(Report::RoleGet(role, &response))?;
+    }
+    Ok(())
+}
+
+fn user_and_role(args: Vec<String>, usage: &str) -> Result<(String, String)> {
+    match <[String; 2]>::try_from(args) {
+        Ok([user, role]) => Ok((user, role)),
+        Err(_) => Err(Failure::arguments(usage)),
+    }
+}
+
+/// Prompts for a password twice on the terminal, or reads a line from standard input.
+fn new_password(name: &str, interactive: bool) -> Result<String> {
+    if !interactive {
+        let mut line = String::new();
+        std::io::stdin().read_line(&mut line).map_err(Failure::io)?;
+        return Ok(piped_password(&line).to_owned());
+    }
+    let password = ask_password(&format!("Password of {name}: "))?;
+    if password.is_empty() {
+        return Err(Failure::arguments("empty password"));
+    }
+    let again = ask_password(&format!("Type password of {name} again for confirmation: "))?;
+    match password == again {
+        true => Ok(password),
+        false => Err(Failure::arguments("given passwords are different")),
+    }
+}
+
+/// Returns the password in a line. As in etcdctl, it has no white space around it. etcdctl also cuts it at a space.
+fn piped_password(line: &str) -> &str {
+    line.trim_start_matches('\u{feff}').trim()
+}
+
+#[cfg(test)]
+mod tests {
+    /// Fault: only the first word of a passphrase protects the account.
+    #[test]
+    fn a_piped_password_is_the_whole_line() {
+        for line in ["a b\tc", "a b\tc\n", "\u{feff}a b\tc\r\n", " a b\tc \n"] {
+            assert_eq!(super::piped_password(line), "a b\tc");
+        }
+    }
+}

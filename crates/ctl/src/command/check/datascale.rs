@@ -1,0 +1,129 @@
+//! `check datascale`: memory that the server uses for a number of keys.
+
+use crate::command::check;
+use crate::completion::words;
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::output::print_line;
+use crate::progress;
+use bytes::Bytes;
+use clap::Args;
+use client::Client;
+use client::pb::etcdserverpb::PutRequest;
+use std::cell::{Cell, RefCell};
+
+#[derive(Args, Debug)]
+pub struct Flags {
+    #[arg(hide = true)]
+    args: Vec<String>,
+    /// Number of keys: s (10,000), m (100,000), l (1,000,000) or xl (3,000,000)
+    #[arg(long, default_value = "s", value_name = "SIZE", add = words(&["s", "m", "l", "xl"]))]
+    load: String,
+    /// Prefix of the keys to write. There must be no keys with it
+    #[arg(long, default_value = "/etcdctl-check-datascale/")]
+    prefix: String,
+    /// Compact the event history afterwards
+    #[arg(long)]
+    auto_compact: bool,
+    /// Defragment the storage afterwards
+    #[arg(long)]
+    auto_defrag: bool,
+}
+
+const KEY_LEN: usize = 512;
+const VALUE_LEN: usize = 512;
+const METRIC: &str = "process_resident_memory_bytes";
+
+pub async fn run(context: &Context, flags: Flags) -> Result {
+    let (keys, clients_count) = match &*flags.load {
+        "s" | "small" => (10_000, 50),
+        "m" | "medium" => (100_000, 200),
+        "l" | "large" => (1_000_000, 500),
+        "xl" | "xLarge" => (3_000_000, 1000),
+        load => return Err(Failure::feature(format!("unknown load option {load}"))),
+    };
+    let mut clients = Vec::new();
+    for _ in 0..clients_count {
+        clients.push(context.client_without_timeout().await?);
+    }
+    let prefix = Bytes::from(flags.prefix.clone());
+    check::is_unused(&clients[0], &prefix).await?;
+    let endpoint = &context.endpoints[0];
+    let before = memory(context, endpoint, "before").await?;
+    print_line(format!(
+        "Start data scale check for work load [{keys} key-value pairs, {} bytes per key-value, {clients_count} \
+         concurrent clients].",
+        KEY_LEN + VALUE_LEN
+    ))?;
+    let errors = RefCell::new(Vec::new());
+    let written = Cell::new(0);
+    let writing = clients.iter().enumerate().map(|(number, client)| {
+        let numbers = (number as u32..keys).step_by(clients_count);
+        write(client, &prefix, numbers, keys, &written, &errors)
+    });
+    tokio::select! {
+        _ = futures::future::join_all(writing) => {}
+        signal = crate::command::coordination::lock::interrupted() => signal?,
+    }
+    if progress::is_visible() {
+        progress::clear();
+    }
+    let after = memory(context, endpoint, "after").await?;
+    check::clean_up(&clients[0], &prefix, flags.auto_compact, flags.auto_defrag).await?;
+    let errors = errors.into_inner();
+    if !errors.is_empty() {
+        check::report_errors(errors)?;
+        return Err(Failure::silent(1));
+    }
+    let used = (after - before) / f64::from(1 << 20);
+    print_line(format!("PASS: Approximate system memory used : {used:.2} MB."))
+}
+
+async fn write(
+    client: &Client,
+    prefix: &Bytes,
+    numbers: impl Iterator<Item = u32>,
+    keys: u32,
+    written: &Cell<u32>,
+    errors: &RefCell<Vec<String>>,
+) {
+    let value = Bytes::from(vec![0; VALUE_LEN]);
+    for number in numbers {
+        let request = PutRequest {
+            key: check::key(prefix, number, KEY_LEN),
+            value: value.clone(),
+            ..Default::default()
+        };
+        if let Err(error) = client.put(request).await {
+            errors.borrow_mut().push(error.to_string());
+        }
+        written.set(written.get() + 1);
+        if progress::is_visible() && written.get().is_multiple_of(keys / 100) {
+            let percent = u64::from(written.get() / (keys / 100));
+            progress::draw(&format!(
+                "{} {} of {keys} keys",
+                progress::bar(percent),
+                written.get()
+            ));
+        }
+    }
+}
+
+/// Returns the memory of the server's process, from its metrics.
+async fn memory(context: &Context, endpoint: &str, when: &str) -> Result<f64> {
+    match metric(context, endpoint).await {
+        Ok(Some(bytes)) if bytes > 0.0 => return Ok(bytes),
+        Ok(_) => print_line(format!("could not find: {METRIC}"))?,
+        Err(error) => print_line(format!("fetch error: {error}"))?,
+    }
+    print_line(format!(
+        "FAIL: Could not read {METRIC} {when} the put operations."
+    ))?;
+    Err(Failure::silent(1))
+}
+
+async fn metric(context: &Context, endpoint: &str) -> std::io::Result<Option<f64>> {
+    let page = context.metrics(endpoint).await?;
+    let line = page.lines().find_map(|line| line.strip_prefix(METRIC));
+    Ok(line.and_then(|value| value.trim().parse().ok()))
+}

@@ -1,0 +1,78 @@
+//! `alarm`
+
+use crate::command::args::none;
+use crate::context::Context;
+use crate::exit::Result;
+use crate::manual::Page;
+use crate::print::Report;
+use clap::Subcommand;
+use client::Client;
+use client::pb::etcdserverpb::alarm_request::AlarmAction;
+use client::pb::etcdserverpb::{AlarmMember, AlarmRequest, AlarmResponse};
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[
+    Page {
+        path: "alarm",
+        args: &[],
+        examples: &[],
+    },
+    Page {
+        path: "alarm list",
+        args: &[],
+        examples: &[("Find out why the cluster rejects writes", "quoratectl alarm list")],
+    },
+    Page {
+        path: "alarm disarm",
+        args: &[],
+        examples: &[(
+            "Accept writes again after a full store was compacted and defragmented",
+            "quoratectl defrag --cluster\nquoratectl alarm disarm",
+        )],
+    },
+];
+
+#[derive(Subcommand, Debug)]
+pub enum Command {
+    /// Clear all alarms after their cause is fixed
+    Disarm {
+        #[arg(hide = true)]
+        args: Vec<String>,
+    },
+    /// List active alarms
+    List {
+        #[arg(hide = true)]
+        args: Vec<String>,
+    },
+}
+
+pub async fn run(context: &Context, command: Command) -> Result {
+    let response = match command {
+        Command::Disarm { args } => {
+            none(&args, "alarm disarm command accepts no arguments")?;
+            disarm(&context.client().await?).await?
+        }
+        Command::List { args } => {
+            none(&args, "alarm list command accepts no arguments")?;
+            list(&context.client().await?).await?
+        }
+    };
+    context.print(Report::Alarm(&response))
+}
+
+pub async fn list(client: &Client) -> client::Result<AlarmResponse> {
+    client.alarm(AlarmRequest::default()).await
+}
+
+/// Clears each active alarm. The response lists all that were cleared.
+async fn disarm(client: &Client) -> client::Result<AlarmResponse> {
+    let mut cleared = AlarmResponse::default();
+    for AlarmMember { member_id, alarm } in list(client).await?.alarms {
+        let request = AlarmRequest {
+            action: AlarmAction::Deactivate as i32,
+            member_id,
+            alarm,
+        };
+        cleared.alarms.extend(client.alarm(request).await?.alarms);
+    }
+    Ok(cleared)
+}

@@ -1,0 +1,63 @@
+//! `defrag`
+
+use crate::advice::reason;
+use crate::context::{Context, Purpose};
+use crate::exit::{Failure, Result};
+use crate::go::format_duration;
+use crate::manual::Page;
+use crate::output::print_line;
+use crate::progress;
+use clap::Args;
+use client::pb::etcdserverpb::DefragmentRequest;
+use std::time::Duration;
+use tokio::time::Instant;
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[Page {
+    path: "defrag",
+    args: &[],
+    examples: &[(
+        "Defragment all members, one after the other",
+        "quoratectl defrag --cluster",
+    )],
+}];
+
+#[derive(Args, Debug)]
+pub struct Flags {
+    #[arg(hide = true)]
+    args: Vec<String>,
+    /// Defragment all members, not only those in --endpoints
+    #[arg(long)]
+    cluster: bool,
+}
+
+pub async fn run(context: &Context, flags: Flags) -> Result {
+    let mut failed = false;
+    let endpoints = context.endpoints(flags.cluster).await?;
+    for (number, endpoint) in (1..).zip(&endpoints) {
+        // A member does not report how far it is.
+        let line = |elapsed: Duration| {
+            let (all, seconds) = (endpoints.len(), elapsed.as_secs());
+            format!("Defragmenting {endpoint} ({number} of {all}): {seconds} s")
+        };
+        let begin = Instant::now();
+        let result = match context.client_at(endpoint, Purpose::Any).await? {
+            Ok(client) => progress::during(client.defragment(DefragmentRequest {}), line).await,
+            Err(error) => Err(error),
+        };
+        let took = format_duration(begin.elapsed());
+        match result {
+            Ok(_) => print_line(format!(
+                "Finished defragmenting etcd member[{endpoint}]. took {took}"
+            ))?,
+            Err(error) => {
+                let reason = reason(&error);
+                eprintln!("Failed to defragment etcd member[{endpoint}]. took {took}. ({reason})");
+                failed = true;
+            }
+        }
+    }
+    match failed {
+        true => Err(Failure::silent(1)),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,221 @@
+//! `endpoint`: requests to individual members.
+
+use super::alarm;
+use crate::advice;
+use crate::advice::reason;
+use crate::context::{Context, Purpose};
+use crate::exit::{Failure, Result};
+use crate::grammar::parse_int;
+use crate::manual::Page;
+use crate::print::{Format, Health, Report};
+use clap::{Args, Subcommand};
+use client::Client;
+use client::pb::etcdserverpb::{AlarmType, HashKvRequest, RangeRequest, StatusRequest, StatusResponse};
+use tokio::time::Instant;
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[
+    Page {
+        path: "endpoint health",
+        args: &[],
+        examples: &[(
+            "Check all members of the cluster",
+            "quoratectl endpoint health --cluster",
+        )],
+    },
+    Page {
+        path: "endpoint status",
+        args: &[],
+        examples: &[
+            (
+                "Compare the members in a table",
+                "quoratectl endpoint status --cluster -w table",
+            ),
+            (
+                "Print all columns, whatever the width of the terminal",
+                "quoratectl endpoint status --cluster -w table | less -S",
+            ),
+        ],
+    },
+    Page {
+        path: "endpoint hashkv",
+        args: &[],
+        examples: &[(
+            "Check that all members have the same data",
+            "quoratectl endpoint hashkv --cluster --rev=1000",
+        )],
+    },
+];
+
+#[derive(Args, Debug)]
+#[command(infer_subcommands = true)]
+pub struct Flags {
+    /// Ask all members, not only those in --endpoints
+    #[arg(long, global = true)]
+    cluster: bool,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand, Debug)]
+enum Command {
+    /// Check whether members can commit a write
+    // Without the alias, `he` could also mean `help`, which etcdctl does not have here.
+    #[command(alias = "he")]
+    Health {
+        #[arg(hide = true)]
+        args: Vec<String>,
+    },
+    /// Show version, database size, leader and Raft progress of members
+    Status {
+        #[arg(hide = true)]
+        args: Vec<String>,
+    },
+    /// Show a hash of all keys and their history, which must be equal on all members
+    Hashkv {
+        #[arg(hide = true)]
+        args: Vec<String>,
+        /// Newest revision to include, 0 for all
+        #[arg(long, default_value_t = 0, value_parser = parse_int)]
+        rev: i64,
+    },
+}
+
+pub async fn run(context: &Context, flags: Flags) -> Result {
+    let endpoints = context.endpoints(flags.cluster).await?;
+    match flags.command {
+        Command::Health { .. } => health(context, endpoints).await,
+        Command::Status { .. } => status(context, endpoints).await,
+        Command::Hashkv { rev, .. } => hash_kv(context, endpoints, rev).await,
+    }
+}
+
+async fn health(context: &Context, endpoints: Vec<String>) -> Result {
+    let checks = endpoints.into_iter().map(|endpoint| check(context, endpoint));
+    let found = futures::future::join_all(checks).await;
+    context.print(Report::Health(&found))?;
+    let unhealthy = found.iter().filter(|health| !health.error.is_empty());
+    if context.printer.format == Format::Simple {
+        for health in unhealthy.clone() {
+            eprintln!(
+                "{} is unhealthy: failed to commit proposal: {}",
+                health.endpoint,
+                advice::without_transport_errors(&health.error)
+            );
+        }
+    }
+    let Some(first) = unhealthy.clone().next() else {
+        return Ok(());
+    };
+    Err(Failure::error(match advice::find(context, &first.error).await {
+        Some(advice) => format!("unhealthy cluster\n{advice}"),
+        None => "unhealthy cluster".to_owned(),
+    }))
+}
+
+/// Reads a key, which needs a quorum, and lists alarms.
+async fn check(context: &Context, endpoint: String) -> Health {
+    let unhealthy = |error| Health {
+        endpoint: endpoint.clone(),
+        took: None,
+        error,
+    };
+    let client = match context.client_at(&endpoint, Purpose::Any).await {
+        Ok(Ok(client)) => client,
+        Ok(Err(error)) => return unhealthy(reason(&error)),
+        Err(failure) => return unhealthy(failure.message.unwrap_or_default()),
+    };
+    let begin = Instant::now();
+    let request = RangeRequest {
+        key: "health".into(),
+        ..Default::default()
+    };
+    let response = client.range(request).await;
+    let took = Some(begin.elapsed());
+    let error = match response {
+        // A permission error comes after the quorum has agreed, so the member is healthy.
+        Err(error) if !error.is(model::Rejection::PermissionDenied) => error.to_string(),
+        _ => match alarm::list(&client).await {
+            Err(_) => "Unable to fetch the alarm list".to_owned(),
+            Ok(response) if response.alarms.is_empty() => String::new(),
+            Ok(response) => {
+                let name = |alarm: &client::pb::etcdserverpb::AlarmMember| match alarm.alarm() {
+                    AlarmType::Nospace => "NOSPACE ",
+                    AlarmType::Corrupt => "CORRUPT ",
+                    AlarmType::None => "UNKNOWN ",
+                };
+                let names: String = response.alarms.iter().map(name).collect();
+                format!("Active Alarm(s): {names}")
+            }
+        },
+    };
+    Health {
+        endpoint,
+        took,
+        error,
+    }
+}
+
+/// Returns the status of one endpoint, and the connection to it. The inner error concerns only this endpoint.
+pub async fn status_at(
+    context: &Context,
+    endpoint: &str,
+) -> Result<client::Result<(Client, StatusResponse)>> {
+    Ok(match context.client_at(endpoint, Purpose::Status).await? {
+        Ok(client) => client
+            .status(StatusRequest {})
+            .await
+            .map(|status| (client, status)),
+        Err(error) => Err(error),
+    })
+}
+
+async fn status(context: &Context, endpoints: Vec<String>) -> Result {
+    let mut found = Vec::new();
+    let mut failed = false;
+    // At once, so that the time limits of members that hang do not add up.
+    let asked = endpoints.iter().map(|endpoint| status_at(context, endpoint));
+    let statuses = futures::future::try_join_all(asked).await?;
+    for (endpoint, status) in endpoints.into_iter().zip(statuses) {
+        match status {
+            Ok((_, status)) => found.push((endpoint, status)),
+            Err(error) => {
+                eprintln!(
+                    "Failed to get the status of endpoint {endpoint} ({})",
+                    reason(&error)
+                );
+                if let Some(advice) = advice::of_endpoint(&error) {
+                    eprintln!("{advice}");
+                }
+                failed = true;
+            }
+        }
+    }
+    context.print(Report::Status(&found))?;
+    match failed {
+        true => Err(Failure::silent(1)),
+        false => Ok(()),
+    }
+}
+
+async fn hash_kv(context: &Context, endpoints: Vec<String>, revision: i64) -> Result {
+    let mut found = Vec::new();
+    let mut failure = Ok(());
+    for endpoint in endpoints {
+        let hash = match context.client_at(&endpoint, Purpose::Any).await? {
+            Ok(client) => client.hash_kv(HashKvRequest { revision }).await,
+            Err(error) => Err(error),
+        };
+        match hash {
+            Ok(hash) => found.push((endpoint, hash)),
+            Err(error) => {
+                eprintln!(
+                    "Failed to get the hash of endpoint {endpoint} ({})",
+                    reason(&error)
+                );
+                failure = Err(error.into());
+            }
+        }
+    }
+    context.print(Report::HashKv(&found))?;
+    failure
+}

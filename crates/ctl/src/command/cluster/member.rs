@@ -1,0 +1,182 @@
+//! `member`
+
+use crate::command::args::{is_serializable, member_id, single};
+use crate::completion::words;
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::go::quote;
+use crate::manual::Page;
+use crate::output::print_line;
+use crate::print::{Format, Report};
+use clap::Subcommand;
+use client::pb::etcdserverpb::{
+    MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
+    MemberUpdateRequest,
+};
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[
+    Page {
+        path: "member add",
+        args: &[("NAME", "Name of the new member")],
+        examples: &[(
+            "Add a member without risk to the quorum, and promote it once it is up to date",
+            "quoratectl member add node4 --learner --peer-urls=http://10.0.0.4:2380\nquoratectl member promote 8e9e05c52164694d",
+        )],
+    },
+    Page {
+        path: "member remove",
+        args: &[("MEMBER", "ID of the member, as printed by member list")],
+        examples: &[(
+            "Remove a member that will not return",
+            "quoratectl member remove 8e9e05c52164694d",
+        )],
+    },
+    Page {
+        path: "member update",
+        args: &[("MEMBER", "ID of the member, as printed by member list")],
+        examples: &[(
+            "Tell the cluster the new address of a member",
+            "quoratectl member update 8e9e05c52164694d --peer-urls=http://10.0.0.7:2380",
+        )],
+    },
+    Page {
+        path: "member list",
+        args: &[],
+        examples: &[("List the members in a table", "quoratectl member list -w table")],
+    },
+    Page {
+        path: "member promote",
+        args: &[("MEMBER", "ID of the member, as printed by member list")],
+        examples: &[("Let a learner vote", "quoratectl member promote 8e9e05c52164694d")],
+    },
+];
+
+#[derive(Subcommand, Debug)]
+pub enum Command {
+    /// Add a member
+    Add {
+        args: Vec<String>,
+        /// URLs at which other members reach the new one, separated by commas
+        #[arg(value_name = "URLS", long, default_value = "", hide_default_value = true)]
+        peer_urls: String,
+        /// Add it as a learner, which receives all data but does not vote
+        #[arg(long)]
+        learner: bool,
+    },
+    /// Remove a member
+    Remove { args: Vec<String> },
+    /// Change the peer URLs of a member
+    Update {
+        args: Vec<String>,
+        /// New URLs at which other members reach it, separated by commas
+        #[arg(value_name = "URLS", long, default_value = "", hide_default_value = true)]
+        peer_urls: String,
+    },
+    /// List members: ID, status, name, peer URLs, client URLs, whether it is a learner
+    List {
+        #[arg(hide = true)]
+        args: Vec<String>,
+        /// Consistency: l (linearizable) or s (serializable: faster, may be outdated)
+        #[arg(long, default_value = "l", add = words(&["l", "s"]))]
+        consistency: String,
+    },
+    /// Promote a learner to a voting member
+    Promote { args: Vec<String> },
+}
+
+const NO_ID: &str = "member ID is not provided";
+
+pub async fn run(context: &Context, command: Command) -> Result {
+    match command {
+        Command::Add {
+            args,
+            peer_urls,
+            learner,
+        } => add(context, &args, &peer_urls, learner).await,
+        Command::Remove { args } => {
+            let id = member_id(single(&args, NO_ID)?)?;
+            let response = context
+                .client()
+                .await?
+                .member_remove(MemberRemoveRequest { id })
+                .await?;
+            context.print(Report::MemberRemove(id, &response))
+        }
+        Command::Update { args, peer_urls } => {
+            let id = member_id(single(&args, NO_ID)?)?;
+            let request = MemberUpdateRequest {
+                id,
+                peer_urls: urls(&peer_urls)?,
+            };
+            let response = context.client().await?.member_update(request).await?;
+            context.print(Report::MemberUpdate(id, &response))
+        }
+        Command::List { consistency, .. } => {
+            let request = MemberListRequest {
+                linearizable: !is_serializable(&consistency)?,
+            };
+            let response = context.status_client().await?.member_list(request).await?;
+            context.print(Report::MemberList(&response))
+        }
+        Command::Promote { args } => {
+            let id = member_id(single(&args, NO_ID)?)?;
+            let response = context
+                .client()
+                .await?
+                .member_promote(MemberPromoteRequest { id })
+                .await?;
+            context.print(Report::MemberPromote(id, &response))
+        }
+    }
+}
+
+fn urls(flag: &str) -> Result<Vec<String>> {
+    match flag {
+        "" => Err(Failure::arguments("member peer urls not provided")),
+        urls => Ok(urls.split(',').map(str::to_owned).collect()),
+    }
+}
+
+async fn add(context: &Context, args: &[String], peer_urls: &str, is_learner: bool) -> Result {
+    let name = match args {
+        [] => return Err(Failure::arguments("member name not provided")),
+        [name] => name,
+        _ => {
+            let urls = args.iter().filter(|arg| arg.to_lowercase().starts_with("http"));
+            let hint: String = urls
+                .map(|url| format!(", did you mean --peer-urls={url}"))
+                .collect();
+            return Err(Failure::arguments(format!("too many arguments{hint}")));
+        }
+    };
+    let request = MemberAddRequest {
+        peer_urls: urls(peer_urls)?,
+        is_learner,
+    };
+    let response = context.client().await?.member_add(request).await?;
+    context.print(Report::MemberAdd(&response))?;
+    if context.printer.format == Format::Simple {
+        print_line(format!("\nETCD_NAME={}", quote(name.as_bytes())))?;
+        print_line(format!(
+            "ETCD_INITIAL_CLUSTER={}",
+            quote(initial_cluster(name, &response).as_bytes())
+        ))?;
+        print_line(format!(
+            "ETCD_INITIAL_ADVERTISE_PEER_URLS={}",
+            quote(peer_urls.as_bytes())
+        ))?;
+        print_line("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")?;
+    }
+    Ok(())
+}
+
+/// Returns the value of `--initial-cluster` for the new member.
+fn initial_cluster(name: &str, response: &MemberAddResponse) -> String {
+    let new = response.member.as_ref().map_or(0, |member| member.id);
+    let mut parts = Vec::new();
+    for member in &response.members {
+        let name = if member.id == new { name } else { &member.name };
+        parts.extend(member.peer_urls.iter().map(|url| format!("{name}={url}")));
+    }
+    parts.join(",")
+}

@@ -1,0 +1,11 @@
+//! Commands that inspect and maintain a cluster.
+
+pub mod alarm;
+pub mod defrag;
+pub mod downgrade;
+pub mod endpoint;
+pub mod events;
+pub mod member;
+pub mod move_leader;
+pub mod snapshot;
+pub mod top;

@@ -1,0 +1,58 @@
+//! `move-leader`
+
+use super::endpoint::status_at;
+use crate::command::args::{number_error, single};
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::manual::Page;
+use crate::print::Report;
+use clap::Args;
+use client::pb::etcdserverpb::MoveLeaderRequest;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[Page {
+    path: "move-leader",
+    args: &[("MEMBER", "ID of the new leader, as printed by member list")],
+    examples: &[(
+        "Transfer leadership before maintenance. The endpoints must include the leader",
+        "quoratectl --endpoints=10.0.0.1:2379,10.0.0.2:2379 move-leader 8e9e05c52164694d",
+    )],
+}];
+
+#[derive(Args, Debug)]
+pub struct Flags {
+    args: Vec<String>,
+}
+
+pub async fn run(context: &Context, flags: Flags) -> Result {
+    let target = single(&flags.args, "move-leader command needs 1 argument")?;
+    let target_id = u64::from_str_radix(target, 16)
+        .map_err(|error| Failure::arguments(number_error("ParseUint", target, error.kind())))?;
+    let ask = |endpoint| status_at(context, endpoint);
+    let mut statuses: FuturesUnordered<_> = context.endpoints.iter().map(String::as_str).map(ask).collect();
+    let mut failure = None;
+    while let Some(status) = statuses.next().await {
+        match status? {
+            Ok((client, status))
+                if status
+                    .header
+                    .is_some_and(|header| header.member_id == status.leader) =>
+            {
+                context.set_last_client(&client);
+                let response = client.move_leader(MoveLeaderRequest { target_id }).await?;
+                return context.print(Report::MoveLeader(status.leader, target_id, &response));
+            }
+            Ok(_) => {}
+            Err(error) => failure = Some(error),
+        }
+    }
+    // The leader may be the endpoint that has failed.
+    if let Some(error) = failure {
+        return Err(error.into());
+    }
+    Err(Failure::arguments(format!(
+        "no leader endpoint given at [{}]",
+        context.endpoints.join(" ")
+    )))
+}

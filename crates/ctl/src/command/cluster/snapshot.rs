@@ -1,0 +1,133 @@
+//! `snapshot save`
+
+use crate::command::args::single;
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::go::{bytes, format_duration, io_error};
+use crate::manual::Page;
+use crate::output::{log, print_line};
+use crate::progress;
+use clap::Subcommand;
+use futures::StreamExt;
+use std::cell::Cell;
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::Instant;
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[Page {
+    path: "snapshot save",
+    args: &[("FILE", "File to write")],
+    examples: &[(
+        "Back up a cluster from one of its members, and check the copy",
+        "quoratectl --endpoints=10.0.0.1:2379 snapshot save backup.db\nquorateutl snapshot status backup.db",
+    )],
+}];
+
+#[derive(Subcommand, Debug)]
+pub enum Command {
+    /// Save a snapshot of the store to a file
+    Save { args: Vec<String> },
+}
+
+/// A snapshot ends with a checksum of this many bytes. The size of the rest is a multiple of `SECTOR_LEN`.
+const CHECKSUM_LEN: u64 = 32;
+const SECTOR_LEN: u64 = 512;
+
+pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
+    let path = single(&args, "snapshot save expects one argument <filename>")?;
+    if context.endpoints.len() != 1 {
+        return Err(Failure::interrupted(format!(
+            "snapshot must be requested to one selected node, not multiple [{}]",
+            context.endpoints.join(" ")
+        )));
+    }
+    let part = format!("{path}.part");
+    let saving = save(context, path, &part);
+    let saved = match context.timeout_given {
+        false => saving.await,
+        true => tokio::time::timeout(context.timeout, saving)
+            .await
+            .unwrap_or(Err("context deadline exceeded".to_owned())),
+    };
+    if saved.is_err() {
+        // Best effort: the file may not exist.
+        _ = std::fs::remove_file(&part);
+    }
+    let version = saved.map_err(Failure::interrupted)?;
+    print_line(format!("Snapshot saved at {path}"))?;
+    match &*version {
+        "" => Ok(()),
+        version => print_line(format!("Server version {version}")),
+    }
+}
+
+/// Receives the snapshot into a file beside the target and renames it once it is complete and on disk.
+async fn save(context: &Context, path: &str, part: &str) -> Result<String, String> {
+    let endpoint = &context.endpoints[0];
+    let text = |error: std::io::Error| error.to_string();
+    let client = context
+        .client()
+        .await
+        .map_err(|failure| failure.message.unwrap_or_default())?;
+    let mut file = OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(part)
+        .map_err(|error| format!("could not open {part} (open {part}: {})", io_error(&error)))?;
+    log("info", "created temporary db file", &[("path", part)]);
+    let begin = Instant::now();
+    let client = client.with_timeout(None);
+    let preparing = |elapsed: Duration| format!("The member prepares the snapshot: {} s", elapsed.as_secs());
+    let stream = progress::during(client.snapshot(), preparing).await;
+    let mut stream = stream.map_err(|error| error.to_string())?;
+    log("info", "fetching snapshot", &[("endpoint", endpoint)]);
+    // Received bytes, and all bytes.
+    let sizes = Cell::new((0, 0));
+    let mut version = String::new();
+    let receive = async {
+        while let Some(piece) = stream.next().await {
+            let piece = piece.map_err(|status| client::Error::from(status).to_string())?;
+            if version.is_empty() {
+                version = piece.version;
+            }
+            file.write_all(&piece.blob).map_err(text)?;
+            let size = sizes.get().0 + piece.blob.len() as u64;
+            sizes.set((size, size.saturating_add(piece.remaining_bytes)));
+        }
+        Ok::<(), String>(())
+    };
+    let line = |elapsed: Duration| match sizes.get() {
+        (0, _) => preparing(elapsed),
+        (size, total) => progress::transfer(size, total),
+    };
+    let received = progress::during(receive, line).await;
+    received.map_err(|error| format!("could not write snapshot: {error}"))?;
+    let (size, _) = sizes.get();
+    if size % SECTOR_LEN != CHECKSUM_LEN {
+        return Err(format!("sha256 checksum not found [bytes: {size}]"));
+    }
+    file.sync_all()
+        .map_err(|error| format!("could not fsync snapshot: {error}"))?;
+    drop(file);
+    let took = format_duration(begin.elapsed());
+    log(
+        "info",
+        "fetched snapshot",
+        &[
+            ("endpoint", endpoint),
+            ("size", &bytes(size)),
+            ("took", &took),
+            ("etcd-version", &version),
+        ],
+    );
+    std::fs::rename(part, path).map_err(|error| format!("could not rename {part} to {path} ({error})"))?;
+    // The rename is durable only after an fsync of the directory.
+    support::fs::sync_parent(Path::new(path)).map_err(text)?;
+    log("info", "saved", &[("path", path)]);
+    Ok(version)
+}

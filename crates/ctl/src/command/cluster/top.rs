@@ -1,0 +1,89 @@
+//! `top`
+
+use crate::command::args::none;
+use crate::command::console;
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::manual::Page;
+use crate::output::write_out;
+use crate::print::{Format, age, console::json, top};
+use crate::{advice, go};
+use clap::Args;
+use client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
+use std::io::IsTerminal;
+use std::time::Duration;
+
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[Page {
+    path: "top",
+    args: &[],
+    examples: &[
+        ("Watch the load and the problems of a cluster", "quoratectl top"),
+        (
+            "Check for problems in a script",
+            "quoratectl top -w json | jq '.problems'",
+        ),
+    ],
+}];
+
+/// Moves the cursor to the top left corner and clears the terminal.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+
+#[derive(Args, Debug)]
+pub struct Flags {
+    #[arg(hide = true)]
+    args: Vec<String>,
+    /// Time between updates
+    #[arg(long, default_value = "2s", value_parser = go::parse_duration, value_name = "DURATION")]
+    interval: Duration,
+    /// Number of updates, 0 for no limit [0 on a terminal, otherwise 1]
+    #[arg(long, value_name = "N")]
+    count: Option<u64>,
+}
+
+pub async fn run(context: &Context, flags: Flags) -> Result {
+    /// Shorter intervals would only measure this command.
+    const INTERVAL_MIN: Duration = Duration::from_millis(100);
+    none(&flags.args, "top command accepts no arguments")?;
+    let is_terminal = std::io::stdout().is_terminal();
+    let count = flags.count.unwrap_or(u64::from(!is_terminal));
+    let interval = flags.interval.max(INTERVAL_MIN);
+    let format = context.printer.format;
+    if !matches!(format, Format::Simple | Format::Json) {
+        return Err(Failure::feature(
+            "this command supports only the output formats simple and json",
+        ));
+    }
+    let client = context.status_client().await?;
+    // The last response, and when it arrived.
+    let mut before: Option<(OverviewResponse, i64)> = None;
+    let mut shown = 0;
+    loop {
+        let overview = match (client.overview(OverviewRequest::default()).await, &before) {
+            (Ok(overview), _) => overview,
+            // A person keeps watching until the cluster returns. A script gets the error.
+            (Err(error), Some((old, loaded_ms))) if is_terminal && count == 0 && format == Format::Simple => {
+                let notice = age::old_overview(*loaded_ms, age::now_ms(), &advice::plain(&error));
+                write_out(format!("{CLEAR}{notice}{}", top::render(old, None)).as_bytes())?;
+                tokio::time::sleep(interval).await;
+                continue;
+            }
+            (Err(error), _) => return Err(console::failure(error)),
+        };
+        if format == Format::Json {
+            write_out(&json("OverviewResponse", &overview)?)?;
+            shown += 1;
+        } else if before.is_some() || is_terminal {
+            // Without a terminal, the first output waits for the rates.
+            let clear = if is_terminal { CLEAR } else { "" };
+            let text = top::render(&overview, before.as_ref().map(|(before, _)| before));
+            write_out(format!("{clear}{text}").as_bytes())?;
+            shown += 1;
+        }
+        if count > 0 && shown >= count {
+            return Ok(());
+        }
+        before = Some((overview, age::now_ms()));
+        tokio::time::sleep(interval).await;
+    }
+}

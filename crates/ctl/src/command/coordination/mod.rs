@@ -1,0 +1,7 @@
+//! Commands for leases, locks and elections.
+
+pub mod elect;
+mod job;
+pub mod lease;
+pub mod lock;
+mod lock_loss;

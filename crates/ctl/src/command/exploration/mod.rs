@@ -1,0 +1,6 @@
+//! Commands that explore keys and their history through the console service.
+
+pub mod diff;
+pub mod history;
+pub mod search;
+pub mod tree;

@@ -1,0 +1,91 @@
+//! `tree`
+
+use crate::command::args::to_bytes;
+use crate::command::console;
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::grammar::parse_int;
+use crate::manual::Page;
+use crate::print::console::tree;
+use bytes::Bytes;
+use clap::Args;
+use client::Client;
+use client::pb::quorate::console::v1::{TreeRequest, TreeResponse};
+use std::ffi::OsString;
+
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[Page {
+    path: "tree",
+    args: &[(
+        "[PREFIX]",
+        "Prefix of the keys, such as a directory with its slash",
+    )],
+    examples: &[
+        ("See where the keys are", "quoratectl tree"),
+        (
+            "Find the types of objects that fill a Kubernetes cluster",
+            "quoratectl tree /registry/",
+        ),
+    ],
+}];
+
+#[derive(Args, Debug)]
+pub struct Flags {
+    args: Vec<OsString>,
+    /// Text between the levels
+    #[arg(long, default_value = "/", value_name = "TEXT")]
+    separator: String,
+    /// Largest number of lines
+    #[arg(long, default_value_t = 1000, value_parser = parse_int)]
+    limit: i64,
+}
+
+pub async fn run(context: &Context, flags: Flags) -> Result {
+    let prefix = match &flags.args[..] {
+        [] => Bytes::new(),
+        [prefix] => to_bytes(prefix),
+        _ => return Err(Failure::arguments("tree command accepts one argument as prefix")),
+    };
+    let request = TreeRequest {
+        prefix,
+        separator: flags.separator.into(),
+        limit: flags.limit.max(1),
+        with_bytes: true,
+        ..Default::default()
+    };
+    let response = read(&console::client(context).await?, request).await;
+    let response = response.map_err(console::failure)?;
+    console::print(context, "TreeResponse", &response, || Ok(tree(&response)))?;
+    if response.nodes.iter().any(|node| node.estimated) {
+        eprintln!("Sizes with ~ are estimates from a sample of the keys. A longer prefix gives exact ones.");
+    }
+    console::note(response.restricted, !response.cursor.is_empty());
+    Ok(())
+}
+
+/// Reads all nodes up to the limit. A level with only one node is skipped, as in `/registry/` below `/`.
+async fn read(client: &Client, mut request: TreeRequest) -> client::Result<TreeResponse> {
+    loop {
+        let response = read_level(client, request.clone()).await?;
+        match &response.nodes[..] {
+            [node] if node.is_prefix && response.cursor.is_empty() => request.prefix = node.name.clone(),
+            _ => return Ok(response),
+        }
+    }
+}
+
+/// Reads the nodes of one level up to the limit. A large level arrives in parts.
+pub(crate) async fn read_level(client: &Client, request: TreeRequest) -> client::Result<TreeResponse> {
+    let mut response = client.tree(request.clone()).await?;
+    while !response.cursor.is_empty() && (response.nodes.len() as i64) < request.limit {
+        let next = TreeRequest {
+            cursor: response.cursor,
+            limit: request.limit - response.nodes.len() as i64,
+            ..request.clone()
+        };
+        let next = client.tree(next).await?;
+        response.cursor = next.cursor;
+        response.nodes.extend(next.nodes);
+    }
+    Ok(response)
+}

@@ -1,0 +1,42 @@
+//! `compaction`
+
+use crate::command::args::{number_error, single};
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::manual::Page;
+use crate::output::print_line;
+use clap::Args;
+use client::pb::etcdserverpb::CompactionRequest;
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[Page {
+    path: "compaction",
+    args: &[(
+        "REVISION",
+        "Oldest revision to keep. Older versions of keys can no longer be read",
+    )],
+    examples: &[(
+        "Keep only the current version of each key",
+        "revision=$(quoratectl endpoint status -w json | jq '.[0].Status.header.revision')\nquoratectl compaction $revision",
+    )],
+}];
+
+#[derive(Args, Debug)]
+pub struct Flags {
+    args: Vec<String>,
+    /// Wait until the old revisions are removed from the storage
+    #[arg(long)]
+    physical: bool,
+}
+
+pub async fn run(context: &Context, flags: Flags) -> Result {
+    let revision = single(&flags.args, "compaction command needs 1 argument")?;
+    let revision: i64 = revision.parse().map_err(|error: std::num::ParseIntError| {
+        Failure::error(number_error("ParseInt", revision, error.kind()))
+    })?;
+    let request = CompactionRequest {
+        revision,
+        physical: flags.physical,
+    };
+    context.client().await?.compact(request).await?;
+    print_line(format!("compacted revision {revision}"))
+}

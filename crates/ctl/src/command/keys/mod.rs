@@ -1,0 +1,9 @@
+//! Commands that read, write and watch keys.
+
+pub mod compact;
+pub mod delete;
+pub mod get;
+pub mod put;
+pub mod txn;
+pub mod watch;
+pub mod watch_args;

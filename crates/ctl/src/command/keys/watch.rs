@@ -1,0 +1,293 @@
+//! `watch`: one watch, or with -i any number, requested on standard input.
+
+use super::txn::words;
+use super::watch_args::{Sources, WatchArgs, resolve};
+use crate::command::args::{key_range, to_bytes};
+use crate::context::{Context, revision};
+use crate::exit::{Failure, Result};
+use crate::go::quote;
+use crate::grammar::parse_int;
+use crate::manual::Page;
+use crate::output::{print_line, write_out};
+use crate::print::{Printer, Report};
+use bytes::Bytes;
+use clap::{Args, FromArgMatches};
+use client::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
+use client::{Client, Watcher, kv};
+use std::ffi::OsString;
+use std::io::BufRead;
+use std::os::unix::ffi::OsStringExt;
+use tokio::process;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+/// Documentation of the command.
+pub const PAGES: &[Page] = &[Page {
+    path: "watch",
+    args: &[
+        (
+            "[KEY]",
+            "Key to watch, or first key of a range [env: ETCDCTL_WATCH_KEY]",
+        ),
+        (
+            "[RANGE_END]",
+            "End of the range. The range does not include it [env: ETCDCTL_WATCH_RANGE_END]",
+        ),
+        (
+            "[-- COMMAND]...",
+            "Command to run for each event, which gets it in ETCD_WATCH_* variables",
+        ),
+    ],
+    examples: &[
+        ("Print all changes below jobs/", "quoratectl watch --prefix jobs/"),
+        (
+            "Run a command for each change",
+            "quoratectl watch config/app -- sh -c 'echo $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_VALUE'",
+        ),
+        (
+            "Print all changes since revision 100",
+            "quoratectl watch --prefix --rev=100 ''",
+        ),
+    ],
+}];
+
+#[derive(Args, Debug)]
+pub struct Flags {
+    args: Vec<OsString>,
+    #[arg(last = true)]
+    command: Vec<OsString>,
+    /// Read commands from standard input: watch KEY, progress
+    #[arg(short, long)]
+    interactive: bool,
+    /// Watch all keys that begin with KEY
+    #[arg(long)]
+    prefix: bool,
+    /// Revision to start at, 0 for the next change
+    #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
+    rev: i64,
+    /// Print the previous value as well
+    #[arg(long)]
+    prev_kv: bool,
+    /// Receive periodic progress notifications
+    #[arg(long)]
+    progress_notify: bool,
+}
+
+pub async fn run(context: &Context, flags: Flags) -> Result {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+    let env = (variable("ETCDCTL_WATCH_KEY"), variable("ETCDCTL_WATCH_RANGE_END"));
+    if let (None, Some(range_end)) = &env {
+        let message = format!(
+            "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END={}",
+            quote(range_end.as_encoded_bytes())
+        );
+        return Err(Failure::arguments(message));
+    }
+    if flags.interactive {
+        return interactive(context, env).await;
+    }
+    // The parser does not report a separator with nothing after it.
+    let separated = std::env::args_os().any(|arg| arg == "--");
+    let target = resolve(flags.sources(separated, env))?;
+    let request = flags.request(&target)?;
+    let client = context
+        .client_without_timeout()
+        .await
+        .map_err(Failure::into_connection)?;
+    follow(client.watch(request), context.printer, target.command, None).await?;
+    Err(Failure::interrupted("watch is canceled by the server"))
+}
+
+type Environment = (Option<OsString>, Option<OsString>);
+
+impl Flags {
+    fn sources(&self, separated: bool, (env_key, env_range_end): Environment) -> Sources {
+        Sources {
+            args: self.args.clone(),
+            command: separated.then(|| self.command.clone()),
+            env_key,
+            env_range_end,
+        }
+    }
+
+    fn request(&self, target: &WatchArgs) -> Result<WatchCreateRequest> {
+        if self.prefix && target.range_end.is_some() {
+            return Err(Failure::arguments(
+                "`range_end` and `--prefix` are mutually exclusive",
+            ));
+        }
+        let (key, range_end) = match &target.range_end {
+            Some(end) => (to_bytes(&target.key), to_bytes(end)),
+            None => key_range(&target.key, None, self.prefix, false)?,
+        };
+        Ok(WatchCreateRequest {
+            key,
+            range_end,
+            start_revision: self.rev,
+            prev_kv: self.prev_kv,
+            progress_notify: self.progress_notify,
+            ..Default::default()
+        })
+    }
+}
+
+/// Prints responses until the server cancels the watch.
+async fn follow(
+    mut watcher: Watcher,
+    printer: Printer,
+    command: Vec<OsString>,
+    mut progress_requests: Option<mpsc::Receiver<()>>,
+) -> Result {
+    loop {
+        let next = tokio::select! {
+            next = watcher.next() => next,
+            Some(()) = async {
+                match &mut progress_requests {
+                    Some(progress_requests) => progress_requests.recv().await,
+                    None => std::future::pending().await,
+                }
+            } => {
+                watcher.request_progress().await;
+                continue;
+            }
+        };
+        match next {
+            Ok(response) if response.created => {}
+            Ok(response) => {
+                if response.events.is_empty() {
+                    print_line(format!("progress notify: {}", revision(&response.header)))?;
+                }
+                write_out(&printer.render_for_stdout(&Report::Watch(&response))?)?;
+                if !command.is_empty() {
+                    run_for_events(&command, &response).await?;
+                }
+            }
+            Err(error) => {
+                eprintln!("watch was canceled ({error})");
+                if let client::Error::WatchEnded(response) = error {
+                    write_out(&printer.render(&Report::Watch(&response))?)?;
+                }
+                return Ok(());
+            }
+        }
+    }
+}
+
+async fn run_for_events(command: &[OsString], response: &WatchResponse) -> Result {
+    for event in &response.events {
+        let event = kv::event(event)?;
+        let status = process::Command::new(&command[0])
+            .args(&command[1..])
+            .stdin(std::process::Stdio::null())
+            .env("ETCD_WATCH_REVISION", revision(&response.header).to_string())
+            .env(
+                "ETCD_WATCH_EVENT_TYPE",
+                quote(event.kind.as_str_name().as_bytes()),
+            )
+            .env("ETCD_WATCH_KEY", quote(&event.kv.key))
+            .env("ETCD_WATCH_VALUE", quote(&event.kv.value))
+            .status()
+            .await;
+        let problem = match status {
+            Ok(status) if status.success() => continue,
+            Ok(status) => crate::command::coordination::lock::status_text(status),
+            Err(error) => error.to_string(),
+        };
+        let words: Vec<_> = command
+            .iter()
+            .map(|word| quote(word.as_encoded_bytes()))
+            .collect();
+        eprintln!("command [{}] error ({problem})", words.join(" "));
+        return Err(Failure::silent(1));
+    }
+    Ok(())
+}
+
+async fn interactive(context: &Context, env: Environment) -> Result {
+    let client = context
+        .client_without_timeout()
+        .await
+        .map_err(Failure::into_connection)?;
+    let mut lines = lines();
+    let mut watches = JoinSet::new();
+    let mut progress_senders: Vec<mpsc::Sender<()>> = Vec::new();
+    loop {
+        let line = tokio::select! {
+            line = lines.recv() => line,
+            // The program ends only on a failure. A watch that the server canceled has printed a message.
+            Some(Ok(Err(failure))) = watches.join_next() => return Err(failure),
+        };
+        let Some(line) = line else {
+            return Err(Failure::input("error reading watch request line: EOF"));
+        };
+        let mut words = words(&String::from_utf8_lossy(&line))?;
+        if let Some(command) = words.first_mut() {
+            command.make_ascii_lowercase();
+        }
+        let text = String::from_utf8_lossy(&line);
+        match words.first().map(Vec::as_slice) {
+            None => eprintln!("Invalid command: {text} (watch and progress supported)"),
+            Some(b"watch") if words.len() < 2 && env.0.is_none() => {
+                eprintln!("Invalid command {text} (command type or key is not provided)");
+            }
+            Some(b"watch") => {
+                let (watcher, command) = match start(&client, &words, env.clone())? {
+                    Ok(started) => started,
+                    Err(reason) => {
+                        eprintln!("Invalid command {text} ({reason})");
+                        continue;
+                    }
+                };
+                let (progress_sender, progress_requests) = mpsc::channel(16);
+                progress_senders.push(progress_sender);
+                watches.spawn(follow(watcher, context.printer, command, Some(progress_requests)));
+            }
+            Some(b"progress") => {
+                progress_senders.retain(|progress_sender| !progress_sender.is_closed());
+                for progress_sender in &progress_senders {
+                    // If the queue is full, a report is on its way already.
+                    _ = progress_sender.try_send(());
+                }
+            }
+            Some(_) => eprintln!("Invalid command {text} (only support watch)"),
+        }
+    }
+}
+
+/// Starts a watch that was requested on a line. The inner error is for the user, who can try again.
+fn start(
+    client: &Client,
+    words: &[Vec<u8>],
+    env: Environment,
+) -> Result<std::result::Result<(Watcher, Vec<OsString>), String>> {
+    let words: Vec<OsString> = words.iter().cloned().map(OsString::from_vec).collect();
+    let separated = words.iter().any(|word| word == "--");
+    let grammar = crate::grammar::adapt(Flags::augment_args(clap::Command::new("watch")));
+    let flags = grammar
+        .try_get_matches_from(&words)
+        .and_then(|matches| Flags::from_arg_matches(&matches))
+        .map_err(|error| Failure::arguments(error.to_string().trim_start_matches("error: ").trim_end()))?;
+    let target = resolve(flags.sources(separated, env))?;
+    match flags.request(&target) {
+        Ok(request) => Ok(Ok((client.watch(request), target.command))),
+        Err(failure) => Ok(Err(failure.message.unwrap_or_default())),
+    }
+}
+
+/// Returns the lines of standard input. A separate thread reads them, because such a read cannot be interrupted.
+fn lines() -> mpsc::Receiver<Bytes> {
+    let (sender, receiver) = mpsc::channel(16);
+    std::thread::spawn(move || {
+        let mut stdin = std::io::stdin().lock();
+        loop {
+            let mut line = Vec::new();
+            match stdin.read_until(b'\n', &mut line) {
+                Ok(_) if line.pop() == Some(b'\n') => {}
+                _ => return,
+            }
+            if sender.blocking_send(line.into()).is_err() {
+                return;
+            }
+        }
+    });
+    receiver
+}

@@ -1,0 +1,32 @@
+//! Writes to standard output, and log lines to standard error.
+
+use crate::exit::{Failure, Result};
+use crate::go::{Object, json_string};
+use std::io::{ErrorKind, Write};
+
+/// Prints a line in the format of etcd's logs, which programs that call etcdctl know to ignore.
+pub fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
+    let mut line = Object::new()
+        .field("level", json_string(level))
+        .string("msg", message);
+    for (name, value) in fields {
+        line = line.field(name, json_string(value));
+    }
+    eprintln!("{}", line.finish());
+}
+
+/// Writes to standard output without buffering.
+pub fn write_out(bytes: &[u8]) -> Result {
+    let mut out = std::io::stdout().lock();
+    let written = out.write_all(bytes).and_then(|()| out.flush());
+    written.map_err(|error| match error.kind() {
+        // The reader has closed the pipe. Shells report this code for a program that SIGPIPE ended.
+        ErrorKind::BrokenPipe => Failure::silent(141),
+        _ => Failure::io(error),
+    })
+}
+
+/// Writes a line to standard output.
+pub fn print_line(line: impl std::fmt::Display) -> Result {
+    write_out(format!("{line}\n").as_bytes())
+}
