@@ -1,8 +1,9 @@
 //! Requests: token, deadline, and the outcome of writes.
 
-use crate::failure::{handshake_failure, is_refused, outcome};
-use crate::{Error, Failover, Link, Options, Outcome, Result, Retry};
+use crate::transport::failure::{handshake_failure, is_refused, outcome};
+use crate::{Error, Failover, Link, Options, Result, Retry};
 use api::etcdserverpb::auth_client::AuthClient;
+use api::outcome::Outcome;
 use model::Rejection;
 use model::pb::etcdserverpb::AuthenticateRequest;
 use prost::Message;

@@ -1,5 +1,6 @@
 //! Errors of requests.
 
+use api::status::code_name;
 use model::pb::etcdserverpb::WatchResponse;
 use std::path::PathBuf;
 use thiserror::Error;
@@ -99,30 +100,7 @@ fn describe(code: Code, message: &str) -> String {
     if known {
         message.to_owned()
     } else {
-        format!("rpc error: code = {} desc = {message}", name(code))
-    }
-}
-
-/// Returns the name of a code as in other gRPC implementations.
-fn name(code: Code) -> &'static str {
-    match code {
-        Code::Ok => "OK",
-        Code::Cancelled => "Canceled",
-        Code::Unknown => "Unknown",
-        Code::InvalidArgument => "InvalidArgument",
-        Code::DeadlineExceeded => "DeadlineExceeded",
-        Code::NotFound => "NotFound",
-        Code::AlreadyExists => "AlreadyExists",
-        Code::PermissionDenied => "PermissionDenied",
-        Code::ResourceExhausted => "ResourceExhausted",
-        Code::FailedPrecondition => "FailedPrecondition",
-        Code::Aborted => "Aborted",
-        Code::OutOfRange => "OutOfRange",
-        Code::Unimplemented => "Unimplemented",
-        Code::Internal => "Internal",
-        Code::Unavailable => "Unavailable",
-        Code::DataLoss => "DataLoss",
-        Code::Unauthenticated => "Unauthenticated",
+        format!("rpc error: code = {} desc = {message}", code_name(code))
     }
 }
 
@@ -181,7 +159,7 @@ impl From<Status> for Error {
         }
         let mut message = status.message().to_owned();
         // Other clients report a connection that broke before a status came as unavailable.
-        let code = match crate::failure::is_broken(&status) {
+        let code = match crate::transport::failure::is_broken(&status) {
             true => Code::Unavailable,
             false => status.code(),
         };

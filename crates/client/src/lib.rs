@@ -4,42 +4,32 @@
 //! Does not depend on the server. Stored values arrive as encoded bytes, see [`kv`].
 
 mod call;
-mod connection;
-mod election;
 mod error;
-mod failover;
-mod failure;
-mod http1;
 pub mod kv;
 mod lease;
-mod link;
 mod member_samples;
-mod mutex;
 mod options;
-mod pool;
-mod progress;
-mod queue;
-mod session;
-mod tls;
+mod recipes;
+mod transport;
 mod unary;
 mod watch;
 
 pub use crate::lease::{KeepAlive, Lapse};
-pub use crate::tls::tls_config;
+pub use crate::transport::tls::tls_config;
 pub use call::{Client, outlast_outage};
-pub use connection::open_channel;
-pub use election::{Election, Observer};
 pub use error::{Error, Result, Unreachable};
-pub use failover::{Failover, Retry};
-pub use failure::{is_leaderless, is_resumable, is_unprocessed};
-pub use http1::{http_request, metrics};
-pub use link::Link;
-pub use mutex::Mutex;
 pub use options::{Endpoint, Options, Tls};
-pub use pool::{ChannelPool, PooledChannel};
-pub use progress::ProgressCheck;
-pub use session::Session;
+pub use recipes::election::{Election, Observer};
+pub use recipes::mutex::Mutex;
+pub use recipes::session::Session;
+pub use transport::connection::open_channel;
+pub use transport::failover::{Failover, Retry};
+pub use transport::failure::{is_leaderless, is_resumable, is_unprocessed};
+pub use transport::http1::{http_request, metrics};
+pub use transport::link::Link;
+pub use transport::pool::{ChannelPool, PooledChannel};
 pub use watch::Watcher;
+pub use watch::progress::ProgressCheck;
 
 /// Descriptors of all messages, as a serialized `FileDescriptorSet`.
 pub use api::DESCRIPTORS;

@@ -4,8 +4,8 @@
 //! accepts connections, and a member without a leader lets requests wait. So an endpoint that has not responded for a
 //! moment is probed: before a write, which cannot be taken back, and during a read, which can be sent elsewhere.
 
-use crate::failure::{is_broken, is_unprocessed, is_wrong_endpoint};
-use crate::link::{Health, Link};
+use super::failure::{is_broken, is_unprocessed, is_wrong_endpoint};
+use super::link::{Health, Link};
 use crate::{Error, Options, Result, Unreachable};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;

@@ -1,6 +1,6 @@
 //! One endpoint of a cluster: its connection, and whether it works.
 
-use crate::connection::{Dialer, lazy_channel, transport};
+use super::connection::{Dialer, lazy_channel, transport};
 use crate::{Options, Result};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -102,7 +102,7 @@ impl<T> Link<T> {
         require_leader(&mut request);
         let health = match HealthClient::new(self.channel()).check(request).await {
             Ok(response) if response.get_ref().status() == ServingStatus::Serving => Health::Works,
-            Err(status) if crate::failure::is_broken(&status) => Health::Unreachable,
+            Err(status) if super::failure::is_broken(&status) => Health::Unreachable,
             _ => Health::Limited,
         };
         self.record(health);

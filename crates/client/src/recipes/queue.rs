@@ -1,7 +1,7 @@
 //! A session's key in the queue of a lock or an election, by the rules of [`::lease::lock`].
 
+use super::session::Expiry;
 use crate::call::PAUSE;
-use crate::session::Expiry;
 use crate::{Client, Error, Result, Session, kv, outlast_outage};
 use ::lease::lock::{self, Entry, Joined, Malformed, Queue};
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 //! A server limits the concurrent calls of a connection. Further calls wait until one ends, which a watch never does.
 //! A pool reads the limit from the server's first SETTINGS frame, and opens another connection when it is reached.
 
-use crate::connection::{Dialer, Socket, transport};
+use super::connection::{Dialer, Socket, transport};
 use crate::{Options, Result};
 use http::Uri;
 use hyper_util::rt::TokioIo;

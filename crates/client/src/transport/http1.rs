@@ -1,7 +1,7 @@
 //! Plain HTTP requests to an endpoint, with the addresses and the TLS settings of gRPC calls.
 
+use super::connection::Dialer;
 use crate::Options;
-use crate::connection::Dialer;
 use bytes::Bytes;
 use http::header::HOST;
 use http::{HeaderValue, Request, Response};

@@ -1,6 +1,6 @@
 //! etcd's election recipe: candidates queue as for a lock. The first one is the leader, and its value is the proclamation.
 
-use crate::queue::{Holder, revision};
+use super::queue::{Holder, revision};
 use crate::{Client, Error, Result, Session, Watcher, kv, outlast_outage};
 use ::lease::lock::Queue;
 use bytes::Bytes;

@@ -77,7 +77,7 @@ impl Dialer {
             let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
             let name = settings.server_name.as_deref().unwrap_or(host).to_owned();
             let name = ServerName::try_from(name).map_err(|error| invalid(endpoint, error.to_string()))?;
-            dialer.encryption = Some((Arc::new(crate::tls::open(&settings, &[protocol])?), name));
+            dialer.encryption = Some((Arc::new(super::tls::open(&settings, &[protocol])?), name));
         }
         Ok(dialer)
     }

@@ -1,14 +1,16 @@
 //! Watches that resume after a lost connection.
 
+pub mod progress;
+
 use crate::call::PAUSE;
-use crate::failure::is_broken;
-use crate::link::require_leader;
-use crate::progress::is_requested_report;
+use crate::transport::failure::is_broken;
+use crate::transport::link::require_leader;
 use crate::{Client, Error, Link, ProgressCheck, Result, Retry, is_resumable, kv, outlast_outage};
 use api::etcdserverpb::watch_client::WatchClient;
 use futures::StreamExt;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
+use progress::is_requested_report;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! etcd's lock recipe: the first key of a queue holds the lock.
 
-use crate::queue::Holder;
+use super::queue::Holder;
 use crate::{Result, Session};
 use bytes::Bytes;
 

@@ -1,0 +1,9 @@
+//! Connections to the endpoints of a cluster, and the choice among them. Knows no method of the API.
+
+pub mod connection;
+pub mod failover;
+pub mod failure;
+pub mod http1;
+pub mod link;
+pub mod pool;
+pub mod tls;
