@@ -1,8 +1,8 @@
 //! Finds problems in the state of a cluster, and says what to do about them.
 
-use crate::pb::problem::Severity::{self, Critical, Warning};
-use crate::pb::{Certificate, MemberOverview, MemberStatus, OverviewResponse, Problem};
 use model::pb::etcdserverpb::AlarmType;
+use model::pb::quorate::console::v1::problem::Severity::{self, Critical, Warning};
+use model::pb::quorate::console::v1::{Certificate, MemberOverview, MemberStatus, OverviewResponse, Problem};
 
 /// Entries that a healthy member can lag behind under load.
 const LAG_MAX: u64 = 5000;
@@ -461,7 +461,7 @@ mod tests {
         {
             let status = member.status.as_mut().unwrap();
             status.certificates.push(certificate);
-            status.backup = Some(crate::pb::BackupStatus {
+            status.backup = Some(model::pb::quorate::console::v1::BackupStatus {
                 uploading: member.id == 1,
                 problem: "continuous backup is 70s behind".into(),
                 ..Default::default()

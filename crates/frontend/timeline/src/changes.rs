@@ -2,9 +2,11 @@
 
 use crate::events::{Events, event};
 use crate::log::HANDOVER;
-use crate::pb::MemberOverview;
-use crate::pb::cluster_event::Kind::{Alarm, Availability, Compaction, Election, Membership};
 use model::pb::etcdserverpb::{AlarmMember, Member};
+use model::pb::quorate::console::v1::MemberOverview;
+use model::pb::quorate::console::v1::cluster_event::Kind::{
+    Alarm, Availability, Compaction, Election, Membership,
+};
 use std::collections::BTreeMap;
 
 /// Time without a leader from which that is an event of its own.

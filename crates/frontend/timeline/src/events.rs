@@ -1,7 +1,7 @@
 //! The latest events of a cluster, in order of time.
 
-use crate::pb::ClusterEvent;
-use crate::pb::cluster_event::Kind;
+use model::pb::quorate::console::v1::ClusterEvent;
+use model::pb::quorate::console::v1::cluster_event::Kind;
 
 const EVENTS_MAX: usize = 500;
 /// Limit for routine events, so that they do not displace an incident. Kubernetes compacts 288 times a day.

@@ -2,7 +2,7 @@
 //! CRC-32C (4) and the encoded `ClusterEvent`. Integers are big endian.
 
 use crate::events::Events;
-use crate::pb::ClusterEvent;
+use model::pb::quorate::console::v1::ClusterEvent;
 use prost::Message;
 
 const HEADER: &[u8] = b"QRTEVNT1";
@@ -57,7 +57,7 @@ fn first_event(bytes: &[u8]) -> Option<(ClusterEvent, &[u8])> {
 mod tests {
     use super::*;
     use crate::events::event;
-    use crate::pb::cluster_event::Kind;
+    use model::pb::quorate::console::v1::cluster_event::Kind;
 
     fn read(file: &[u8]) -> (Vec<ClusterEvent>, bool) {
         let mut events = Events::default();

@@ -18,5 +18,3 @@ pub use log::{RecentEvents, event_of_log};
 pub use members::{Latency, MemberSeries};
 pub use revisions::RevisionTimes;
 pub use series::Series;
-
-use model::pb::quorate::console::v1 as pb;

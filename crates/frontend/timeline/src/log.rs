@@ -1,8 +1,10 @@
 //! Events that only the log of one member shows.
 
 use crate::events::event;
-use crate::pb::ClusterEvent;
-use crate::pb::cluster_event::Kind::{self, Backup, Disk, Election, Membership, Repair, Snapshot};
+use model::pb::quorate::console::v1::ClusterEvent;
+use model::pb::quorate::console::v1::cluster_event::Kind::{
+    self, Backup, Disk, Election, Membership, Repair, Snapshot,
+};
 use std::collections::VecDeque;
 
 /// Beginning of the description of a leader's transfer of its role.

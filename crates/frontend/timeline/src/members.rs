@@ -1,7 +1,7 @@
 //! Load and latencies of each member over the last hour.
 
-use crate::pb::{MemberOverview, MemberSample, MemberStatus, MethodCalls, RoundTrip};
 use crate::series::{KEPT_MS, SAMPLES_MAX, load_of, quantile};
+use model::pb::quorate::console::v1::{MemberOverview, MemberSample, MemberStatus, MethodCalls, RoundTrip};
 use std::collections::{BTreeMap, VecDeque};
 
 // Latencies travel among the calls in a member's status, because the released struct cannot get another field. Such an

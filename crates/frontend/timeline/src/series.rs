@@ -1,6 +1,6 @@
 //! Load of the cluster over the last hour, from the counters of its members.
 
-use crate::pb::{MemberOverview, MemberStatus, MethodCalls, Sample};
+use model::pb::quorate::console::v1::{MemberOverview, MemberStatus, MethodCalls, Sample};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Time for which samples are kept.

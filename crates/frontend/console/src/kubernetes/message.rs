@@ -1,9 +1,9 @@
 //! Decodes messages with known fields to what kubectl prints for them.
 
 use super::schema::{INLINE, KnownField, SCHEMA, Shape, Type, WHOLE};
-use crate::document::{Members, Node};
-use crate::json;
-use crate::protobuf::{Decoder, Field, Value};
+use crate::formats::document::{Members, Node};
+use crate::formats::json;
+use crate::formats::protobuf::{Decoder, Field, Value};
 
 const NULL: Node<'static> = Node::Literal(std::borrow::Cow::Borrowed("null"));
 

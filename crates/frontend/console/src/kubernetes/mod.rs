@@ -4,12 +4,12 @@
 mod message;
 mod schema;
 
-use crate::budget::{Budget, Held};
-use crate::descriptors::Descriptors;
-use crate::document::Node;
 use crate::error::Result;
-use crate::protobuf::{Decoder, Value};
-use crate::text::BoundedText;
+use crate::execution::budget::{Budget, Held};
+use crate::formats::descriptors::Descriptors;
+use crate::formats::document::Node;
+use crate::formats::protobuf::{Decoder, Value};
+use crate::formats::text::BoundedText;
 
 /// First bytes of such a value.
 const PREFIX: &[u8] = b"k8s\0";

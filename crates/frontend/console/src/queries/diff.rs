@@ -1,15 +1,15 @@
 //! Keys that differ between two revisions.
 
-use crate::budget::{Held, Host};
+use super::history::ChangeForm;
 use crate::cursor::{self, Cursor};
 use crate::error::{QueryError, Result};
-use crate::history::ChangeForm;
-use crate::pb::{Change, DiffRequest, DiffResponse};
-use crate::query::{Query, limit};
+use crate::execution::budget::{Held, Host};
+use crate::execution::query::{Query, limit};
+use crate::execution::reader::{Reader, at_once};
+use crate::execution::source::VersionVisitor;
 use crate::ranges;
-use crate::reader::{Reader, at_once};
-use crate::source::VersionVisitor;
 use bytes::Bytes;
+use model::pb::quorate::console::v1::{Change, DiffRequest, DiffResponse};
 use model::{EventKind, KeyRange, Revision, RevisionKey};
 use mvcc::{Kv, View};
 use std::cmp::Ordering;

@@ -1,9 +1,9 @@
 //! Size of the keys in some ranges: exact in slices, or estimated at once.
 
 use crate::error::Result;
+use crate::execution::reader::{Reader, at_once};
+use crate::execution::source::VersionVisitor;
 use crate::ranges;
-use crate::reader::{Reader, at_once};
-use crate::source::VersionVisitor;
 use bytes::Bytes;
 use model::KeyRange;
 use mvcc::View;

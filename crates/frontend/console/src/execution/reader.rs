@@ -1,10 +1,10 @@
 //! The only way of a query to its data. Each read keeps to the caller's permissions, is charged for what it copies, and
 //! first waits for the next slice if the time is over.
 
-use crate::budget::{Budget, CHECK_STEPS, Held, complete};
+use super::budget::{Budget, CHECK_STEPS, Held, complete};
+use super::source::{HistoryRead, READ_BYTES, Source, VersionVisitor};
 use crate::error::{QueryError, Result};
 use crate::ranges;
-use crate::source::{HistoryRead, READ_BYTES, Source, VersionVisitor};
 use bytes::Bytes;
 use model::{EventKind, KeyRange, Revision, RevisionKey};
 use mvcc::{Kv, View};

@@ -1,10 +1,10 @@
 //! One version of a key, decoded for display.
 
-use crate::budget::Host;
-use crate::decode::decode_within;
 use crate::error::Result;
-use crate::pb::{ValueRequest, ValueResponse};
-use crate::query::Query;
+use crate::execution::budget::Host;
+use crate::execution::query::Query;
+use crate::formats::decode::decode_within;
+use model::pb::quorate::console::v1::{ValueRequest, ValueResponse};
 use model::{KeyRange, Rejection};
 
 impl Query<ValueResponse> {

@@ -1,13 +1,13 @@
 //! Detects the format of a value and makes it readable.
 
-use crate::budget::{Budget, CHECK_STEPS, complete};
-use crate::descriptors::Descriptors;
+use super::descriptors::Descriptors;
+use super::json;
+use super::protobuf::{Decoder, as_text};
+use super::text::BoundedText;
 use crate::error::Result;
-use crate::json;
+use crate::execution::budget::{Budget, CHECK_STEPS, complete};
 use crate::kubernetes::{Object, take_managed_fields};
-use crate::pb::{DecodedValue, Format};
-use crate::protobuf::{Decoder, as_text};
-use crate::text::BoundedText;
+use model::pb::quorate::console::v1::{DecodedValue, Format};
 use serde::Deserialize;
 
 /// Maximum length of the readable form, in bytes.

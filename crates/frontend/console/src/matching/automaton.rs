@@ -1,6 +1,6 @@
 //! Runs a pattern over a long text in steps. The library's own search cannot pause, and can take a minute for one value.
 
-use crate::budget::{Budget, CHECK_STEPS};
+use crate::execution::budget::{Budget, CHECK_STEPS};
 use regex_automata::Input;
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson::{NFA, State};

@@ -1,7 +1,7 @@
 //! A decoded protobuf message as a tree with the shape of JSON.
 
-use crate::json;
-use crate::text::BoundedText;
+use super::json;
+use super::text::BoundedText;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::borrow::Cow;

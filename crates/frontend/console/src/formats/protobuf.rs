@@ -1,8 +1,8 @@
 //! Protobuf messages of unknown types, as JSON with field numbers as names.
 
-use crate::budget::Held;
-use crate::document::{Members, Node};
+use super::document::{Members, Node};
 use crate::error::{QueryError, Result};
+use crate::execution::budget::Held;
 
 /// Levels of nested messages that are decoded. Deeper ones are shown as bytes.
 const DEPTH_MAX: usize = 32;
@@ -182,8 +182,8 @@ impl<'a> Value<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::Budget;
-    use crate::text::BoundedText;
+    use crate::execution::budget::Budget;
+    use crate::formats::text::BoundedText;
     use model::pb::etcdserverpb::{Member, MemberListResponse, ResponseHeader};
     use prost::Message;
 

@@ -1,16 +1,16 @@
 //! Finds locks and elections. Their keys are those of Go's `concurrency` package: `NAME/LEASE`, attached to the lease.
 
-use crate::budget::{CHECK_STEPS, Held, Host};
 use crate::cursor::{self, Cursor};
 use crate::error::Result;
-use crate::pb::{LockClaim, LockQueue, LocksRequest, LocksResponse};
-use crate::query::{Query, limit};
+use crate::execution::budget::{CHECK_STEPS, Held, Host};
+use crate::execution::query::{Query, limit};
+use crate::execution::reader::Reader;
+use crate::execution::source::Leases;
 use crate::ranges::with_prefix;
-use crate::reader::Reader;
-use crate::source::Leases;
 use bytes::Bytes;
 use lease::lock::Queue;
 use model::LeaseId;
+use model::pb::quorate::console::v1::{LockClaim, LockQueue, LocksRequest, LocksResponse};
 use std::collections::BTreeMap;
 
 /// Claims per lock in the response.

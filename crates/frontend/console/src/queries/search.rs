@@ -1,19 +1,19 @@
 //! Searches keys and values.
 
-use crate::budget::Host;
+use super::history::without_value;
 use crate::cursor::{self, Cursor};
 use crate::error::{QueryError, Result};
-use crate::excerpt::{self, excerpt};
-use crate::history::without_value;
-use crate::matcher::{Finder, Matcher};
-use crate::pb::search_request::Target;
-use crate::pb::{SearchMatch, SearchRequest, SearchResponse};
-use crate::query::{Query, limit};
+use crate::execution::budget::Host;
+use crate::execution::query::{Query, limit};
+use crate::execution::reader::{Reader, at_once};
+use crate::execution::source::VersionVisitor;
+use crate::matching::excerpt::{self, excerpt};
+use crate::matching::matcher::{Finder, Matcher};
 use crate::ranges;
-use crate::reader::{Reader, at_once};
-use crate::source::VersionVisitor;
 use bytes::Bytes;
 use model::KeyRange;
+use model::pb::quorate::console::v1::search_request::Target;
+use model::pb::quorate::console::v1::{SearchMatch, SearchRequest, SearchResponse};
 use mvcc::{Kv, View};
 use prost::Message;
 use std::ops::ControlFlow;

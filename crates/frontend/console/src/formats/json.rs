@@ -1,6 +1,6 @@
 //! Splits JSON into tokens, and indents it without changing its contents.
 
-use crate::text::BoundedText;
+use super::text::BoundedText;
 use serde::de::IgnoredAny;
 use std::borrow::Cow;
 

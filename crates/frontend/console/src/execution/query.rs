@@ -1,9 +1,9 @@
 //! A running query. Every request for keys becomes one, and its host runs it slice by slice.
 
-use crate::budget::{Budget, Host, next_slice};
+use super::budget::{Budget, Host, next_slice};
+use super::reader::{Access, Reader};
+use super::source::Source;
 use crate::error::Result;
-use crate::reader::{Access, Reader};
-use crate::source::Source;
 use model::KeyRange;
 use model::pb::etcdserverpb::ResponseHeader;
 use parking_lot::Mutex;

@@ -1,6 +1,6 @@
 //! Data that queries read: the store of a member, or another server with etcd's API.
 
-use crate::budget::Held;
+use super::budget::Held;
 use crate::error::Result;
 use bytes::Bytes;
 use model::{EventKind, KeyRange, LeaseId, Revision, RevisionKey};

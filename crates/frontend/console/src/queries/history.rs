@@ -1,16 +1,16 @@
 //! Changes of a key or of all keys in some ranges.
 
-use crate::budget::{Budget, Host};
 use crate::cursor::{self, Cursor, InvalidCursor};
-use crate::decode::decode_within;
-use crate::descriptors::Descriptors;
 use crate::error::Result;
-use crate::pb::{Change, DecodedValue, HistoryRequest, HistoryResponse};
-use crate::query::{Query, limit};
+use crate::execution::budget::{Budget, Host};
+use crate::execution::query::{Query, limit};
+use crate::execution::reader::{Reader, at_once};
+use crate::formats::decode::decode_within;
+use crate::formats::descriptors::Descriptors;
 use crate::ranges::with_prefix;
-use crate::reader::{Reader, at_once};
 use bytes::Bytes;
 use model::pb::mvccpb::Event;
+use model::pb::quorate::console::v1::{Change, DecodedValue, HistoryRequest, HistoryResponse};
 use model::{EventKind, KeyRange, Rejection, Revision, RevisionKey};
 use mvcc::{Kv, View};
 

@@ -1,7 +1,7 @@
 //! Walks over the values in a document, each with its path, such as `spec.containers[0].image`.
 
-use crate::document::{Members, Node};
-use crate::json::{self, Tokens};
+use crate::formats::document::{Members, Node};
+use crate::formats::json::{self, Tokens};
 use std::borrow::Cow;
 use std::fmt::Write;
 

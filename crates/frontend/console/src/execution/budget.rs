@@ -1,10 +1,10 @@
 //! Memory and time of one query.
 
-use crate::descriptors::Descriptors;
 use crate::error::Result;
-use crate::pb::{Change, RevisionTime};
+use crate::formats::descriptors::Descriptors;
 use model::Rejection;
 use model::pb::etcdserverpb::ResponseHeader;
+use model::pb::quorate::console::v1::{Change, RevisionTime};
 use parking_lot::Mutex;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;

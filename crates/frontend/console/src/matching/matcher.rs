@@ -1,10 +1,10 @@
 //! Finds texts and patterns.
 
-use crate::automaton::Automaton;
-use crate::budget::{Budget, Held, complete};
+use super::automaton::Automaton;
+use super::excerpt;
 use crate::error;
-use crate::excerpt;
-use crate::pb::Excerpt;
+use crate::execution::budget::{Budget, Held, complete};
+use model::pb::quorate::console::v1::Excerpt;
 use regex_automata::meta::{BuildError, Regex};
 use regex_automata::nfa::thompson::{self, NFA, WhichCaptures};
 use regex_automata::util::syntax;

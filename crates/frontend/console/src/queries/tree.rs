@@ -1,16 +1,16 @@
 //! Children of a prefix, as in a directory.
 
-use crate::budget::{Budget, Host};
+use super::size::{self, PAGE_KEYS};
 use crate::cursor::{self, Cursor};
 use crate::error::Result;
-use crate::pb::{TreeNode, TreeRequest, TreeResponse};
-use crate::query::{Query, limit};
+use crate::execution::budget::{Budget, Host};
+use crate::execution::query::{Query, limit};
+use crate::execution::reader::{Reader, at_once};
+use crate::execution::source::{Version, VersionVisitor};
 use crate::ranges::{self, with_prefix};
-use crate::reader::{Reader, at_once};
-use crate::size::{self, PAGE_KEYS};
-use crate::source::{Version, VersionVisitor};
 use bytes::Bytes;
 use model::KeyRange;
+use model::pb::quorate::console::v1::{TreeNode, TreeRequest, TreeResponse};
 use mvcc::{Read, View};
 use std::ops::ControlFlow;
 use std::time::Duration;

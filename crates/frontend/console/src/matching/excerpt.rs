@@ -1,15 +1,15 @@
 //! Parts of values that show where a match is.
 
-use crate::budget::CHECK_STEPS;
-use crate::decode::is_kubernetes_json;
-use crate::document::Node;
+use super::leaves::Leaves;
+use super::matcher::Finder;
 use crate::error::Result;
-use crate::json;
+use crate::execution::budget::CHECK_STEPS;
+use crate::formats::decode::is_kubernetes_json;
+use crate::formats::document::Node;
+use crate::formats::json;
+use crate::formats::protobuf::{Decoder, as_text};
 use crate::kubernetes::Object;
-use crate::leaves::Leaves;
-use crate::matcher::Finder;
-use crate::pb::Excerpt;
-use crate::protobuf::{Decoder, as_text};
+use model::pb::quorate::console::v1::Excerpt;
 use std::ops::Range;
 
 /// Bytes shown before the match.
