@@ -1,6 +1,6 @@
 //! TLS configuration of clients.
 
-use crate::reloading_config::{Material, ReloadingConfig, Sources};
+use crate::reload::reloading_config::{Material, ReloadingConfig, Sources};
 use crate::verify::ServerVerifier;
 use crate::{Error, Options, Protocol};
 use rustls::ClientConfig;

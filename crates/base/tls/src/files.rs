@@ -1,7 +1,7 @@
 //! Loads certificates and keys from PEM files, by the rules of etcd.
 
-use crate::signatures::HandshakeKey;
 use crate::verify::RSA_BITS_MAX;
+use crate::verify::signatures::HandshakeKey;
 use crate::{Error, KeyPairPaths};
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;

@@ -7,29 +7,22 @@
 //! [`Server`] and [`Client`] return a configuration for each new connection, made from [`Options`]. The crate `x509`
 //! decides which certificates and keys are accepted.
 
+mod certificate;
+mod client;
+mod error;
+mod expiry;
+mod files;
+mod go_errors;
 mod options;
 mod protocol;
 mod provider;
-
-mod client;
-mod server;
-
-mod certificate;
-mod crl;
-mod expiry;
+mod reload;
 mod self_signed;
-mod signatures;
+mod server;
 mod verify;
-
-mod error;
-mod file_reloader;
-mod files;
-mod go_errors;
-mod reloading_config;
 
 pub use certificate::{Certificate, Resolver};
 pub use client::Client;
-pub use crl::check_crl;
 pub use error::Error;
 pub use expiry::{CertificateInUse, certificates_in_use};
 pub use go_errors::{explain_rejection, to_go_error};
@@ -38,3 +31,4 @@ pub use protocol::Protocol;
 pub use provider::library;
 pub use self_signed::self_signed;
 pub use server::Server;
+pub use verify::crl::check_crl;

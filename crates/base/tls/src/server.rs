@@ -1,6 +1,6 @@
 //! TLS configuration of servers.
 
-use crate::reloading_config::{Material, ReloadingConfig, Sources};
+use crate::reload::reloading_config::{Material, ReloadingConfig, Sources};
 use crate::verify::ClientVerifier;
 use crate::{Error, Options, Protocol};
 use rustls::ServerConfig;

@@ -2,7 +2,8 @@
 //!
 //! Unlike in the RFC, and as in Go, the validity period and most constraints of the trusted CA apply too.
 
-use crate::{Certificate, Date, policies};
+use crate::certificate::policies;
+use crate::{Certificate, Date};
 
 /// Limit of the candidates that a search tries. The other side chooses them, and each costs a signature check.
 const CANDIDATES_MAX: usize = 100;

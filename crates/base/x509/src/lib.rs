@@ -10,47 +10,21 @@
 //! This crate decides what is checked. The cryptography is that of ring or AWS-LC, and of RustCrypto where ring lacks an
 //! algorithm or a key size. It reads neither files nor the clock. `crates/testing/start-diff` compares it with etcd.
 
-mod der;
-pub mod pem;
-
-mod curve;
-mod library;
-mod private_key;
-mod public_key;
-mod scheme;
-
-mod alternative_names;
 mod certificate;
-mod date;
-mod extensions;
-mod name;
-mod revocation_list;
-mod syntax;
-
 mod chain;
-mod name_constraints;
-mod policies;
+mod date;
+mod der;
+mod error;
+mod keys;
+pub mod pem;
+mod revocation_list;
 
 pub use certificate::Certificate;
 pub use chain::{Purpose, TrustedRoots, VerifyError};
-pub use curve::Curve;
 pub use date::Date;
-pub use private_key::PrivateKey;
-pub use public_key::{KeyType, PublicKey};
+pub use error::Error;
+pub use keys::curve::Curve;
+pub use keys::private_key::PrivateKey;
+pub use keys::public_key::{KeyType, PublicKey};
+pub use keys::scheme::{Hash, Scheme};
 pub use revocation_list::revoked_serials;
-pub use scheme::{Hash, Scheme};
-
-/// The reason why a certificate, a key or a signature cannot be used.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Error(String);
-
-impl Error {
-    fn new(reason: impl Into<String>) -> Error {
-        Error(reason.into())
-    }
-
-    fn malformed(part: &str) -> Error {
-        Error(format!("malformed {part}"))
-    }
-}

@@ -1,10 +1,10 @@
 //! The extensions of a certificate (RFC 5280, section 4.2).
 
+use super::alternative_names::{AlternativeNames, URI};
+use super::name_constraints::NameConstraints;
+use super::policies::Policies;
 use crate::Error;
-use crate::alternative_names::{AlternativeNames, URI};
 use crate::der::{self, INTEGER, OCTET_STRING, OID, Reader, SEQUENCE, constructed, primitive};
-use crate::name_constraints::NameConstraints;
-use crate::policies::Policies;
 use std::collections::BTreeSet;
 
 const SUBJECT_KEY_ID: &[u8] = b"\x55\x1d\x0e";
@@ -65,7 +65,7 @@ impl Extensions {
         let mut seen = BTreeSet::new();
         for (oid, is_critical, value) in list.ok_or_else(|| Error::malformed("extensions"))? {
             let mut fault = |text: &str| {
-                let error = Error(format!("extension {} {text}", der::dotted(oid)));
+                let error = Error::new(format!("extension {} {text}", der::dotted(oid)));
                 flaws.push(error.clone());
                 if RESTRICTIONS.contains(&oid) {
                     Err(error)

@@ -1,10 +1,17 @@
 //! Certificates (RFC 5280, section 4.1).
 
+pub mod alternative_names;
+pub mod extensions;
+pub mod name;
+pub mod name_constraints;
+pub mod policies;
+pub mod syntax;
+
 use crate::der::{self, INTEGER, Reader, SEQUENCE, constructed, primitive};
-use crate::extensions::Extensions;
-use crate::name::Name;
-use crate::public_key::Public;
+use crate::keys::public_key::Public;
 use crate::{Date, Error, PublicKey, Scheme};
+use extensions::Extensions;
+use name::Name;
 use std::net::IpAddr;
 
 /// A certificate that is well-formed. [`crate::TrustedRoots::verify`] decides whether it is trusted.

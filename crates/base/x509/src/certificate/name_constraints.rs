@@ -2,9 +2,9 @@
 //!
 //! As in Go, subjects are not limited, and the domain of a mailbox or URI is compared like a DNS name.
 
-use crate::alternative_names::{AlternativeNames, DNS, EMAIL, IP, URI, ascii};
+use super::alternative_names::{AlternativeNames, DNS, EMAIL, IP, URI, ascii};
+use super::syntax::{self, is_domain};
 use crate::der::{Reader, SEQUENCE, constructed};
-use crate::syntax::{self, is_domain};
 use std::net::IpAddr;
 
 /// Prefix of an IPv4-mapped IPv6 address.

@@ -1,7 +1,8 @@
 //! The extension subjectAltName, and the hosts for which it makes a certificate valid.
 
+use super::syntax;
+use crate::Error;
 use crate::der::{Reader, SEQUENCE, primitive};
-use crate::{Error, syntax};
 use std::net::IpAddr;
 
 /// Tags of the types of GeneralName that are evaluated.

@@ -1,7 +1,10 @@
 //! Verifiers for rustls. They check the chain with the crate `x509`, then the allowed names and the revocation list.
 
-use crate::crl::Crl;
-use crate::{AllowedNames, signatures};
+pub mod crl;
+pub mod signatures;
+
+use crate::AllowedNames;
+use crl::Crl;
 use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};

@@ -1,8 +1,8 @@
 //! Signature algorithms.
 
+use super::library::digest;
 use crate::Error;
 use crate::der::{self, Algorithm, INTEGER, NULL, Reader, SEQUENCE, constructed};
-use crate::library::digest;
 
 /// A hash function.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -67,7 +67,7 @@ impl Scheme {
     /// Returns the scheme of a certificate's signature, or the reason why such a signature is not trusted.
     pub(crate) fn named(algorithm: Algorithm<'_>) -> Result<Scheme, Error> {
         let insecure = |name| {
-            Err(Error(format!(
+            Err(Error::new(format!(
                 "cannot verify signature: insecure algorithm {name}"
             )))
         };
@@ -87,7 +87,7 @@ impl Scheme {
             (_, Some([3, 3])) => Ok(Scheme::Ecdsa(Hash::Sha384)),
             (_, Some([3, 4])) => Ok(Scheme::Ecdsa(Hash::Sha512)),
             _ if algorithm.oid == ED25519 && algorithm.parameters.is_empty() => Ok(Scheme::Ed25519),
-            _ => Err(Error(format!(
+            _ => Err(Error::new(format!(
                 "cannot verify signature: algorithm {} is not supported",
                 der::dotted(algorithm.oid)
             ))),

@@ -1,10 +1,10 @@
 //! Private keys, and signing.
 
+use super::library::signature::{self as algorithms, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair};
+use super::library::{SystemRandom, ecdsa_key_pair, rsa_signature_len};
+use super::public_key::{EC, Public, RSA, unsupported_algorithm};
+use super::scheme::ED25519;
 use crate::der::{self, INTEGER, OCTET_STRING, Reader, SEQUENCE, constructed};
-use crate::library::signature::{self as algorithms, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair};
-use crate::library::{SystemRandom, ecdsa_key_pair, rsa_signature_len};
-use crate::public_key::{EC, Public, RSA, unsupported_algorithm};
-use crate::scheme::ED25519;
 use crate::{Curve, Error, Hash, KeyType, PublicKey, Scheme};
 use p521::ecdsa::signature::Signer as _;
 use rsa::BoxedUint;

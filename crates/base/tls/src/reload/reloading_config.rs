@@ -1,9 +1,9 @@
 //! A rustls configuration that follows its files. Common to servers and clients.
 
-use crate::crl::Crl;
+use super::file_reloader::FileReloader;
 use crate::expiry::{self, CertificateInUse, CertificateSource};
-use crate::file_reloader::FileReloader;
 use crate::verify::VerifyPolicy;
+use crate::verify::crl::Crl;
 use crate::{Error, KeyPairPaths, Options, files};
 use rustls::sign::CertifiedKey;
 use std::path::PathBuf;

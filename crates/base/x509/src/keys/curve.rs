@@ -50,7 +50,7 @@ impl Curve {
             Some(b"\x2a\x86\x48\xce\x3d\x03\x01\x07") => Ok(Curve::P256),
             Some(b"\x2b\x81\x04\x00\x22") => Ok(Curve::P384),
             Some(b"\x2b\x81\x04\x00\x23") => Ok(Curve::P521),
-            Some(other) => Err(Error(format!(
+            Some(other) => Err(Error::new(format!(
                 "unsupported elliptic curve {}",
                 der::dotted(other)
             ))),

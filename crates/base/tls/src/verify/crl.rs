@@ -1,7 +1,7 @@
 //! Certificate revocation lists.
 
-use crate::file_reloader::FileReloader;
-use crate::verify::VerificationFailure;
+use super::VerificationFailure;
+use crate::reload::file_reloader::FileReloader;
 use crate::{Error, files};
 use rustls::CertificateError;
 use std::collections::HashSet;

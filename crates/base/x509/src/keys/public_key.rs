@@ -1,8 +1,8 @@
 //! Public keys, and the verification of signatures.
 
+use super::library::signature::{self as algorithms, RsaPublicKeyComponents, UnparsedPublicKey};
+use super::scheme::ED25519;
 use crate::der::{self, INTEGER, NULL, Reader, SEQUENCE};
-use crate::library::signature::{self as algorithms, RsaPublicKeyComponents, UnparsedPublicKey};
-use crate::scheme::ED25519;
 use crate::{Curve, Error, Hash, Scheme};
 use rsa::BoxedUint;
 use rsa::sha2::{Sha256, Sha384, Sha512};
@@ -97,11 +97,11 @@ impl PublicKey {
     /// Returns an error if no signature of this key is accepted.
     pub fn check_usable(&self) -> Result<(), Error> {
         match (&self.0, self.key_type()) {
-            (_, KeyType::Rsa(bits)) if bits < RSA_BITS_MIN => Err(Error(format!(
+            (_, KeyType::Rsa(bits)) if bits < RSA_BITS_MIN => Err(Error::new(format!(
                 "RSA keys of {bits} bits are insecure; use one of 2048 bits or more"
             ))),
             (Public::Rsa { exponent, .. }, _) if !(3..1 << 31).contains(exponent) || exponent % 2 == 0 => {
-                Err(Error(format!(
+                Err(Error::new(format!(
                     "the RSA key has the invalid public exponent {exponent}"
                 )))
             }
@@ -156,7 +156,7 @@ impl PublicKey {
 }
 
 pub(crate) fn unsupported_algorithm(oid: &str) -> Error {
-    Error(format!(
+    Error::new(format!(
         "keys of the algorithm {oid} are not supported; use RSA, ECDSA or Ed25519"
     ))
 }
