@@ -6,7 +6,9 @@
 mod rules;
 mod table;
 
-pub use rules::{Effect, Keys, Memory, Namespace, Permission, Quota, Recheck, RequestType, Rules};
+pub use rules::{
+    Cache, Effect, Keys, Learners, Memory, Namespace, Permission, Quorum, Quota, Recheck, RequestType, Rules,
+};
 pub use table::{Method, Service};
 
 /// Streaming type of a method.
@@ -79,6 +81,14 @@ const fn check_row(method: Method) {
     assert!(
         matches!(rules.effect, Effect::None) || !matches!(rules.audit, RequestType::Read),
         "a request that changes something must not be recorded as a read"
+    );
+    assert!(
+        matches!(rules.cache, Cache::Kept) || !matches!(rules.effect, Effect::None),
+        "only a request that changes something can outdate cached reads"
+    );
+    assert!(
+        matches!(rules.learners, Learners::Refused) || matches!(rules.effect, Effect::None),
+        "learners serve only reads"
     );
 }
 

@@ -16,7 +16,7 @@
 //! | `services` | one handler for each method | the node |
 //!
 //! Imports run one way. The transport passes requests to a trait, which `route.rs` implements, so it imports none of the
-//! others. `messages` has the bodies that calls and services exchange, and `shared.rs` the state that both need. Limits
+//! others. `messages` has the bodies that calls and services exchange, and `shared` the state that both need. Limits
 //! are in the crate [`admission`], and records in [`audit`].
 //!
 //! Each connection belongs to one of a few threads, each with its own runtime ([`Options::rpc_threads`]). Its calls stay
@@ -36,9 +36,9 @@
 //!
 //! # One table
 //!
-//! [`api::methods`] has a row for each method, with its keys, permission, recheck, memory, quota, audit type, effect and
-//! treatment in namespaces. A method without a row does not compile. Take the row of `Observe`, which streams the leaders
-//! of an election:
+//! [`api::methods`] has a row for each method, with its keys, permission, recheck, memory, quota, audit type and effect, its
+//! treatment by proxies, by members without a quorum and by learners, and its JSON paths. A method without a row, or a row
+//! without all columns, does not compile. Take the first columns of `Observe`, which streams the leaders of an election:
 //!
 //! ```text
 //! kind          keys   permission  recheck    memory    quota     audit  effect  namespace
@@ -76,27 +76,18 @@
 //! 16 MB are free. The keys are deleted on all members. The client gets `request was applied, but its response is too
 //! large`, and the record says `applied`.
 
-mod accounting;
 mod backpressure;
 mod call;
-mod caller;
-mod content_encoding;
 mod error;
 mod http;
-mod http_message;
 mod json;
 mod messages;
-mod metrics;
 mod options;
-mod quorum_loss;
-mod recorded;
 mod route;
-mod rpc_thread;
 mod serve;
 mod serve_service;
 mod services;
 mod shared;
-mod slow_requests;
 mod socket;
 mod status;
 mod transport;
@@ -104,15 +95,15 @@ mod transport;
 pub use admission::client_limits;
 pub use audit;
 pub use console::{Descriptors, pb::MemberStatus};
-pub use content_encoding::encode_page;
 pub use error::Error;
+pub use http::content_encoding::encode_page;
 pub use json::requests as json_requests;
 pub use options::{
     Backup, ConsoleOptions, Options, SnapshotWriter, StatusExchange, StatusSource, WriteBackup,
 };
-pub use recorded::record_log_message;
 pub use serve::serve;
 pub use serve_service::serve_service;
+pub use shared::recorded::record_log_message;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};
 pub use transport::content_type::is_call;

@@ -1,15 +1,15 @@
 //! Starts and stops the gateway of a member.
 
-use crate::accounting::Accounting;
 use crate::error::Error;
 use crate::http::discovery::waiters::Waiters;
-use crate::metrics::{Counters, Metrics};
 use crate::options::Options;
-use crate::quorum_loss::{self, QuorumLoss};
 use crate::route::Router;
 use crate::services::{QueryThread, Recording, SNAPSHOTS_MAX, member_status};
 use crate::shared::Shared;
-use crate::slow_requests::SlowRequests;
+use crate::shared::accounting::Accounting;
+use crate::shared::metrics::{Counters, Metrics};
+use crate::shared::quorum_loss::{self, QuorumLoss};
+use crate::shared::slow_requests::SlowRequests;
 use crate::socket::Listener;
 use crate::transport::client::Transport;
 use crate::transport::threads;

@@ -7,32 +7,20 @@
 //! [`Proxy`] is the shared state. [`serve_all`] runs it behind the transport of members, so that clients meet the same limits
 //! in both. Everything that a client makes the proxy hold is charged to its connection ([`admission::memory`]).
 
+mod call;
 mod namespace;
-pub mod range_cache;
-pub mod watch_hub;
-
-mod messages;
-mod turns;
-mod upstream;
-
-mod forward;
-mod kv;
-mod leases;
-mod members;
-mod unary;
-mod watch_memory;
-mod watch_stream;
-mod watches;
-
-mod methods;
-mod outage;
 mod pages;
 mod proxy;
+pub mod range_cache;
 mod route;
 mod serve;
+mod services;
+mod upstream;
+pub mod watch_hub;
+mod watches;
 
-pub use members::Registration;
 pub use proxy::{Connections, Options, Proxy};
 pub use range_cache::RangeCache;
 pub use serve::{Content, Listener, Resources, serve, serve_all};
+pub use services::members::Registration;
 pub use watch_hub::WatchHub;

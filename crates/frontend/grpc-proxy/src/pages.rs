@@ -1,8 +1,8 @@
 //! Pages for HTTP clients: metrics and health, of the proxy and of the cluster.
 
-use crate::kv;
+use crate::call::unary::Call;
 use crate::proxy::Proxy;
-use crate::unary::Call;
+use crate::services::kv;
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};

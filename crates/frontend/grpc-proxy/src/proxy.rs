@@ -1,10 +1,10 @@
 //! State that all connections of a proxy share.
 
-use crate::members::{Members, Registration};
-use crate::methods::Methods;
+use crate::call::metrics::Methods;
+use crate::call::turns::Turns;
 use crate::namespace::Namespace;
 use crate::range_cache::RangeCache;
-use crate::turns::Turns;
+use crate::services::members::{Members, Registration};
 use crate::upstream::Upstream;
 use crate::watches::Watches;
 use parking_lot::Mutex;
@@ -103,11 +103,14 @@ impl Proxy {
     /// Starts the background tasks: registration, and updates of the endpoints. Needs a runtime.
     pub fn start(self: &Arc<Self>) {
         if !self.registration.prefix.is_empty() {
-            tokio::spawn(crate::members::register(self.clone()));
-            tokio::spawn(crate::members::follow(self.clone()));
+            tokio::spawn(crate::services::members::register(self.clone()));
+            tokio::spawn(crate::services::members::follow(self.clone()));
         }
         if !self.sync_interval.is_zero() {
-            tokio::spawn(crate::members::sync_endpoints(self.clone(), self.sync_interval));
+            tokio::spawn(crate::services::members::sync_endpoints(
+                self.clone(),
+                self.sync_interval,
+            ));
         }
     }
 

@@ -1,11 +1,12 @@
 //! The way of a gRPC call to its handler. The table of methods decides what a namespace does with it.
 
-use crate::methods::counted;
+use crate::call::forward;
+use crate::call::metrics::counted;
+use crate::call::unary::{self, Call, serve_decoded};
 use crate::proxy::Proxy;
-use crate::unary::{self, Call, serve_decoded};
+use crate::services::{kv, leases, members};
 use crate::upstream::Lane;
-use crate::{forward, kv, leases, members};
-use api::methods::{Effect, Kind, Method, Namespace, Service};
+use api::methods::{Cache, Kind, Method, Namespace};
 use http::{Request, Response};
 use model::KeyRange;
 use std::sync::Arc;
@@ -21,7 +22,8 @@ pub async fn call(proxy: Arc<Proxy>, request: Request<Body>) -> Response<Body> {
     match Method::find(request.uri().path()) {
         Ok(method) => {
             let end = proxy.methods.begin(method);
-            let ranges = Vec::from_iter(changes_reads(method).then(KeyRange::all));
+            let clears_cache = method.rules().cache == Cache::Cleared;
+            let ranges = Vec::from_iter(clears_cache.then(KeyRange::all));
             let _written = kv::Written::new(&proxy, ranges);
             counted(route(Arc::clone(&proxy), method, request).await, end)
         }
@@ -70,21 +72,11 @@ fn respond(result: Result<Response<Body>, Status>) -> Response<Body> {
     result.unwrap_or_else(Status::into_http)
 }
 
-/// Returns whether a call can change the result of cached reads without naming the keys.
-fn changes_reads(method: Method) -> bool {
-    match method.service() {
-        Service::Auth | Service::Election | Service::Lock => {
-            method.rules().effect != Effect::None && method != Method::Authenticate
-        }
-        // Reads at compacted revisions must fail.
-        _ => matches!(method, Method::LeaseRevoke | Method::Compact),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{Connections, Options};
+    use api::methods::Service;
     use std::time::Duration;
     use tonic::Code;
 

@@ -20,6 +20,12 @@ pub struct Rules {
     pub effect: Effect,
     /// Treatment by a gRPC proxy with `--namespace`.
     pub namespace: Namespace,
+    /// Effect on the reads that a gRPC proxy has cached.
+    pub cache: Cache,
+    /// Treatment by a member that has lost its leader, or lags far behind it.
+    pub quorum: Quorum,
+    /// Treatment by a learner.
+    pub learners: Learners,
 }
 
 /// Keys that a call visits.
@@ -137,5 +143,42 @@ pub enum Namespace {
     /// Forwarded with full names of keys, as by etcd's proxy: locks, elections, permissions and snapshots.
     FullNames,
     /// Rejected, because its responses would show keys outside the namespace.
+    Refused,
+}
+
+/// Effect of a call on the reads that a gRPC proxy has cached.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Cache {
+    /// None.
+    Kept,
+    /// The proxy's handler of the method drops the reads of the keys in the request.
+    Keys,
+    /// The proxy drops all reads, because the call can change their results without naming the keys. For example, reads at
+    /// compacted revisions must fail.
+    Cleared,
+}
+
+/// Need of a method for a quorum. A member without one refuses such calls, so that their clients go to another member.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Quorum {
+    /// The gateway never refuses the method.
+    None,
+    /// The need depends on the request, so the handler checks it.
+    Request,
+    /// Refused without a leader, but served by a member that only lags.
+    Leader,
+    /// Refused without a leader, and by a member that lags. This includes watches, which would receive no events.
+    Always,
+}
+
+/// Treatment of a method by a learner.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Learners {
+    /// Passed to the handler. That rejects linearizable reads itself, because only the handler decodes the request.
+    Served,
+    /// Rejected.
     Refused,
 }

@@ -1,12 +1,16 @@
-//! One row for each method. The columns are the fields of [`Rules`], and none has a default.
+//! One row for each method. The columns are its [`Kind`], the fields of [`Rules`], and its paths in the JSON gateway, below
+//! `/v3/`. No column has a default.
 
 use super::Kind;
-use super::rules::{Effect, Keys, Memory, Namespace, Permission, Quota, Recheck, RequestType, Rules};
+use super::rules::{
+    Cache, Effect, Keys, Learners, Memory, Namespace, Permission, Quorum, Quota, Recheck, RequestType, Rules,
+};
 
 macro_rules! methods {
     ($($service:ident $service_name:literal { $(
         $method:ident $method_name:literal $kind:ident $keys:ident $permission:ident $recheck:ident $memory:ident
-        $quota:ident $audit:ident $effect:ident $namespace:ident,
+        $quota:ident $audit:ident $effect:ident $namespace:ident $cache:ident $quorum:ident $learners:ident
+        [$($json_path:literal),*],
     )* })*) => {
         /// A gRPC service.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,6 +43,15 @@ macro_rules! methods {
             /// All methods, indexed by discriminant.
             pub const ALL: &[Method] = &[$($(Method::$method,)*)*];
 
+            /// Finds a method by its path in the JSON gateway, such as `/v3/kv/put`.
+            #[deny(unreachable_patterns, reason = "two methods must not have the same path")]
+            pub fn find_json(path: &str) -> Option<Method> {
+                match path.strip_prefix("/v3/")? {
+                    $($($($json_path => Some(Method::$method),)*)*)*
+                    _ => None,
+                }
+            }
+
             /// Returns the service of the method.
             pub const fn service(self) -> Service {
                 match self { $($(Method::$method => Service::$service,)*)* }
@@ -47,6 +60,11 @@ macro_rules! methods {
             /// Returns the name without the service.
             pub const fn name(self) -> &'static str {
                 match self { $($(Method::$method => $method_name,)*)* }
+            }
+
+            /// Returns the paths in the JSON gateway, without `/v3/`. None if only gRPC has the method.
+            pub const fn json_paths(self) -> &'static [&'static str] {
+                match self { $($(Method::$method => &[$($json_path),*],)*)* }
             }
 
             /// Returns the streaming type.
@@ -65,6 +83,9 @@ macro_rules! methods {
                     audit: RequestType::$audit,
                     effect: Effect::$effect,
                     namespace: Namespace::$namespace,
+                    cache: Cache::$cache,
+                    quorum: Quorum::$quorum,
+                    learners: Learners::$learners,
                 },)*)*];
                 &RULES[self as usize]
             }
@@ -74,101 +95,101 @@ macro_rules! methods {
 
 methods! {
     Kv "etcdserverpb.KV" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        Range "Range"                               Unary        Request Keys       Never     Collected Requests Read        None   Prefixed,
-        Put "Put"                                   Unary        Request Keys       Never     Collected Space    Write       Atomic Prefixed,
-        Txn "Txn"                                   Unary        Request Keys       Never     Collected Space    Write       Atomic Prefixed,
-        DeleteRange "DeleteRange"                   Unary        Request Keys       Never     Collected Requests Write       Atomic Prefixed,
-        Compact "Compact"                           Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
-        RangeStream "RangeStream"                   ServerStream Request Keys       Responses Streamed  Requests Read        None   Refused,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        Range "Range"                               Unary        Request Keys       Never     Collected Requests Read        None   Prefixed  Kept    Request Served   ["kv/range"],
+        Put "Put"                                   Unary        Request Keys       Never     Collected Space    Write       Atomic Prefixed  Keys    Always  Refused  ["kv/put"],
+        Txn "Txn"                                   Unary        Request Keys       Never     Collected Space    Write       Atomic Prefixed  Keys    Request Refused  ["kv/txn"],
+        DeleteRange "DeleteRange"                   Unary        Request Keys       Never     Collected Requests Write       Atomic Prefixed  Keys    Always  Refused  ["kv/deleterange"],
+        Compact "Compact"                           Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Cleared Always  Refused  ["kv/compaction"],
+        RangeStream "RangeStream"                   ServerStream Request Keys       Responses Streamed  Requests Read        None   Refused   Kept    Request Refused  [],
     }
     Watch "etcdserverpb.Watch" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        Watch "Watch"                               BidiStream   Request Keys       Steps     Own       Bytes    Read        None   Prefixed,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        Watch "Watch"                               BidiStream   Request Keys       Steps     Own       Bytes    Read        None   Prefixed  Kept    Always  Refused  ["watch"],
     }
     Lease "etcdserverpb.Lease" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        LeaseKeepAlive "LeaseKeepAlive"             BidiStream   None    User       Steps     Own       Bytes    Write       Steps  NoKeys,
-        LeaseGrant "LeaseGrant"                     Unary        None    User       Never     Encoded   Requests Write       Atomic NoKeys,
-        LeaseRevoke "LeaseRevoke"                   Unary        Any     User       Never     Encoded   Requests Write       Atomic NoKeys,
-        LeaseTimeToLive "LeaseTimeToLive"           Unary        None    User       Never     Encoded   Requests Read        None   Prefixed,
-        LeaseLeases "LeaseLeases"                   Unary        None    User       Never     Encoded   Requests Read        None   NoKeys,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        LeaseKeepAlive "LeaseKeepAlive"             BidiStream   None    User       Steps     Own       Bytes    Write       Steps  NoKeys    Kept    Leader  Refused  ["lease/keepalive"],
+        LeaseGrant "LeaseGrant"                     Unary        None    User       Never     Encoded   Requests Write       Atomic NoKeys    Kept    Always  Refused  ["lease/grant"],
+        LeaseRevoke "LeaseRevoke"                   Unary        Any     User       Never     Encoded   Requests Write       Atomic NoKeys    Cleared Always  Refused  ["lease/revoke", "kv/lease/revoke"],
+        LeaseTimeToLive "LeaseTimeToLive"           Unary        None    User       Never     Encoded   Requests Read        None   Prefixed  Kept    Always  Refused  ["lease/timetolive", "kv/lease/timetolive"],
+        LeaseLeases "LeaseLeases"                   Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Refused  ["lease/leases", "kv/lease/leases"],
     }
     Cluster "etcdserverpb.Cluster" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        MemberAdd "MemberAdd"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
-        MemberRemove "MemberRemove"                 Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
-        MemberUpdate "MemberUpdate"                 Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
-        MemberList "MemberList"                     Unary        None    User       Never     Encoded   Requests Read        None   NoKeys,
-        MemberPromote "MemberPromote"               Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        MemberAdd "MemberAdd"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/add"],
+        MemberRemove "MemberRemove"                 Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/remove"],
+        MemberUpdate "MemberUpdate"                 Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/update"],
+        MemberList "MemberList"                     Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    Request Refused  ["cluster/member/list"],
+        MemberPromote "MemberPromote"               Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["cluster/member/promote"],
     }
     Maintenance "etcdserverpb.Maintenance" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        Alarm "Alarm"                               Unary        None    User       Never     Encoded   Requests Maintenance Atomic NoKeys,
-        Status "Status"                             Unary        None    User       Never     Encoded   Requests Read        None   NoKeys,
-        Defragment "Defragment"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
-        Hash "Hash"                                 Unary        None    Root       Never     Encoded   Requests Read        None   NoKeys,
-        HashKv "HashKV"                             Unary        None    Root       Never     Encoded   Requests Read        None   NoKeys,
-        Snapshot "Snapshot"                         ServerStream Any     Root       Responses Own       Requests Maintenance None   FullNames,
-        MoveLeader "MoveLeader"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
-        Downgrade "Downgrade"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        Alarm "Alarm"                               Unary        None    User       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["maintenance/alarm"],
+        Status "Status"                             Unary        None    User       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Served   ["maintenance/status"],
+        Defragment "Defragment"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    None    Refused  ["maintenance/defragment"],
+        Hash "Hash"                                 Unary        None    Root       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Refused  ["maintenance/hash"],
+        HashKv "HashKV"                             Unary        None    Root       Never     Encoded   Requests Read        None   NoKeys    Kept    None    Refused  ["maintenance/hashkv"],
+        Snapshot "Snapshot"                         ServerStream Any     Root       Responses Own       Requests Maintenance None   FullNames Kept    None    Served   ["maintenance/snapshot"],
+        MoveLeader "MoveLeader"                     Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    None    Refused  ["maintenance/transfer-leadership"],
+        Downgrade "Downgrade"                       Unary        None    Root       Never     Encoded   Requests Maintenance Atomic NoKeys    Kept    Always  Refused  ["maintenance/downgrade"],
     }
     Auth "etcdserverpb.Auth" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        AuthEnable "AuthEnable"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys,
-        AuthDisable "AuthDisable"                   Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys,
-        AuthStatus "AuthStatus"                     Unary        None    Anyone     Never     Encoded   Requests Read        None   NoKeys,
-        Authenticate "Authenticate"                 Unary        None    Anyone     Never     Encoded   Requests Login       None   NoKeys,
-        UserAdd "UserAdd"                           Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys,
-        UserGet "UserGet"                           Unary        None    User       Never     Encoded   Requests Permissions None   NoKeys,
-        UserList "UserList"                         Unary        None    Root       Never     Encoded   Requests Permissions None   NoKeys,
-        UserDelete "UserDelete"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys,
-        UserChangePassword "UserChangePassword"     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys,
-        UserGrantRole "UserGrantRole"               Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys,
-        UserRevokeRole "UserRevokeRole"             Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys,
-        RoleAdd "RoleAdd"                           Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys,
-        RoleGet "RoleGet"                           Unary        None    User       Never     Encoded   Requests Permissions None   FullNames,
-        RoleList "RoleList"                         Unary        None    Root       Never     Encoded   Requests Permissions None   NoKeys,
-        RoleDelete "RoleDelete"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys,
-        RoleGrantPermission "RoleGrantPermission"   Unary        Request Root       Never     Encoded   Requests Permissions Steps  FullNames,
-        RoleRevokePermission "RoleRevokePermission" Unary        Request Root       Never     Encoded   Requests Permissions Atomic FullNames,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        AuthEnable "AuthEnable"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/enable"],
+        AuthDisable "AuthDisable"                   Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/disable"],
+        AuthStatus "AuthStatus"                     Unary        None    Anyone     Never     Encoded   Requests Read        None   NoKeys    Kept    Always  Refused  ["auth/status"],
+        Authenticate "Authenticate"                 Unary        None    Anyone     Never     Encoded   Requests Login       None   NoKeys    Kept    Always  Refused  ["auth/authenticate"],
+        UserAdd "UserAdd"                           Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/add"],
+        UserGet "UserGet"                           Unary        None    User       Never     Encoded   Requests Permissions None   NoKeys    Kept    Always  Refused  ["auth/user/get"],
+        UserList "UserList"                         Unary        None    Root       Never     Encoded   Requests Permissions None   NoKeys    Kept    Always  Refused  ["auth/user/list"],
+        UserDelete "UserDelete"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/delete"],
+        UserChangePassword "UserChangePassword"     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/changepw"],
+        UserGrantRole "UserGrantRole"               Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/grant"],
+        UserRevokeRole "UserRevokeRole"             Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/user/revoke"],
+        RoleAdd "RoleAdd"                           Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/role/add"],
+        RoleGet "RoleGet"                           Unary        None    User       Never     Encoded   Requests Permissions None   FullNames Kept    Always  Refused  ["auth/role/get"],
+        RoleList "RoleList"                         Unary        None    Root       Never     Encoded   Requests Permissions None   NoKeys    Kept    Always  Refused  ["auth/role/list"],
+        RoleDelete "RoleDelete"                     Unary        None    Root       Never     Encoded   Requests Permissions Atomic NoKeys    Cleared Always  Refused  ["auth/role/delete"],
+        RoleGrantPermission "RoleGrantPermission"   Unary        Request Root       Never     Encoded   Requests Permissions Steps  FullNames Cleared Always  Refused  ["auth/role/grant"],
+        RoleRevokePermission "RoleRevokePermission" Unary        Request Root       Never     Encoded   Requests Permissions Atomic FullNames Cleared Always  Refused  ["auth/role/revoke"],
     }
     Lock "v3lockpb.Lock" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        Lock "Lock"                                 Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  FullNames,
-        Unlock "Unlock"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic FullNames,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        Lock "Lock"                                 Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  FullNames Cleared Always  Refused  ["lock/lock"],
+        Unlock "Unlock"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic FullNames Cleared Always  Refused  ["lock/unlock"],
     }
     Election "v3electionpb.Election" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        Campaign "Campaign"                         Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  FullNames,
-        Proclaim "Proclaim"                         Unary        Request Keys       Steps     Encoded   Space    Write       Steps  FullNames,
-        Leader "Leader"                             Unary        Queue   Keys       Never     Encoded   Requests Read        None   FullNames,
-        Observe "Observe"                           Subscription Queue   Keys       Responses Streamed  Requests Read        None   FullNames,
-        Resign "Resign"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic FullNames,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        Campaign "Campaign"                         Unary        Queue   Keys       Steps     Encoded   Space    Write       Steps  FullNames Cleared Always  Refused  ["election/campaign"],
+        Proclaim "Proclaim"                         Unary        Request Keys       Steps     Encoded   Space    Write       Steps  FullNames Cleared Always  Refused  ["election/proclaim"],
+        Leader "Leader"                             Unary        Queue   Keys       Never     Encoded   Requests Read        None   FullNames Kept    Always  Refused  ["election/leader"],
+        Observe "Observe"                           Subscription Queue   Keys       Responses Streamed  Requests Read        None   FullNames Kept    Always  Refused  ["election/observe"],
+        Resign "Resign"                             Unary        Request Keys       Never     Encoded   Requests Write       Atomic FullNames Cleared Always  Refused  ["election/resign"],
     }
     Console "quorate.console.v1.Console" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        ConsoleOverview "Overview"                  Unary        None    User       Never     Encoded   Requests Read        None   Refused,
-        ConsoleTree "Tree"                          Unary        Request Visible    Never     Encoded   Requests Read        None   Refused,
-        ConsoleValue "Value"                        Unary        Request Visible    Never     Encoded   Requests Read        None   Refused,
-        ConsoleSearch "Search"                      ServerStream Request Visible    Responses Own       Requests Read        None   Refused,
-        ConsoleHistory "History"                    ServerStream Request Visible    Responses Own       Requests Read        None   Refused,
-        ConsoleDiff "Diff"                          ServerStream Request Visible    Responses Own       Requests Read        None   Refused,
-        ConsoleLocks "Locks"                        Unary        Request Visible    Never     Encoded   Requests Read        None   Refused,
-        ConsoleSlowRequests "SlowRequests"          Unary        None    User       Never     Encoded   Requests Read        None   Refused,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        ConsoleOverview "Overview"                  Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/overview"],
+        ConsoleTree "Tree"                          Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/tree"],
+        ConsoleValue "Value"                        Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/value"],
+        ConsoleSearch "Search"                      ServerStream Request Visible    Responses Own       Requests Read        None   Refused   Kept    None    Served   ["console/search"],
+        ConsoleHistory "History"                    ServerStream Request Visible    Responses Own       Requests Read        None   Refused   Kept    None    Served   ["console/history"],
+        ConsoleDiff "Diff"                          ServerStream Request Visible    Responses Own       Requests Read        None   Refused   Kept    None    Served   ["console/diff"],
+        ConsoleLocks "Locks"                        Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/locks"],
+        ConsoleSlowRequests "SlowRequests"          Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/slow-requests"],
     }
     Health "grpc.health.v1.Health" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        HealthCheck "Check"                         Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys,
-        HealthList "List"                           Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys,
-        HealthWatch "Watch"                         Subscription None    Anyone     Never     Streamed  None     Read        None   NoKeys,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        HealthCheck "Check"                         Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys    Kept    None    Refused  [],
+        HealthList "List"                           Unary        None    Anyone     Never     Encoded   None     Read        None   NoKeys    Kept    None    Refused  [],
+        HealthWatch "Watch"                         Subscription None    Anyone     Never     Streamed  None     Read        None   NoKeys    Kept    None    Refused  [],
     }
     Reflection "grpc.reflection.v1.ServerReflection" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        Reflect "ServerReflectionInfo"              BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        Reflect "ServerReflectionInfo"              BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys    Kept    None    Refused  [],
     }
     ReflectionAlpha "grpc.reflection.v1alpha.ServerReflection" {
-        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace
-        ReflectAlpha "ServerReflectionInfo"         BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys,
+        //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON
+        ReflectAlpha "ServerReflectionInfo"         BidiStream   None    Anyone     Never     Streamed  Bytes    Read        None   NoKeys    Kept    None    Refused  [],
     }
 }

@@ -2,11 +2,11 @@
 
 use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
-use crate::caller::is_status_login;
+use crate::shared::caller::is_status_login;
 use crate::status::rejected;
 use crate::transport::refusal::refusal;
 use admission::memory::CallCharge;
-use api::methods::{Method, Service};
+use api::methods::{Learners, Method};
 use http::{HeaderMap, HeaderValue};
 use model::Rejection;
 use std::time::Duration;
@@ -60,7 +60,7 @@ pub(super) fn admit(
 ) -> Result<Admitted, Status> {
     let (rpc_thread, method) = (&*connection.rpc_thread, call.method);
     let node = &rpc_thread.shared.node;
-    if node.is_learner() && !is_served_by_learners(method) && !headers.is_status_login {
+    if node.is_learner() && method.rules().learners == Learners::Refused && !headers.is_status_login {
         return Err(rejected(Rejection::NotSupportedForLearner));
     }
     connection.version.count(rpc_thread, method, headers.version)?;
@@ -76,11 +76,4 @@ pub(super) fn admit(
     };
     let charge = connection.client.memory.start_call()?;
     Ok(Admitted { charge, delay })
-}
-
-/// Returns whether learners serve the method. The handlers of ranges and of the console reject linearizable reads
-/// themselves, because only they have decoded the request.
-fn is_served_by_learners(method: Method) -> bool {
-    matches!(method, Method::Status | Method::Range | Method::Snapshot)
-        || method.service() == Service::Console
 }

@@ -2,8 +2,8 @@
 //!
 //! Handlers and the node check as well, and more exactly. This check holds for a handler that forgets to.
 
-use crate::caller::Credentials;
 use crate::shared::Shared;
+use crate::shared::caller::Credentials;
 use crate::status::rejected;
 use api::methods::{Method, Permission};
 use auth::Principal;

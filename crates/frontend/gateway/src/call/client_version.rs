@@ -1,7 +1,7 @@
 //! Counts calls by the version of their client.
 
-use crate::metrics::VersionCounters;
-use crate::rpc_thread::RpcThread;
+use crate::shared::metrics::VersionCounters;
+use crate::shared::rpc_thread::RpcThread;
 use crate::status::rejected;
 use api::methods::{Kind, Method};
 use model::Rejection;

@@ -1,8 +1,8 @@
 //! State of the calls of one connection.
 
 use super::client_version::ClientVersion;
-use crate::rpc_thread::RpcThread;
 use crate::services::Services;
+use crate::shared::rpc_thread::RpcThread;
 use crate::transport::client::Client;
 use std::sync::Arc;
 

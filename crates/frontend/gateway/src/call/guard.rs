@@ -1,9 +1,9 @@
 //! Metrics, traces and records of one call.
 
 use super::call_trace;
-use crate::accounting::CallAccount;
-use crate::rpc_thread::RpcThread;
-use crate::slow_requests;
+use crate::shared::accounting::CallAccount;
+use crate::shared::rpc_thread::RpcThread;
+use crate::shared::slow_requests;
 use admission::memory::ConnectionMemory;
 use api::methods::{Effect, Kind, Method};
 use api::outcome::Outcome;

@@ -3,8 +3,8 @@
 //! The check runs after a response has been produced, and before it is passed on. So a client gets nothing that was read
 //! after the loss was applied. Only the permissions count: a stream outlives its token, and a new password does not end it.
 
-use crate::caller::Credentials;
 use crate::shared::Shared;
+use crate::shared::caller::Credentials;
 use crate::status::rejected;
 use api::methods::{Keys, Method, Permission};
 use auth::{AuthSnapshot, Principal};

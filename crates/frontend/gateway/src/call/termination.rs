@@ -1,7 +1,6 @@
 //! Decides when the server ends a stream.
 
-use crate::quorum_loss;
-use crate::shared::Shared;
+use crate::shared::{Shared, quorum_loss};
 use crate::transport::client::Phase;
 use api::methods::Method;
 use model::Rejection;

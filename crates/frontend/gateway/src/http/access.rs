@@ -1,9 +1,9 @@
 //! Access checks of HTTP requests: host names against DNS rebinding, and the origin of web pages.
 
+use super::message;
 use super::origin::foreign_origin;
 use crate::call::connection::Connection;
 use crate::call::response_body::ResponseBody;
-use crate::http_message;
 use crate::options::Options;
 use crate::shared::Shared;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri, header};
@@ -38,10 +38,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
     let host = host(authority);
     if connection.client.certificate.is_none() && !is_listed(&options.hosts, host) {
         tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");
-        return Some(http_message::text(
-            StatusCode::MISDIRECTED_REQUEST,
-            unknown_host(host),
-        ));
+        return Some(message::text(StatusCode::MISDIRECTED_REQUEST, unknown_host(host)));
     }
     if !accesses_data(request.uri().path()) {
         return None;
@@ -52,7 +49,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
     let own_authority = (headers.contains_key(header::ORIGIN) && is_own()).then_some(authority);
     if let Some(origin) = foreign_origin(headers, &options.cors, own_authority) {
         tracing::warn!(origin, "rejecting request from a web page of another site");
-        return Some(http_message::text(StatusCode::FORBIDDEN, foreign_page(origin)));
+        return Some(message::text(StatusCode::FORBIDDEN, foreign_page(origin)));
     }
     let has_certificate_name = connection
         .client
@@ -66,7 +63,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
         && shared.node.auth().is_enabled()
     {
         let text = "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
-        return Some(http_message::text(StatusCode::BAD_REQUEST, text));
+        return Some(message::text(StatusCode::BAD_REQUEST, text));
     }
     None
 }

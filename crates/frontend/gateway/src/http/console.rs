@@ -1,7 +1,7 @@
 //! Web pages of the console. They use the JSON API like any other client.
 
+use super::message::{body, method_not_allowed, not_found, text};
 use crate::call::response_body::ResponseBody;
-use crate::http_message::{body, method_not_allowed, not_found, text};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 
 const PATH: &str = "/console";

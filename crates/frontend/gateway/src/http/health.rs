@@ -1,8 +1,8 @@
 //! Health checks: `/health` for older etcd clients, `/livez` and `/readyz` for Kubernetes.
 
+use super::message;
+use super::message::query;
 use crate::call::response_body::ResponseBody;
-use crate::http_message;
-use crate::http_message::query;
 use crate::shared::Shared;
 use bytes::Bytes;
 use http::{HeaderValue, Method, Response, StatusCode, Uri, header};
@@ -13,19 +13,19 @@ use std::fmt::Write;
 /// Handles `/health`. The member is healthy if it has no alarm, knows a leader, and can serve a range request.
 pub(super) async fn health(shared: &Shared, method: &Method, uri: &Uri) -> Response<ResponseBody> {
     if method != Method::GET {
-        return http_message::method_not_allowed();
+        return message::method_not_allowed();
     }
     let serializable = query(uri, "serializable").next() == Some("true");
     match unhealthy_reason(shared, uri, serializable).await {
         None => {
             shared.metrics.health_success.inc();
-            http_message::text(StatusCode::OK, r#"{"health":"true","reason":""}"#)
+            message::text(StatusCode::OK, r#"{"health":"true","reason":""}"#)
         }
         Some(reason) => {
             shared.metrics.health_failures.inc();
             tracing::warn!(reason, "/health error");
             let body = serde_json::json!({ "health": "false", "reason": reason });
-            http_message::text(StatusCode::SERVICE_UNAVAILABLE, format!("{body}\n"))
+            message::text(StatusCode::SERVICE_UNAVAILABLE, format!("{body}\n"))
         }
     }
 }
@@ -129,7 +129,7 @@ pub(super) async fn probe(shared: &Shared, method: &Method, uri: &Uri) -> Respon
     let checks = match kind {
         "livez" => LIVE,
         "readyz" => READY,
-        _ => return http_message::not_found(),
+        _ => return message::not_found(),
     };
     let checks: Vec<Check> = match rest {
         Some(name) => checks
@@ -147,15 +147,15 @@ pub(super) async fn probe(shared: &Shared, method: &Method, uri: &Uri) -> Respon
         }
     };
     if rest.is_some() && checks.is_empty() {
-        return http_message::not_found();
+        return message::not_found();
     }
     if method != Method::GET {
-        return http_message::method_not_allowed();
+        return message::method_not_allowed();
     }
     let (healthy, report) = run(shared, kind, &checks).await;
     if !healthy {
         tracing::warn!(path = uri.path(), reason = report, "Health check error");
-        return http_message::text(StatusCode::SERVICE_UNAVAILABLE, report + "\n");
+        return message::text(StatusCode::SERVICE_UNAVAILABLE, report + "\n");
     }
     let verbose = query(uri, "verbose").next().is_some();
     let report = if verbose {
@@ -163,7 +163,7 @@ pub(super) async fn probe(shared: &Shared, method: &Method, uri: &Uri) -> Respon
     } else {
         "ok\n".to_owned()
     };
-    let mut response = http_message::text(StatusCode::OK, report);
+    let mut response = message::text(StatusCode::OK, report);
     response.headers_mut().insert(
         header::X_CONTENT_TYPE_OPTIONS,
         HeaderValue::from_static("nosniff"),

@@ -1,8 +1,8 @@
 //! Metrics endpoints for Prometheus and expvar.
 
+use super::content_encoding::encode_page;
+use super::message;
 use crate::call::response_body::ResponseBody;
-use crate::content_encoding::encode_page;
-use crate::http_message;
 use crate::shared::Shared;
 use http::{HeaderMap, Response, StatusCode};
 use prometheus::TextEncoder;
@@ -19,13 +19,13 @@ pub(super) fn scrape(shared: &Shared, request: &HeaderMap) -> Response<ResponseB
             scrape.done("200");
             let (body, headers) = encode_page(request, text);
             let mut response =
-                http_message::body(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", body);
+                message::body(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", body);
             response.headers_mut().extend(headers);
             response
         }
         Err(error) => {
             scrape.done("500");
-            http_message::text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+            message::text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
         }
     }
 }
@@ -34,7 +34,7 @@ pub(super) fn scrape(shared: &Shared, request: &HeaderMap) -> Response<ResponseB
 pub(super) fn debug_vars() -> Response<ResponseBody> {
     let arguments = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     let vars = serde_json::json!({ "cmdline": without_secrets(arguments), "memstats": {} });
-    http_message::body(
+    message::body(
         StatusCode::OK,
         "application/json; charset=utf-8",
         vars.to_string(),

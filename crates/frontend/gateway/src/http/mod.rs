@@ -2,22 +2,24 @@
 
 mod access;
 mod console;
+pub(crate) mod content_encoding;
 pub(crate) mod discovery;
 mod health;
+pub(crate) mod message;
 mod metrics;
 mod origin;
 mod v2;
 
 use crate::call::connection::Connection;
 use crate::call::response_body::ResponseBody;
-use crate::http_message::{body, method_not_allowed, not_found, text};
 use crate::json;
 use crate::socket::AllowedProtocols;
-use crate::transport::client_body::ClientBody;
+use crate::transport::body::client_body::ClientBody;
 use crate::transport::request_path;
 use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
+use message::{body, method_not_allowed, not_found, text};
 use std::time::Duration;
 
 /// Handles a request that is not gRPC.

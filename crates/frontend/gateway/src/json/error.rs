@@ -1,7 +1,7 @@
 //! Converts gRPC errors to JSON.
 
 use crate::call::response_body::ResponseBody;
-use crate::http_message;
+use crate::http::message;
 use api::outcome::Outcome;
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
@@ -51,7 +51,7 @@ fn respond(status: &Status, body: serde_json::Value) -> Response<ResponseBody> {
         Some(Outcome::Applied) => StatusCode::INSUFFICIENT_STORAGE,
         _ => http_status(status.code()),
     };
-    let mut response = http_message::body(code, JSON, body.to_string());
+    let mut response = message::body(code, JSON, body.to_string());
     if let Some(outcome) = outcome {
         let name = HeaderValue::from_static(outcome.name());
         response.headers_mut().insert(Outcome::HEADER, name);

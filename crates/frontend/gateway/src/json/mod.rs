@@ -10,7 +10,6 @@ mod message_bytes;
 mod messages;
 mod metadata;
 mod partial_message;
-mod paths;
 mod request;
 mod response;
 mod schema;
@@ -22,9 +21,9 @@ mod stream;
 use crate::call::connection::Connection;
 use crate::call::response_body::ResponseBody;
 use crate::call::rpc;
-use crate::http_message;
+use crate::http::message;
 use crate::messages::request_body::RequestSource;
-use crate::transport::client_body::{ClientBody, MESSAGE_TIMEOUT};
+use crate::transport::body::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use api::methods::{Kind, Method};
 use bytes::{Bytes, BytesMut};
 use error::{JSON, malformed};
@@ -41,7 +40,7 @@ use tonic::Status;
 
 /// Handles a request under `/v3/`.
 pub(crate) async fn handle(connection: &Connection, request: Request<ClientBody>) -> Response<ResponseBody> {
-    let Some(method) = paths::find(request.uri().path()) else {
+    let Some(method) = Method::find_json(request.uri().path()) else {
         return error::unary(&Status::not_found("Not Found"));
     };
     if request.method() != http::Method::POST {
@@ -63,7 +62,7 @@ pub(crate) async fn handle(connection: &Connection, request: Request<ClientBody>
 /// Converts the JSON objects of a body to protobuf requests of the method at `path`. No object may be larger than
 /// `bytes_max`. For tests only: real calls use `handle`.
 pub fn requests(path: &str, body: &[u8], bytes_max: usize) -> Result<Vec<Vec<u8>>, Status> {
-    let schema = paths::find(path).and_then(schema::find);
+    let schema = Method::find_json(path).and_then(schema::find);
     let schema = schema.ok_or_else(|| Status::not_found("Not Found"))?;
     let mut splitter = split::JsonObjectSplitter::new(bytes_max);
     splitter.push(body);
@@ -98,7 +97,7 @@ async fn unary(
     };
     let (first, rest) = first.await.map_err(|cause| outcome.undelivered(cause))?;
     let Some(rest) = rest else {
-        return Ok(http_message::body(StatusCode::OK, JSON, first));
+        return Ok(message::body(StatusCode::OK, JSON, first));
     };
     let rest = streams::try_unfold(Some(rest), |rest| async move {
         match rest {

@@ -155,7 +155,7 @@ mod tests {
         stream.read_exact(&mut buffer).await.unwrap();
         stream.message.skip_control_frame(4);
         let idle = tokio::time::timeout(
-            10 * crate::transport::client_body::MESSAGE_TIMEOUT,
+            10 * crate::transport::body::client_body::MESSAGE_TIMEOUT,
             stream.read_u8(),
         );
         assert!(idle.await.is_err(), "an idle stream stays open");

@@ -10,14 +10,14 @@ use super::request::{self, call_permit, json_bytes_max};
 use super::response::{Envelope, JsonChunks};
 use super::schema::{self, Schema};
 use super::split::JsonObjectSplitter;
-use super::{error, metadata, paths};
+use super::{error, metadata};
 use crate::call::connection::Connection;
 use crate::call::response_body::ResponseBody;
 use crate::call::rpc;
-use crate::caller::{ANONYMOUS_BYTES_MAX, Credentials};
-use crate::http_message;
+use crate::http::message;
 use crate::messages::request_body::RequestSource;
-use crate::transport::client_body::{ClientBody, MESSAGE_TIMEOUT};
+use crate::shared::caller::{ANONYMOUS_BYTES_MAX, Credentials};
+use crate::transport::body::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use api::methods::{Kind, Method};
 use bytes::Bytes;
@@ -63,7 +63,7 @@ pub(crate) async fn handle(
     connection: &Connection,
     mut request: Request<ClientBody>,
 ) -> Response<ResponseBody> {
-    let Some(method) = paths::find(request.uri().path()) else {
+    let Some(method) = Method::find_json(request.uri().path()) else {
         return error::unary(&Status::not_found("Not Found"));
     };
     let Some(schema) = schema::find(method) else {
@@ -73,13 +73,13 @@ pub(crate) async fn handle(
     let key = headers.get(header::SEC_WEBSOCKET_KEY).cloned();
     let version = headers.get(header::SEC_WEBSOCKET_VERSION);
     let Some(key) = key.filter(|_| version.is_some_and(|version| version == VERSION)) else {
-        return http_message::text(
+        return message::text(
             StatusCode::BAD_REQUEST,
             format!("a WebSocket of version {VERSION} needs the headers Sec-WebSocket-Version and -Key\n"),
         );
     };
     let Some(upgrade) = request.extensions_mut().remove::<OnUpgrade>() else {
-        return http_message::text(StatusCode::BAD_REQUEST, "WebSockets need HTTP/1.1\n");
+        return message::text(StatusCode::BAD_REQUEST, "WebSockets need HTTP/1.1\n");
     };
     let rpc_thread = &connection.rpc_thread;
     let permit = match call_permit(rpc_thread).await {

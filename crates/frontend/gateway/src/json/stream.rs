@@ -7,7 +7,7 @@ use super::response::{Envelope, JsonChunks};
 use super::schema::Schema;
 use super::split::JsonObjectSplitter;
 use crate::call::response_body::ResponseBody;
-use crate::transport::client_body::ClientBody;
+use crate::transport::body::client_body::ClientBody;
 use admission::memory::ConnectionMemory;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};

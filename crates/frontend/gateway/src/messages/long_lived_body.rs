@@ -98,7 +98,7 @@ impl LongLivedBody {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transport::grpc_frames::GrpcFrameParser;
+    use crate::transport::body::grpc_frames::GrpcFrameParser;
     use futures::stream;
     use model::pb::etcdserverpb::WatchResponse;
     use std::task::Waker;

@@ -1,10 +1,10 @@
 //! Requests on their way to handlers.
 
-use crate::accounting::CallAccount;
-use crate::caller::{ANONYMOUS_BYTES_MAX, Credentials};
-use crate::rpc_thread::RpcThread;
-use crate::transport::client_body::ClientBody;
-use crate::transport::limited_body::LimitedBody;
+use crate::shared::accounting::CallAccount;
+use crate::shared::caller::{ANONYMOUS_BYTES_MAX, Credentials};
+use crate::shared::rpc_thread::RpcThread;
+use crate::transport::body::client_body::ClientBody;
+use crate::transport::body::limited_body::LimitedBody;
 use admission::memory::{Charge, ConnectionMemory};
 use api::methods::Method;
 use bytes::Bytes;

@@ -2,8 +2,8 @@
 //! applied.
 
 use super::kv::unexpected_response;
-use crate::caller::{Credentials, is_status_login};
 use crate::shared::Shared;
+use crate::shared::caller::{Credentials, is_status_login};
 use crate::status::status;
 use api::etcdserverpb::auth_server;
 use model::pb::etcdserverpb as pb;

@@ -1,7 +1,7 @@
 //! Cluster membership.
 
-use crate::caller::Credentials;
 use crate::shared::Shared;
+use crate::shared::caller::Credentials;
 use crate::status::status;
 use api::etcdserverpb::cluster_server;
 use api::methods::Method;

@@ -3,8 +3,8 @@
 //! Requests are also received while a batch is on its way to the leader. HTTP/2 closes a connection on which too many
 //! small messages wait, and all watches and leases of the client would be lost with it.
 
-use crate::caller::Credentials;
 use crate::shared::Shared;
+use crate::shared::caller::Credentials;
 use crate::status::status;
 use admission::memory::{Charge, ConnectionMemory};
 use futures::Stream;

@@ -2,8 +2,8 @@
 
 use super::keep_alives::KeepAlives;
 use crate::messages::responses::Responses;
-use crate::quorum_loss::single_proposal_status;
 use crate::shared::Shared;
+use crate::shared::quorum_loss::single_proposal_status;
 use crate::status::status;
 use api::etcdserverpb::lease_server;
 use model::LeaseId;

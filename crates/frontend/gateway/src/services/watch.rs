@@ -5,15 +5,14 @@
 //! hub. Responses bypass tonic's codec, which would copy events shared by many watchers (see [`LongLivedBody`]).
 
 use super::watch_permissions::WatchPermissions;
-use crate::accounting::CallAccount;
-use crate::caller::Credentials;
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::long_lived_body::LongLivedBody;
 use crate::messages::request_body::RequestBody;
 use crate::messages::unary;
 use crate::shared::Shared;
-use crate::status::go_text;
-use crate::status::{rejected, status};
+use crate::shared::accounting::CallAccount;
+use crate::shared::caller::Credentials;
+use crate::status::{go_text, rejected, status};
 use admission::client_limits::OpenWatches;
 use bytes::Bytes;
 use futures::Stream;

@@ -4,10 +4,9 @@
 //! users and roles, before it passes on any later event. Only the permissions count: a stream outlives its token, and a
 //! new password does not end it.
 
-use crate::caller::Credentials;
 use crate::shared::Shared;
-use crate::status::go_text;
-use crate::status::rejected;
+use crate::shared::caller::Credentials;
+use crate::status::{go_text, rejected};
 use auth::{AuthSnapshot, Principal};
 use futures::FutureExt;
 use model::Rejection;

@@ -1,7 +1,7 @@
 //! Interface between the transport and the code that answers its requests.
 
+use super::body::client_body::ClientBody;
 use super::client::Client;
-use super::client_body::ClientBody;
 use super::http2::direct_calls::{DirectCalls, NoDirectCalls};
 use bytes::Bytes;
 use http::{Request, Response};

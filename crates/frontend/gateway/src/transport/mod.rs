@@ -3,17 +3,13 @@
 //! [`threads::serve`] passes each request to an [`application::Application`].
 
 pub(crate) mod application;
-pub(crate) mod chunked_bytes;
+pub(crate) mod body;
 pub(crate) mod client;
-pub(crate) mod client_body;
 mod connection;
 pub(crate) mod content_type;
 mod departures;
-pub(crate) mod grpc_frames;
-pub(crate) mod gzip;
 mod http1;
 pub(crate) mod http2;
-pub(crate) mod limited_body;
 pub(crate) mod preface_timeout;
 mod protocol;
 pub(crate) mod refusal;

@@ -49,9 +49,7 @@ pub fn paths(method: Method) -> &'static [Path] {
 }
 
 fn json_path(method: Method) -> Option<String> {
-    let end = format!("=> Method::{method:?},");
-    let mut lines = include_str!("../../src/json/paths.rs").lines();
-    let path = lines.find(|line| line.ends_with(&end))?.split('"').nth(1)?;
+    let path = method.json_paths().first()?;
     Some(format!("/v3/{path}"))
 }
 

@@ -9,7 +9,7 @@ const CIRCLE_MAX: usize = 5;
 /// contain shared state, and stand between `messages` and `transport`.
 const LAYERS: [&[&str]; 8] = [
     &["", "serve", "serve_service", "route"],
-    &["http", "json", "http_message"],
+    &["http", "json"],
     &["call"],
     &["services"],
     &["messages"],

@@ -5,7 +5,7 @@
 //! entered. Such a request is rejected if it comes from a browser at all.
 
 use crate::call::response_body::ResponseBody;
-use crate::http_message;
+use crate::http::message;
 use http::{HeaderMap, Response, StatusCode, header};
 
 /// Returns whether a browser sent the request without naming its initiator.
@@ -27,5 +27,5 @@ pub(super) fn may_be_hidden_page(headers: &HeaderMap) -> bool {
 pub(super) fn rejection() -> Response<ResponseBody> {
     let text = "A browser sent this request, possibly for a web page of another site.\n\
                 Create the discovery URL with curl, or with the method POST\n";
-    http_message::text(StatusCode::FORBIDDEN, text)
+    message::text(StatusCode::FORBIDDEN, text)
 }

@@ -16,13 +16,13 @@ mod browser;
 mod responses;
 pub(crate) mod waiters;
 
+use super::message;
 use crate::call::connection::Connection;
 use crate::call::response_body::ResponseBody;
-use crate::caller::Credentials;
-use crate::http_message;
 use crate::shared::Shared;
+use crate::shared::caller::Credentials;
+use crate::transport::body::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use crate::transport::client::Phase;
-use crate::transport::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
@@ -61,7 +61,7 @@ pub(super) async fn handle(connection: &Connection, request: Request<ClientBody>
     let shared = &connection.rpc_thread.shared;
     if !shared.options.discovery_service {
         let text = "The discovery service is disabled. To enable it, start the member with --enable-discovery-service\n";
-        return http_message::text(StatusCode::FORBIDDEN, text);
+        return message::text(StatusCode::FORBIDDEN, text);
     }
     let caller = match shared.identify(&credentials(&request)).await {
         Ok(caller) => caller,
@@ -85,8 +85,8 @@ pub(super) async fn handle(connection: &Connection, request: Request<ClientBody>
             Some(from) => service.wait(token, Some(id), from).await,
         },
         (&Method::PUT, ["discovery", token, id]) => service.register(token, id, request.into_body()).await,
-        (&Method::GET, _) => Ok(http_message::not_found()),
-        _ => Ok(http_message::method_not_allowed()),
+        (&Method::GET, _) => Ok(message::not_found()),
+        _ => Ok(message::method_not_allowed()),
     };
     result.unwrap_or_else(|status| status_response(&status))
 }
@@ -103,20 +103,17 @@ impl Service<'_> {
         connection: &Connection,
         request: &Request<ClientBody>,
     ) -> Result<Response<ResponseBody>, Status> {
-        let size = match http_message::query(request.uri(), "size").next() {
+        let size = match message::query(request.uri(), "size").next() {
             None => Some(SIZE_DEFAULT),
             Some(text) => text.parse().ok().filter(|size| (1..=SIZE_MAX).contains(size)),
         };
         let Some(size) = size else {
             let text = format!("size must be a number from 1 to {SIZE_MAX}\n");
-            return Ok(http_message::text(StatusCode::BAD_REQUEST, text));
+            return Ok(message::text(StatusCode::BAD_REQUEST, text));
         };
         let authority = super::access::authority(request);
         if authority.is_empty() {
-            return Ok(http_message::text(
-                StatusCode::BAD_REQUEST,
-                "missing Host header\n",
-            ));
+            return Ok(message::text(StatusCode::BAD_REQUEST, "missing Host header\n"));
         }
         let lease = pb::LeaseGrantRequest {
             ttl: TOKEN_TTL_SECS,
@@ -153,7 +150,7 @@ impl Service<'_> {
             Some(_) => "https",
             None => "http",
         };
-        let mut response = http_message::text(
+        let mut response = message::text(
             StatusCode::OK,
             format!("{scheme}://{authority}/discovery/{token}"),
         );
@@ -197,7 +194,7 @@ impl Service<'_> {
             let text = format!(
                 "{WAITERS_MAX} requests are waiting for registrations already. Repeat the request without wait=true\n"
             );
-            return Ok(http_message::text(StatusCode::SERVICE_UNAVAILABLE, text));
+            return Ok(message::text(StatusCode::SERVICE_UNAVAILABLE, text));
         };
         let mut timeout = pin!(tokio::time::sleep(WAIT_TIMEOUT));
         let mut phase = self.shared.phase.clone();
@@ -352,7 +349,7 @@ fn member_key(token: &str, id: &str) -> Bytes {
 
 /// Rejects a method that `/new` does not have.
 fn new_methods() -> Response<ResponseBody> {
-    let mut response = http_message::method_not_allowed();
+    let mut response = message::method_not_allowed();
     let methods = HeaderValue::from_static("GET, POST, PUT");
     response.headers_mut().insert(header::ALLOW, methods);
     response
@@ -360,10 +357,10 @@ fn new_methods() -> Response<ResponseBody> {
 
 /// Returns the index from which the client waits; `None` if it does not wait.
 fn wait_index(request: &Request<ClientBody>) -> Option<i64> {
-    if http_message::query(request.uri(), "wait").next() != Some("true") {
+    if message::query(request.uri(), "wait").next() != Some("true") {
         return None;
     }
-    let index = http_message::query(request.uri(), "waitIndex").next();
+    let index = message::query(request.uri(), "waitIndex").next();
     // Without an index, waiting starts from now. For a new token that is the same as from the beginning.
     Some(index.and_then(|index| index.parse().ok()).unwrap_or(0))
 }

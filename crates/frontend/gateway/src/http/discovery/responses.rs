@@ -1,7 +1,7 @@
 //! Responses in the format of etcd's v2 keys API.
 
 use crate::call::response_body::ResponseBody;
-use crate::http_message::{body, text};
+use crate::http::message::{body, text};
 use http::{HeaderValue, Response, StatusCode};
 use model::pb::mvccpb::KeyValue;
 use serde_json::{Value, json};

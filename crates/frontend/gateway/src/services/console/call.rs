@@ -2,10 +2,10 @@
 //! connection, and runs one slice at a time.
 
 use super::query_thread::Client;
-use crate::caller::Credentials;
 use crate::messages::responses::Responses;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
+use crate::shared::caller::Credentials;
 use crate::status::{rejected, status};
 use admission::memory::{Charge, ConnectionMemory};
 use console::pb::{Change, RevisionTime, SearchRequest};

@@ -17,7 +17,7 @@ use crate::messages::request_body::RequestBody;
 use crate::messages::responses::Responses;
 use crate::messages::unary;
 use crate::shared::Shared;
-use crate::slow_requests::has_whole_keys;
+use crate::shared::slow_requests::has_whole_keys;
 use crate::status::status as to_status;
 use api::quorate::console::v1::console_server;
 use call::Call;

@@ -1,8 +1,8 @@
 //! Feeds the timeline of the console with what this member observes.
 
 use super::status;
-use crate::recorded::{EventsFile, Gauges, time_ms};
 use crate::shared::Shared;
+use crate::shared::recorded::{EventsFile, Gauges, time_ms};
 use console::pb::cluster_event::Kind;
 use console::pb::{ClientLoad, ClusterEvent};
 use mvcc::Read;

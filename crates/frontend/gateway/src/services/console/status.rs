@@ -2,8 +2,7 @@
 
 use super::faults;
 use crate::options::StatusExchange;
-use crate::recorded;
-use crate::shared::Shared;
+use crate::shared::{Shared, recorded};
 use crate::status::status as to_status;
 use console::pb::{MemberOverview, MemberStatus, OverviewRequest, OverviewResponse};
 use futures::future::join_all;

@@ -5,8 +5,8 @@ mod headers_timer;
 mod socket;
 
 use super::application::Handler;
+use super::body::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use super::client::{Client, Phase};
-use super::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use crate::socket::Socket;
 use headers_timer::{HeadersTimer, IDLE_MIN};
 use http::{Method, Request, Response, header};

@@ -5,8 +5,8 @@
 //! So the rest of the request is received first, and discarded.
 
 use super::shared_connection::SharedConnection;
+use crate::transport::body::client_body::MESSAGE_TIMEOUT;
 use crate::transport::client::Client;
-use crate::transport::client_body::MESSAGE_TIMEOUT;
 use crate::transport::content_type::is_call;
 use crate::transport::refusal;
 use api::methods::{Kind, Method};

@@ -1,6 +1,6 @@
 //! Identifies the caller of a request by a token in the metadata or by the client's certificate.
 
-use crate::shared::Shared;
+use super::Shared;
 use crate::status::{rejected, status};
 use admission::client_identity::CertificateName;
 use api::methods::Method;

@@ -1,16 +1,24 @@
 //! State shared by all threads of a gateway.
 
-use crate::accounting::Accounting;
+pub(crate) mod accounting;
+pub(crate) mod caller;
+pub(crate) mod metrics;
+pub(crate) mod quorum_loss;
+pub(crate) mod recorded;
+pub(crate) mod rpc_thread;
+pub(crate) mod slow_requests;
+
 use crate::http::discovery::waiters::Waiters;
-use crate::metrics::Metrics;
 use crate::options::Options;
-use crate::quorum_loss::QuorumLoss;
-use crate::recorded::Recorder;
 use crate::services::QueryThread;
-use crate::slow_requests::SlowRequests;
 use crate::transport::client::Phase;
+use accounting::Accounting;
 use admission::memory::MemoryAccount;
+use metrics::Metrics;
 use model::pb::etcdserverpb as pb;
+use quorum_loss::QuorumLoss;
+use recorded::Recorder;
+use slow_requests::SlowRequests;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{Semaphore, watch};

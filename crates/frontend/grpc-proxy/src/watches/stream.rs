@@ -1,9 +1,9 @@
 //! The watch stream of a client.
 
-use crate::messages;
+use super::memory::WatchMemory;
+use super::{SmallBuffers, Watches, token};
+use crate::call::messages;
 use crate::watch_hub::Caller;
-use crate::watch_memory::WatchMemory;
-use crate::watches::{SmallBuffers, Watches, token};
 use admission::memory::ConnectionMemory;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt;

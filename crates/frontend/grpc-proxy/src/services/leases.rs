@@ -1,6 +1,6 @@
 //! Leases within a namespace. A lease belongs to no namespace, but its keys do.
 
-use crate::unary::Call;
+use crate::call::unary::Call;
 use crate::upstream::Retry;
 use model::pb::etcdserverpb::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Decompresses the request messages of a call with `grpc-encoding: gzip`. Responses are never compressed, which gRPC
 //! allows whatever the client has sent.
 
-use super::refusal::malformed;
+use crate::transport::refusal::malformed;
 use bytes::{Bytes, BytesMut};
 use flate2::bufread::MultiGzDecoder;
 use http::{HeaderMap, HeaderName};

@@ -1,6 +1,6 @@
 //! Bodies of requests, as they arrive.
 
-use super::http2::request_body::RequestStream;
+use crate::transport::http2::request_body::RequestStream;
 use bytes::Bytes;
 use http_body::{Body, Frame};
 use hyper::body::Incoming;

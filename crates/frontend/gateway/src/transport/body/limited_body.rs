@@ -3,7 +3,7 @@
 use super::client_body::MESSAGE_TIMEOUT;
 use super::grpc_frames::{FrameStats, GrpcFrameParser};
 use super::gzip::Decompressor;
-use super::refusal::malformed;
+use crate::transport::refusal::malformed;
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES, UNREAD_BYTES};
 use api::methods::Kind;
 use bytes::Bytes;

@@ -1,8 +1,8 @@
 //! Keys: the namespace, and the cache for serializable reads.
 
+use crate::call::unary::Call;
 use crate::proxy::Proxy;
 use crate::range_cache::CacheKey;
-use crate::unary::Call;
 use crate::upstream::Retry;
 use api::methods::Method;
 use api::status::rejected;

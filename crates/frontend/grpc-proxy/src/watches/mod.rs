@@ -3,8 +3,11 @@
 //! Each upstream watch has a stream of its own. A server reports progress for a whole stream, and only when all its
 //! watches have caught up: on a shared stream, one watch would delay the reports of all others.
 
+pub mod memory;
+pub mod outage;
+pub mod stream;
+
 use crate::namespace::Namespace;
-use crate::outage::Outage;
 use crate::upstream::{Connection, Lane, Upstream, connection_failure};
 use crate::watch_hub::{Action, Caller, Limits, NO_WATCH, WatchHub};
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
@@ -14,6 +17,7 @@ use http::HeaderMap;
 use http::uri::PathAndQuery;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
+use outage::Outage;
 use parking_lot::Mutex;
 use prost::Message;
 use std::collections::HashMap;

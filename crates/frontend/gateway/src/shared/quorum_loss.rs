@@ -23,10 +23,10 @@
 //!
 //! [`Options::leader_loss_timeout`]: crate::Options::leader_loss_timeout
 
-use crate::shared::Shared;
+use super::Shared;
 use crate::status::status;
 use crate::transport::refusal::refusal;
-use api::methods::{Method, Service};
+use api::methods::{Method, Quorum};
 use model::Rejection;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -95,24 +95,15 @@ impl QuorumLoss {
     }
 }
 
-/// Returns whether no request of a method can be served without a quorum. For ranges, transactions and lists of members,
-/// this depends on the request, so their handlers call [`QuorumLoss::check`].
-///
-/// Watches count as well: without a leader, a member receives no events for them.
+/// Returns whether no request of a method can be served without a quorum. If this depends on the request, the handler calls
+/// [`QuorumLoss::check`].
 pub(crate) fn needs_quorum(method: Method) -> bool {
-    match method.service() {
-        Service::Kv => matches!(method, Method::Put | Method::DeleteRange | Method::Compact),
-        Service::Lease => method != Method::LeaseLeases,
-        Service::Cluster => method != Method::MemberList,
-        Service::Maintenance => matches!(method, Method::Alarm | Method::Downgrade),
-        Service::Watch | Service::Auth | Service::Lock | Service::Election => true,
-        Service::Console | Service::Health | Service::Reflection | Service::ReflectionAlpha => false,
-    }
+    matches!(method.rules().quorum, Quorum::Always | Quorum::Leader)
 }
 
 /// Returns whether a member that lags serves a method although it needs a quorum.
 pub(crate) fn is_served_while_lagging(method: Method) -> bool {
-    method == Method::LeaseKeepAlive
+    method.rules().quorum == Quorum::Leader
 }
 
 /// Returns the status of a failed request that makes at most one proposal. The node fails it with `no leader` only if that
@@ -223,6 +214,7 @@ mod tests {
     use super::*;
     use crate::status::rejected;
     use crate::transport::refusal::is_refusal;
+    use api::methods::Service;
 
     const fn secs(seconds: u64) -> Duration {
         Duration::from_secs(seconds)

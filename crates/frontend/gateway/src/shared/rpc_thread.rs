@@ -1,7 +1,7 @@
 //! State of one RPC thread.
 
-use crate::metrics::Counters;
-use crate::shared::Shared;
+use super::Shared;
+use super::metrics::Counters;
 use std::sync::Arc;
 
 /// State shared by the connections of one RPC thread. Other threads rarely access it.

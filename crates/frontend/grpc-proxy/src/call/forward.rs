@@ -1,7 +1,7 @@
 //! Streams that the proxy passes on as they are, with all metadata. Flow control of HTTP/2 limits what is in transit.
 
+use super::unary;
 use crate::proxy::Proxy;
-use crate::unary;
 use crate::upstream::{self, Connection, Lane, Retry, connection_failure};
 use admission::memory::{Charge, ConnectionMemory};
 use bytes::Bytes;

@@ -1,8 +1,8 @@
 //! The member list that clients see: the proxies. Each one registers itself in the cluster under `--resolver-prefix`, with
 //! the keys and values of etcd's proxy, so that both kinds find each other.
 
+use crate::call::unary::Call;
 use crate::proxy::Proxy;
-use crate::unary::Call;
 use crate::upstream::Retry;
 use api::etcdserverpb::cluster_client::ClusterClient;
 use client::{Session, kv};

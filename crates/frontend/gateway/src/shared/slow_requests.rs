@@ -1,6 +1,6 @@
 //! The latest slow requests, for the log and the console.
 
-use crate::shared::Shared;
+use super::Shared;
 use admission::memory::ConnectionMemory;
 use api::methods::Method;
 use api::status::code_name;

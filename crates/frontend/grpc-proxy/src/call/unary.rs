@@ -4,7 +4,7 @@
 //! receives a response at once, however slowly the client reads, and does not pass on the cancellation of a short call:
 //! a member closes a connection that resets too many streams.
 
-use crate::messages::{self, PREFIX_LEN};
+use super::messages::{self, PREFIX_LEN};
 use crate::proxy::Proxy;
 use crate::upstream::{self, Connection, Lane, Retry};
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};

@@ -1,0 +1,5 @@
+//! Methods whose messages the proxy must understand.
+
+pub mod kv;
+pub mod leases;
+pub mod members;
