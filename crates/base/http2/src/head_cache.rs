@@ -59,7 +59,7 @@ impl HeadCache {
         }
         if let Some(head) = Arc::get_mut(&mut head) {
             head.clear();
-            decoder.decode(block, head)?;
+            decoder.decode(block, |known, name, value| head.push(known, name, value))?;
             head.unary_method = options.unary_methods.find(head.path());
         }
         if head.memory() <= HEAD_MEMORY_MAX {

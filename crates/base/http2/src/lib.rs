@@ -43,7 +43,7 @@ mod event;
 mod frame;
 mod head;
 mod head_cache;
-mod hpack;
+pub mod hpack;
 mod options;
 mod output;
 mod ping_policy;

@@ -1,6 +1,6 @@
 //! Errors that end a run.
 
-use crate::http2::Failure;
+use crate::client::http2::Failure;
 
 /// Reason why a run or a report failed.
 #[derive(Debug, thiserror::Error)]

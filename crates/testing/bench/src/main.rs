@@ -6,25 +6,17 @@
 //!
 //! Uses the messages of the API, and no other code of Quorate.
 
-mod caller;
+mod client;
 mod clock;
-mod compactor;
 mod error;
-mod event_loop;
-mod grpc;
-mod http2;
 mod keys;
-mod load_runner;
+mod load;
 mod options;
 mod outcome;
-mod pace;
-mod phase_clock;
 mod pods;
-mod progress;
 mod report;
 mod server;
 mod stats;
-mod unary;
 mod workloads;
 
 use clap::{Parser, Subcommand};

@@ -1,7 +1,7 @@
 //! Measurements of a load: latencies, counts, and a hash of its responses.
 
+use crate::client::http2::Failure;
 use crate::clock::Nanos;
-use crate::http2::Failure;
 use hdrhistogram::Histogram;
 
 /// Histogram of latencies from a microsecond to ten minutes, with three significant digits.

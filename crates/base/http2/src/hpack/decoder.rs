@@ -3,11 +3,10 @@
 use super::table::{DynamicTable, Field, STATIC};
 use super::{Known, huffman, integer};
 use crate::error::Error;
-use crate::head::Head;
 
-/// Decoder for the header blocks of one client. Must see all of them, also those of rejected requests.
+/// Decoder for the header blocks of one connection. Must see all of them, also those of rejected requests.
 #[derive(Default)]
-pub(crate) struct Decoder {
+pub struct Decoder {
     table: DynamicTable,
     /// Text of the literals in the current field.
     name: Vec<u8>,
@@ -20,12 +19,17 @@ const KEPT_CAPACITY_MAX: usize = 1024;
 impl Decoder {
     /// Returns a number that changes with every change of the dynamic table. A block that was decoded without a change has
     /// the same result as long as the number is the same.
-    pub fn version(&self) -> u64 {
+    pub(crate) fn version(&self) -> u64 {
         self.table.version()
     }
 
-    /// Decodes a complete block into an empty `head`. Any error makes the connection unusable.
-    pub fn decode(&mut self, mut block: &[u8], head: &mut Head) -> Result<(), Error> {
+    /// Decodes a complete block, and passes each field with its name and value to `visit`. Any error makes the connection
+    /// unusable.
+    pub fn decode(
+        &mut self,
+        mut block: &[u8],
+        mut visit: impl FnMut(Known, &[u8], &[u8]),
+    ) -> Result<(), Error> {
         // Updates of the table size are allowed only at the beginning (RFC 7541, section 4.2).
         let mut is_start = true;
         while let Some(first) = block.first() {
@@ -33,7 +37,7 @@ impl Decoder {
                 0x80.. => {
                     let index = take(&mut block, 7)?;
                     let field = self.table.get(index).ok_or(INVALID_INDEX)?;
-                    head.push(field.known, field.name, field.value);
+                    visit(field.known, field.name, field.value);
                 }
                 0x20..0x40 => {
                     let size = take(&mut block, 5)?;
@@ -45,7 +49,7 @@ impl Decoder {
                         .ok_or(Error::compression("header table larger than allowed"))?;
                     continue;
                 }
-                _ => self.literal(&mut block, *first >= 0x40, head)?,
+                _ => self.literal(&mut block, *first >= 0x40, &mut visit)?,
             }
             is_start = false;
         }
@@ -56,7 +60,12 @@ impl Decoder {
         Ok(())
     }
 
-    fn literal(&mut self, block: &mut &[u8], is_indexed: bool, head: &mut Head) -> Result<(), Error> {
+    fn literal(
+        &mut self,
+        block: &mut &[u8],
+        is_indexed: bool,
+        visit: &mut impl FnMut(Known, &[u8], &[u8]),
+    ) -> Result<(), Error> {
         let index = take(block, if is_indexed { 6 } else { 4 })?;
         self.name.clear();
         let name = match index {
@@ -72,7 +81,7 @@ impl Decoder {
         self.value.clear();
         let value = string(block, &mut self.value)?;
         let known = Known::classify(name, value);
-        head.push(known, name, value);
+        visit(known, name, value);
         if is_indexed {
             self.table.insert(Field { known, name, value });
         }
@@ -108,6 +117,7 @@ fn string<'b, 'a: 'b>(block: &mut &'a [u8], buffer: &'b mut Vec<u8>) -> Result<&
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::head::Head;
 
     fn hex(text: &str) -> Vec<u8> {
         let digits: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
@@ -117,7 +127,7 @@ mod tests {
 
     fn decode(decoder: &mut Decoder, block: &str) -> Result<Vec<(String, String)>, Error> {
         let mut head = Head::new(1 << 16);
-        decoder.decode(&hex(block), &mut head)?;
+        decoder.decode(&hex(block), |known, name, value| head.push(known, name, value))?;
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
         Ok(head
             .all()

@@ -75,7 +75,7 @@ impl Encoder {
             Some(position) => block.push(0x80 | (FIRST + position as u8)),
             None => {
                 block.push(FIRST);
-                string(block, status.to_string().as_bytes());
+                put_string(block, status.to_string().as_bytes());
             }
         }
     }
@@ -93,12 +93,13 @@ impl Encoder {
             }
             _ => block.push(0),
         }
-        string(block, name);
-        string(block, value);
+        put_string(block, name);
+        put_string(block, value);
     }
 }
 
-fn string(block: &mut Vec<u8>, text: &[u8]) {
+/// Appends a string without Huffman code.
+pub fn put_string(block: &mut Vec<u8>, text: &[u8]) {
     integer::put(block, 0, 7, text.len());
     block.extend_from_slice(text);
 }
@@ -125,7 +126,9 @@ mod tests {
                 self.encoder.field(&mut block, name.as_bytes(), value.as_bytes());
             }
             let mut head = Head::new(1 << 20);
-            self.decoder.decode(&block, &mut head).unwrap();
+            self.decoder
+                .decode(&block, |known, name, value| head.push(known, name, value))
+                .unwrap();
             let expected = fields
                 .iter()
                 .map(|(name, value)| (name.as_bytes(), value.as_bytes()));
@@ -181,7 +184,9 @@ mod tests {
             let mut block = Vec::new();
             Encoder::default().status(&mut block, status);
             let mut head = Head::new(1 << 20);
-            Decoder::default().decode(&block, &mut head).unwrap();
+            Decoder::default()
+                .decode(&block, |known, name, value| head.push(known, name, value))
+                .unwrap();
             let (_, name, value) = head.all().next().unwrap();
             assert_eq!((name, value), (&b":status"[..], status.to_string().as_bytes()));
         }

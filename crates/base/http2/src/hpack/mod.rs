@@ -1,4 +1,4 @@
-//! Header compression (RFC 7541).
+//! Header compression (RFC 7541). The public parts also suit a client.
 
 mod decoder;
 mod encoder;
@@ -7,9 +7,11 @@ mod huffman;
 mod integer;
 mod table;
 
-pub(crate) use decoder::Decoder;
+pub use decoder::Decoder;
 pub(crate) use encoder::Encoder;
+pub use encoder::put_string;
 pub use fields::Known;
+pub use integer::put as put_integer;
 
 /// Size of both tables, unless the client's table is smaller: HTTP/2's default.
 const TABLE_SIZE: usize = 4096;

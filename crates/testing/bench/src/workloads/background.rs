@@ -1,7 +1,7 @@
 //! Puts in the background of a measurement.
 
 use super::put::Put;
-use crate::load_runner::{Job, LoadRunner};
+use crate::load::runner::{Job, LoadRunner};
 use crate::options::Options;
 use crate::outcome::Outcome;
 use crate::{Error, Result};

@@ -1,10 +1,10 @@
 //! Puts while another member fails.
 
 use super::put::Put;
-use crate::load_runner::{Job, LoadRunner};
+use crate::client::unary::Plan;
+use crate::load::runner::{Job, LoadRunner};
 use crate::options::Options;
 use crate::outcome::Outcome;
-use crate::unary::Plan;
 use crate::{Error, Result};
 use std::process::Command;
 

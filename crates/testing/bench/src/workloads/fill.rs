@@ -1,13 +1,13 @@
 //! Writing all keys.
 
 use super::background;
-use crate::caller::Caller;
-use crate::grpc::method::{RANGE, TXN};
+use crate::client::caller::Caller;
+use crate::client::grpc::method::{RANGE, TXN};
+use crate::client::unary::{Plan, ResponseSummary};
 use crate::keys::{END, Keys};
-use crate::load_runner::{Job, LoadRunner, measure};
+use crate::load::runner::{Job, LoadRunner, measure};
 use crate::options::{Options, Pattern};
 use crate::outcome::Outcome;
-use crate::unary::{Plan, ResponseSummary};
 use crate::{Error, Result};
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest};

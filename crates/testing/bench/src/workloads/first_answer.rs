@@ -1,8 +1,8 @@
 //! Time from the start of a server to its first response.
 
-use crate::caller::Caller;
+use crate::client::caller::Caller;
+use crate::client::grpc::method::RANGE;
 use crate::clock::{self, SECOND};
-use crate::grpc::method::RANGE;
 use crate::keys::Keys;
 use crate::options::Options;
 use crate::outcome::{Outcome, Phase};

@@ -1,14 +1,15 @@
 //! Reads that have to get past history: deleted keys, and changes since an old revision.
 
 use super::fill;
-use crate::caller::Caller;
-use crate::grpc::method::{COMPACT, DELETE_RANGE, RANGE};
+use crate::Result;
+use crate::client::caller::Caller;
+use crate::client::grpc::method::{COMPACT, DELETE_RANGE, RANGE};
+use crate::client::unary::{Plan, ResponseSummary};
 use crate::keys::{END, Keys};
-use crate::load_runner::measure;
+use crate::load::compactor;
+use crate::load::runner::measure;
 use crate::options::Options;
 use crate::outcome::Outcome;
-use crate::unary::{Plan, ResponseSummary};
-use crate::{Result, compactor};
 use model::pb::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, RangeRequest,
 };
@@ -102,6 +103,6 @@ impl Plan for Repeat {
 
     fn on_response(&mut self, _: u64, _: usize, message: &[u8]) -> ResponseSummary {
         // The field `count`.
-        ResponseSummary::one(crate::grpc::number(message, 4) as u64)
+        ResponseSummary::one(crate::client::grpc::number(message, 4) as u64)
     }
 }

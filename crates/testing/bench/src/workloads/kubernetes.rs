@@ -5,13 +5,13 @@ use super::fill;
 use super::range::{Read, Shape};
 use super::txn::{swap, swapped};
 use crate::Result;
-use crate::grpc::method::TXN;
+use crate::client::grpc::method::TXN;
+use crate::client::unary::{Plan, ResponseSummary};
 use crate::keys::Keys;
-use crate::load_runner::measure;
+use crate::load::runner::measure;
 use crate::options::Options;
 use crate::outcome::Outcome;
 use crate::stats::mix;
-use crate::unary::{Plan, ResponseSummary};
 use std::collections::HashMap;
 
 /// Percentages of updates and gets. The other requests are lists.

@@ -1,11 +1,12 @@
 //! Puts before and during a maintenance operation.
 
 use super::{background, fill};
-use crate::caller::Caller;
-use crate::grpc::method::{COMPACT, DEFRAGMENT, SNAPSHOT};
+use crate::Result;
+use crate::client::caller::Caller;
+use crate::client::grpc::method::{COMPACT, DEFRAGMENT, SNAPSHOT};
+use crate::load::compactor;
 use crate::options::Options;
 use crate::outcome::Outcome;
-use crate::{Result, compactor};
 use model::pb::etcdserverpb::{
     CompactionRequest, CompactionResponse, DefragmentRequest, DefragmentResponse, SnapshotRequest,
 };

@@ -4,11 +4,11 @@ use super::fill;
 use super::put::Put;
 use super::range::{Read, Shape};
 use crate::Result;
-use crate::load_runner::measure;
+use crate::client::unary::{Plan, ResponseSummary};
+use crate::load::runner::measure;
 use crate::options::Options;
 use crate::outcome::Outcome;
 use crate::stats::mix;
-use crate::unary::{Plan, ResponseSummary};
 
 /// Runs a mixture with `gets` percent gets.
 pub fn run(options: &Options, gets: u64) -> Result<Outcome> {

@@ -1,15 +1,12 @@
 //! The workloads.
 
 mod background;
-mod expiry;
 mod failover;
 mod fill;
 mod first_answer;
 mod history;
-mod keep_alive;
 mod kubernetes;
-mod lease;
-mod lock;
+mod leases;
 mod maintenance;
 mod mixed;
 mod put;
@@ -18,12 +15,10 @@ mod space;
 mod txn;
 mod update;
 mod watch;
-mod watch_catch_up;
-mod watch_fan_out;
 
 use crate::Result;
-use crate::caller::Caller;
-use crate::load_runner::measure;
+use crate::client::caller::Caller;
+use crate::load::runner::measure;
 use crate::options::Options;
 use crate::outcome::Outcome;
 
@@ -136,42 +131,42 @@ pub const ALL: &[Workload] = &[
         update::run,
     ),
     workload("lease-grant", "grant leases", |options| {
-        measure(options, &|_| Box::new(lease::Grant::new(options)))
+        measure(options, &|_| Box::new(leases::grant::Grant::new(options)))
     }),
     workload(
         "lease-keepalive",
         "renew leases, each client its own on a stream of its own",
-        keep_alive::run,
+        leases::keep_alive::run,
     ),
     workload(
         "lease-expiry",
         "--leases leases of the same --ttl with a key each: how long until all are gone, and puts meanwhile",
-        expiry::run,
+        leases::expiry::run,
     ),
     workload(
         "lock",
         "take and release one lock, all clients the same",
-        lock::run,
+        leases::lock::run,
     ),
     workload(
         "watch-fan-out",
         "--watchers watchers of one key, written in a closed loop or at --rate",
-        watch_fan_out::run,
+        watch::fan_out::run,
     ),
     workload(
         "watch-prefixes",
         "--watchers watchers of prefixes, a hundred to each",
-        watch_fan_out::prefixes,
+        watch::fan_out::prefixes,
     ),
     workload(
         "watch-slow",
         "fan-out, while half of the connections are never read",
-        watch_fan_out::slow,
+        watch::fan_out::slow,
     ),
     workload(
         "watch-catch-up",
         "--watchers watchers of --events past events",
-        watch_catch_up::run,
+        watch::catch_up::run,
     ),
     workload(
         "first-answer",
@@ -219,7 +214,7 @@ pub fn run(workload: &Workload, options: &Options) -> Result<Outcome> {
 }
 
 fn version(endpoint: &str) -> Result<String> {
-    use crate::grpc::method::STATUS;
+    use crate::client::grpc::method::STATUS;
     use model::pb::etcdserverpb::{StatusRequest, StatusResponse};
     let status: StatusResponse = Caller::connect(endpoint)?.call(STATUS, &StatusRequest {})?;
     Ok(status.version)

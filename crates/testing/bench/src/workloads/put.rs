@@ -1,13 +1,13 @@
 //! Single puts.
 
 use crate::Result;
-use crate::caller::Caller;
-use crate::grpc::method::{LEASE_GRANT, PUT};
+use crate::client::caller::Caller;
+use crate::client::grpc::method::{LEASE_GRANT, PUT};
+use crate::client::unary::{Plan, ResponseSummary};
 use crate::keys::Keys;
-use crate::load_runner::measure;
+use crate::load::runner::measure;
 use crate::options::Options;
 use crate::outcome::Outcome;
-use crate::unary::{Plan, ResponseSummary};
 use model::pb::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse, PutRequest};
 use prost::Message;
 

@@ -2,15 +2,15 @@
 
 use super::{background, fill};
 use crate::Result;
-use crate::caller::Caller;
-use crate::grpc::method::{RANGE, RANGE_STREAM};
-use crate::grpc::{self, Field, fields};
+use crate::client::caller::Caller;
+use crate::client::grpc::method::{RANGE, RANGE_STREAM};
+use crate::client::grpc::{self, Field, fields};
+use crate::client::unary::{Plan, ResponseSummary};
 use crate::keys::{END, Keys};
-use crate::load_runner::measure;
+use crate::load::runner::measure;
 use crate::options::Options;
 use crate::outcome::Outcome;
 use crate::stats::{Digest, hash};
-use crate::unary::{Plan, ResponseSummary};
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
 use prost::Message;
 

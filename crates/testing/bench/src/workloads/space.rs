@@ -1,12 +1,13 @@
 //! Disk space of an idle server, some time after a compaction.
 
 use super::{fill, history};
-use crate::caller::Caller;
-use crate::grpc::method::{COMPACT, STATUS};
+use crate::Result;
+use crate::client::caller::Caller;
+use crate::client::grpc::method::{COMPACT, STATUS};
 use crate::keys::Keys;
+use crate::load::compactor;
 use crate::options::Options;
 use crate::outcome::Outcome;
-use crate::{Result, compactor};
 use model::pb::etcdserverpb::{
     CompactionRequest, CompactionResponse, RangeRequest, StatusRequest, StatusResponse,
 };

@@ -1,10 +1,10 @@
 //! Transactions.
 
-use crate::grpc::method::TXN;
-use crate::grpc::{self, Field, fields};
+use crate::client::grpc::method::TXN;
+use crate::client::grpc::{self, Field, fields};
+use crate::client::unary::{Plan, ResponseSummary};
 use crate::keys::Keys;
 use crate::options::Options;
-use crate::unary::{Plan, ResponseSummary};
 use model::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use model::pb::etcdserverpb::request_op::Request;
 use model::pb::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};

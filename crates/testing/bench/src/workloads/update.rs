@@ -2,13 +2,14 @@
 
 use super::fill;
 use super::txn::{swap, swapped};
-use crate::grpc::method::{RANGE, TXN};
+use crate::Result;
+use crate::client::grpc;
+use crate::client::grpc::method::{RANGE, TXN};
+use crate::client::unary::{Plan, ResponseSummary};
 use crate::keys::Keys;
-use crate::load_runner::measure;
+use crate::load::runner::measure;
 use crate::options::Options;
 use crate::outcome::Outcome;
-use crate::unary::{Plan, ResponseSummary};
-use crate::{Result, grpc};
 use model::pb::etcdserverpb::RangeRequest;
 use prost::Message;
 use std::collections::HashMap;

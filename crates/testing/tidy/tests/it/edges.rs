@@ -350,8 +350,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "support",
         ],
     ),
-    // A client for any server, which must not use code of ours.
-    ("bench", &["model"]),
+    // A client for any server, which must not use code of ours. http2: only its header compression.
+    ("bench", &["http2", "model"]),
     ("tidy", &[]),
     ("golden", &[]),
     ("prerequisites", &[]),

@@ -1,7 +1,7 @@
 //! State of an HTTP/2 connection: encodes calls and decodes responses.
 
 use super::Failure;
-use super::hpack::{RequestHeaders, ResponseHeaders};
+use super::headers::{RequestHeaders, ResponseHeaders};
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 

@@ -1,19 +1,20 @@
 //! Watchers with a start revision in the past.
 
-use super::watch::{self, Target, WatchResponseKind};
-use crate::caller::Caller;
+use super::{Target, WatchResponseKind};
+use crate::client::caller::Caller;
+use crate::client::event_loop::{At, EventLoop, Load};
+use crate::client::grpc::method::RANGE;
+use crate::client::http2::{Failure, Windows};
 use crate::clock::{self, Nanos};
-use crate::event_loop::{At, EventLoop, Load};
-use crate::grpc::method::RANGE;
-use crate::http2::{Failure, Windows};
 use crate::keys::END;
-use crate::load_runner::{Job, LoadRunner};
+use crate::load::runner::{Job, LoadRunner};
 use crate::options::Options;
 use crate::outcome::{Outcome, Phase};
 use crate::server::Server;
 use crate::stats::Tally;
 use crate::workloads::background::fail_on_errors;
 use crate::workloads::put::Put;
+use crate::workloads::watch;
 use crate::{Error, Result};
 use model::pb::etcdserverpb::{RangeRequest, RangeResponse};
 

@@ -1,7 +1,7 @@
 //! Compacts the history beside a load, as Kubernetes does: each time up to the revision of the time before.
 
-use crate::caller::Caller;
-use crate::grpc::method::{COMPACT, RANGE};
+use crate::client::caller::Caller;
+use crate::client::grpc::method::{COMPACT, RANGE};
 use crate::keys::END;
 use crate::options::Options;
 use crate::{Error, Result};

@@ -1,16 +1,17 @@
 //! Watchers of keys that are being written.
 
-use super::watch::{self, Target, WatchResponseKind};
+use super::{Target, WatchResponseKind};
+use crate::client::event_loop::{At, EventLoop, Load};
+use crate::client::grpc::method::PUT;
+use crate::client::http2::{Failure, Windows};
 use crate::clock::{self, Nanos};
-use crate::event_loop::{At, EventLoop, Load};
-use crate::grpc::method::PUT;
-use crate::http2::{Failure, Windows};
 use crate::keys::Keys;
+use crate::load::pace::Pace;
 use crate::options::Options;
 use crate::outcome::{Outcome, Phase};
-use crate::pace::Pace;
 use crate::server::Server;
 use crate::stats::Tally;
+use crate::workloads::watch;
 use crate::{Error, Result};
 use model::pb::etcdserverpb::PutRequest;
 use prost::Message;

@@ -1,8 +1,11 @@
 //! Code that the watch workloads share: opening watchers, and reading events without decoding them completely.
 
-use crate::event_loop::{At, EventLoop};
-use crate::grpc::method::WATCH;
-use crate::grpc::{self, Field, fields};
+pub mod catch_up;
+pub mod fan_out;
+
+use crate::client::event_loop::{At, EventLoop};
+use crate::client::grpc::method::WATCH;
+use crate::client::grpc::{self, Field, fields};
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use prost::Message;

@@ -4,8 +4,7 @@
 //! would then measure the client. Here, a request is a few dozen bytes appended to a buffer.
 
 mod connection;
-mod hpack;
-mod huffman;
+mod headers;
 
 pub use connection::{Connection, Event, EventKind, Windows};
 

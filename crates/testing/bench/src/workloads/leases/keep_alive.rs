@@ -1,11 +1,11 @@
 //! Lease renewals.
 
-use crate::caller::Caller;
+use crate::client::caller::Caller;
+use crate::client::event_loop::{At, EventLoop, Load};
+use crate::client::grpc;
+use crate::client::grpc::method::{LEASE_GRANT, LEASE_KEEP_ALIVE};
+use crate::client::http2::{Failure, Windows};
 use crate::clock::{self, Nanos};
-use crate::event_loop::{At, EventLoop, Load};
-use crate::grpc;
-use crate::grpc::method::{LEASE_GRANT, LEASE_KEEP_ALIVE};
-use crate::http2::{Failure, Windows};
 use crate::options::Options;
 use crate::outcome::{Outcome, Phase};
 use crate::server::Server;

@@ -1,7 +1,7 @@
 //! Event loop for the sockets of one thread.
 
+use super::http2::{Connection, Event, EventKind, Failure, Windows};
 use crate::clock::{self, Nanos};
-use crate::http2::{Connection, Event, EventKind, Failure, Windows};
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
 use std::io::{self, ErrorKind, Read, Write};

@@ -1,9 +1,9 @@
 //! Lease grants.
 
-use crate::grpc;
-use crate::grpc::method::LEASE_GRANT;
+use crate::client::grpc;
+use crate::client::grpc::method::LEASE_GRANT;
+use crate::client::unary::{Plan, ResponseSummary};
 use crate::options::Options;
-use crate::unary::{Plan, ResponseSummary};
 use model::pb::etcdserverpb::LeaseGrantRequest;
 use prost::Message;
 

@@ -1,13 +1,13 @@
 //! Expiry of many leases at the same time.
 
-use super::background;
-use crate::caller::Caller;
+use crate::client::caller::Caller;
+use crate::client::grpc::method::{LEASE_GRANT, PUT, RANGE};
+use crate::client::unary::{Plan, ResponseSummary};
 use crate::clock::{self, SECOND};
-use crate::grpc::method::{LEASE_GRANT, PUT, RANGE};
-use crate::load_runner::{Job, LoadRunner};
+use crate::load::runner::{Job, LoadRunner};
 use crate::options::Options;
 use crate::outcome::Outcome;
-use crate::unary::{Plan, ResponseSummary};
+use crate::workloads::background;
 use crate::{Error, Result};
 use model::pb::etcdserverpb::{LeaseGrantRequest, PutRequest, RangeRequest, RangeResponse};
 use prost::Message;

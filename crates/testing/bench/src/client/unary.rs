@@ -1,10 +1,10 @@
 //! Clients that each send one request after another, as in most workloads.
 
+use super::event_loop::{At, EventLoop, Load};
+use super::http2::Failure;
 use crate::clock::Nanos;
-use crate::event_loop::{At, EventLoop, Load};
-use crate::http2::Failure;
-use crate::pace::Pace;
-use crate::phase_clock::PhaseClock;
+use crate::load::pace::Pace;
+use crate::load::phase_clock::PhaseClock;
 use crate::stats::{Digest, Tally};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

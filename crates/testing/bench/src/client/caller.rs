@@ -1,8 +1,8 @@
 //! Client for single calls beside the load of a workload.
 
+use super::event_loop::{At, EventLoop, Load};
+use super::http2::{Failure, Windows};
 use crate::clock::Nanos;
-use crate::event_loop::{At, EventLoop, Load};
-use crate::http2::{Failure, Windows};
 use crate::{Error, Result};
 use prost::Message;
 

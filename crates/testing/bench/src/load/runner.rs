@@ -1,18 +1,18 @@
 //! Runs a load through its phases: starts its threads, ends the phases, and reads the server's statistics before and
 //! after each.
 
+use super::compactor::Compactor;
+use super::pace::Pace;
+use super::phase_clock::PhaseClock;
+use super::progress::Progress;
+use crate::client::event_loop::EventLoop;
+use crate::client::http2::Windows;
+use crate::client::unary::{Plan, ThreadResult, Unary};
 use crate::clock::{self, Nanos, SECOND};
-use crate::compactor::Compactor;
-use crate::event_loop::EventLoop;
-use crate::http2::Windows;
 use crate::options::Options;
 use crate::outcome::{Outcome, Phase};
-use crate::pace::Pace;
-use crate::phase_clock::PhaseClock;
-use crate::progress::Progress;
 use crate::server::{Server, ServerStats};
 use crate::stats::{Digest, Tally};
-use crate::unary::{Plan, ThreadResult, Unary};
 use crate::{Error, Result};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

@@ -1,12 +1,12 @@
 //! Contention for one lock.
 
 use crate::Result;
-use crate::grpc::method::{LEASE_GRANT, LOCK, UNLOCK};
-use crate::grpc::{self};
-use crate::load_runner::measure;
+use crate::client::grpc;
+use crate::client::grpc::method::{LEASE_GRANT, LOCK, UNLOCK};
+use crate::client::unary::{Plan, ResponseSummary};
+use crate::load::runner::measure;
 use crate::options::Options;
 use crate::outcome::Outcome;
-use crate::unary::{Plan, ResponseSummary};
 use bytes::Bytes;
 use model::pb::etcdserverpb::LeaseGrantRequest;
 use model::pb::v3lockpb::{LockRequest, UnlockRequest};
