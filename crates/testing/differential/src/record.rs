@@ -7,9 +7,6 @@ use crate::step::Step;
 use prost_reflect::DynamicMessage;
 use std::path::Path;
 
-/// Attempts to start the server, because another process may take its port.
-const STARTS_MAX: u32 = 5;
-
 /// Starts a server with additional flags on a data directory, plays the history, and stops the server. Returns the
 /// response to each step, `None` for a rejected one.
 pub async fn record(
@@ -18,14 +15,7 @@ pub async fn record(
     flags: &[&str],
     history: &[Step],
 ) -> anyhow::Result<Vec<Option<DynamicMessage>>> {
-    let mut attempt = 1;
-    let server = loop {
-        match Server::try_start(binary, data_dir, flags).await {
-            Ok(server) => break server,
-            Err(error) if attempt == STARTS_MAX => return Err(error),
-            Err(_) => attempt += 1,
-        }
-    };
+    let server = Server::start(binary, data_dir, flags).await?;
     let outcomes = Session::new(&server.endpoint, ApiVersion::V37)
         .play(history)
         .await;

@@ -1,10 +1,9 @@
 //! A single server process.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
-use tokio::net::TcpSocket;
+use test_process::{Process, ReservedPort, Signal, reserve_port};
 
 /// Member: addresses, files, and its process while it runs.
 pub struct Member {
@@ -23,9 +22,9 @@ pub struct Member {
     /// Additional flags.
     pub(crate) flags: Vec<String>,
     program: Program,
-    process: Option<Child>,
+    process: Option<Process>,
     starts: u32,
-    _reserved: [TcpSocket; 2],
+    _reserved: [ReservedPort; 2],
 }
 
 /// Changes to the command line of the server.
@@ -79,21 +78,10 @@ pub fn etcd_binary() -> PathBuf {
         .into()
 }
 
-/// Binds a free port without listening. The server can still bind it, but the kernel does not give it to another test
-/// while the server is down.
-pub fn reserve_port() -> TcpSocket {
-    let socket = TcpSocket::new_v4().expect("a socket");
-    socket.set_reuseaddr(true).expect("SO_REUSEADDR");
-    socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
-    socket
-}
-
 impl Member {
     pub(crate) fn new(name: &str, root: &Path) -> Member {
         let reserved = [reserve_port(), reserve_port()];
-        let [client_port, peer_port] = reserved
-            .each_ref()
-            .map(|socket| socket.local_addr().expect("it is bound").port());
+        let [client_port, peer_port] = reserved.each_ref().map(ReservedPort::port);
         let dir = root.join(name);
         std::fs::create_dir_all(&dir).expect("a directory for the member");
         Member {
@@ -210,7 +198,6 @@ impl Member {
     pub fn start(&mut self) {
         assert!(!self.is_running(), "{} is already running", self.name);
         self.starts += 1;
-        let log = File::create(self.log_path(self.starts)).expect("a log file");
         let Program { binary, prefix, env } = &self.program;
         let binary = binary.clone().unwrap_or_else(server_binary);
         let mut command = match prefix.split_first() {
@@ -221,45 +208,38 @@ impl Member {
             }
             None => Command::new(binary),
         };
-        let process = command
+        command
             .args(&self.args)
-            .envs(env.iter().map(|(name, value)| (name, value)))
-            .env_remove("ETCD_UNSUPPORTED_ARCH")
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a second handle on the log"))
-            .stderr(log)
-            .spawn()
-            .expect("the server binary starts");
-        self.process = Some(process);
+            .envs(env.iter().cloned())
+            .env_remove("ETCD_UNSUPPORTED_ARCH");
+        let process = Process::start(&mut command, self.log_path(self.starts));
+        self.process = Some(process.expect("the server binary starts"));
     }
 
     /// Returns whether the process is running.
     pub fn is_running(&mut self) -> bool {
-        matches!(self.process.as_mut().map(Child::try_wait), Some(Ok(None)))
+        matches!(self.process.as_mut().map(Process::exit_status), Some(None))
     }
 
     /// Returns the ID of the process, until its end was noticed.
     pub fn pid(&self) -> Option<u32> {
-        self.process.as_ref().map(Child::id)
+        self.process.as_ref().map(Process::id)
     }
 
     /// Sends SIGKILL.
     pub fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.process = None;
     }
 
     /// Sends SIGTERM and waits for the end. Panics after ten seconds.
     pub async fn stop(&mut self) -> ExitStatus {
-        self.signal(rustix::process::Signal::TERM);
+        self.signal(Signal::TERM);
         self.wait(Duration::from_secs(10)).await
     }
 
     /// Returns the exit status if the process has ended by itself.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        let status = self.process.as_mut()?.try_wait().ok()??;
+        let status = self.process.as_mut()?.exit_status()?;
         self.process = None;
         Some(status)
     }
@@ -269,11 +249,10 @@ impl Member {
         let mut process = self.process.take().expect("the member was started");
         let deadline = tokio::time::Instant::now() + within;
         loop {
-            if let Some(status) = process.try_wait().expect("a child can be waited for") {
+            if let Some(status) = process.exit_status() {
                 return status;
             }
             if tokio::time::Instant::now() > deadline {
-                let _ = process.kill();
                 panic!(
                     "{} is still running after {within:?}\n{}",
                     self.name,
@@ -286,18 +265,17 @@ impl Member {
 
     /// Sends SIGSTOP: the process stops running, but its sockets stay open.
     pub fn pause(&self) {
-        self.signal(rustix::process::Signal::STOP);
+        self.signal(Signal::STOP);
     }
 
     /// Sends SIGCONT.
     pub fn resume(&self) {
-        self.signal(rustix::process::Signal::CONT);
+        self.signal(Signal::CONT);
     }
 
-    fn signal(&self, signal: rustix::process::Signal) {
+    fn signal(&self, signal: Signal) {
         let process = self.process.as_ref().expect("the member was started");
-        let pid = rustix::process::Pid::from_raw(process.id() as i32).expect("a process id is not 0");
-        rustix::process::kill_process(pid, signal).expect("a child can be signalled");
+        process.signal(signal).expect("a child can be signalled");
     }
 
     fn log_path(&self, start: u32) -> PathBuf {

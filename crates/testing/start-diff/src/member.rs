@@ -1,15 +1,10 @@
 //! Runs one case with one product.
 
 use crate::{Case, Outcome, probe};
-use socket2::{Domain, Socket, Type};
-use std::fs::File;
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
-use std::time::Duration;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
-const POLLS_MAX: u32 = 12_000;
+use std::process::Command;
+use test_process::{Process, ReservedPort, reserve_port};
 
 /// The programs of etcd or of Quorate.
 pub struct Product {
@@ -19,79 +14,22 @@ pub struct Product {
     pub tool: PathBuf,
 }
 
-/// A process that is killed when this value is dropped.
-pub(crate) struct Process {
-    pub child: Child,
-    pub log: PathBuf,
-}
-
-impl Process {
-    fn spawn(program: &Path, dir: &Path, log: &str, args: impl Iterator<Item = String>) -> Process {
-        Process::spawn_with(program, dir, log, args, &[])
-    }
-
-    pub fn spawn_with(
-        program: &Path,
-        dir: &Path,
-        log: &str,
-        args: impl Iterator<Item = String>,
-        variables: &[(String, String)],
-    ) -> Process {
-        let log = dir.join(log);
-        let file = File::create(&log).expect("a log file");
-        let mut command = Command::new(program);
-        command
-            .env_clear()
-            .envs(variables.iter().cloned())
-            .current_dir(dir)
-            .args(args);
-        command
-            .stdout(file.try_clone().expect("a descriptor"))
-            .stderr(file);
-        let child = command
-            .spawn()
-            .unwrap_or_else(|error| panic!("{}: {error}", program.display()));
-        Process { child, log }
-    }
-
-    /// Waits for a result. Returns `None` if the process ends first. A timeout is never a result.
-    #[expect(clippy::disallowed_methods, reason = "another process cannot notify this one")]
-    pub fn wait_for<T>(&mut self, mut poll: impl FnMut() -> Option<T>) -> Option<T> {
-        for _ in 0..POLLS_MAX {
-            let has_ended = self.child.try_wait().expect("a child").is_some();
-            let result = poll();
-            if result.is_some() || has_ended {
-                return result;
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        panic!(
-            "no result: {}",
-            std::fs::read_to_string(&self.log).unwrap_or_default()
-        );
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// Binds a port without listening. A server can still bind it, but the kernel does not give it to another test.
-pub(crate) fn reserve() -> (Socket, SocketAddr) {
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
-    socket.set_reuse_address(true).expect("an option");
-    socket
-        .bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into())
-        .expect("a free port");
-    let address = socket
-        .local_addr()
-        .expect("it is bound")
-        .as_socket()
-        .expect("an IP address");
-    (socket, address)
+/// Starts a program in `dir`, with no other environment than `variables`.
+pub(crate) fn spawn(
+    program: &Path,
+    dir: &Path,
+    log: &str,
+    args: impl Iterator<Item = String>,
+    variables: &[(String, String)],
+) -> Process {
+    let mut command = Command::new(program);
+    command
+        .env_clear()
+        .envs(variables.iter().cloned())
+        .current_dir(dir)
+        .args(args);
+    Process::start(&mut command, dir.join(log))
+        .unwrap_or_else(|error| panic!("{}: {error}", program.display()))
 }
 
 fn listen() -> (TcpListener, String) {
@@ -107,8 +45,8 @@ pub fn observe(product: &Product, case: &Case) -> Outcome {
     for (name, content) in &case.files {
         std::fs::write(dir.path().join(name), content).expect("a file");
     }
-    let reserved = [reserve(), reserve(), reserve()];
-    let [plain, client, peer] = [0, 1, 2].map(|index| reserved[index].1);
+    let reserved = [(); 3].map(|()| reserve_port());
+    let [plain, client, peer] = reserved.each_ref().map(ReservedPort::address);
     let common = format!(
         "--data-dir=data --unsafe-no-fsync --strict-reconfig-check=false --heartbeat-interval=20 \
          --election-timeout=200 --listen-client-urls=http://{plain} --advertise-client-urls=http://{plain} \
@@ -124,14 +62,14 @@ pub fn observe(product: &Product, case: &Case) -> Outcome {
         flag.replace("{client}", &client.to_string())
             .replace("{peer}", &peer.to_string())
     });
-    let mut member = Process::spawn(&product.server, dir.path(), "member.log", flags);
+    let mut member = spawn(&product.server, dir.path(), "member.log", flags, &[]);
     let is_healthy =
         || probe::get(probe::with_timeout(TcpStream::connect(plain).ok()?), "/health").then_some(());
     let has_started = member.wait_for(is_healthy).is_some();
     let run_tool = |flags: &[String], rest: String| {
         let rest = format!("--dial-timeout=100s --command-timeout=100s {rest}");
         let args = flags.iter().cloned().chain(rest.split(' ').map(str::to_owned));
-        Process::spawn(&product.tool, dir.path(), "tool.log", args)
+        spawn(&product.tool, dir.path(), "tool.log", args, &[])
     };
     let mut steps = vec![("start", has_started)];
     if let Some(identity) = &case.identity {

@@ -38,7 +38,7 @@ impl Drop for ReverseProxy {
 async fn send_bursts_through(program: &str, arguments: &[&str], configuration: &str) {
     let cluster = start().await;
     let reserved = reserve_port();
-    let port = reserved.local_addr().unwrap().port();
+    let port = reserved.port();
     let configuration = configuration
         .replace("MEMBER", &cluster.members[0].client_port.to_string())
         .replace("PORT", &port.to_string())

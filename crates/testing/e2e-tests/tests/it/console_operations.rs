@@ -115,7 +115,7 @@ async fn users_roles_and_members_are_changed_with_a_confirmation() {
     tab.click("nav .long", "Overview").await;
     tab.click("button", "Add a member…").await;
     let unused = e2e_tests::reserve_port();
-    let peer_url = format!("http://{}", unused.local_addr().unwrap());
+    let peer_url = format!("http://{}", unused.address());
     for (name, value) in [("name", "new"), ("urls", &peer_url), ("role", "voter")] {
         tab.fill(&format!("dialog [name={name}]"), value).await;
     }

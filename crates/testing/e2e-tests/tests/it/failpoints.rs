@@ -109,9 +109,7 @@ async fn crash_everywhere(binary: OsString, names: Vec<&'static str>) -> (usize,
     let mut cluster = setup.prepare(3);
     // Ports on which running members accept failpoint commands.
     let reserved = [(); 3].map(|()| reserve_port());
-    let control_ports = reserved
-        .each_ref()
-        .map(|socket| socket.local_addr().expect("it is bound").port());
+    let control_ports = reserved.each_ref().map(|reserved| reserved.port());
     let set_failpoints = |cluster: &mut Cluster, member: usize, points: &str| {
         let address = format!("127.0.0.1:{}", control_ports[member]);
         let env = [("GOFAIL_HTTP", address.as_str()), ("GOFAIL_FAILPOINTS", points)];

@@ -13,13 +13,13 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 struct Proxy {
     process: Child,
     port: u16,
-    _reserved: tokio::net::TcpSocket,
+    _reserved: e2e_tests::ReservedPort,
 }
 
 impl Proxy {
     async fn start(endpoints: &[String], flags: &[&str]) -> Proxy {
         let free = e2e_tests::reserve_port();
-        let port = free.local_addr().unwrap().port();
+        let port = free.port();
         let process = Command::new(server_binary())
             .args(["grpc-proxy", "start"])
             .arg(format!("--endpoints={}", endpoints.join(",")))
@@ -250,7 +250,7 @@ async fn the_proxy_uses_tls_on_both_sides() {
         .secure(true, false);
     let cluster = setup.launch(1);
     let reserved = e2e_tests::reserve_port();
-    let metrics = reserved.local_addr().unwrap().port();
+    let metrics = reserved.port();
     let flags = [
         format!("--cacert={}", authority.file()),
         format!("--cert-file={certificate}"),

@@ -56,7 +56,7 @@ async fn member_without_quorum_is_alive_but_unhealthy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_port_responds_before_the_first_quorum() {
     let reserved = e2e_tests::reserve_port();
-    let port = reserved.local_addr().unwrap().port();
+    let port = reserved.port();
     let setup =
         e2e_tests::Setup::default().own_flag(0, &format!("--listen-metrics-urls=http://127.0.0.1:{port}"));
     let mut cluster = setup.prepare(3);

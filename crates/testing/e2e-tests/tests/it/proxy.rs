@@ -7,13 +7,13 @@ use std::time::Duration;
 struct Gateway {
     process: Child,
     address: String,
-    _reserved: tokio::net::TcpSocket,
+    _reserved: e2e_tests::ReservedPort,
 }
 
 impl Gateway {
     fn start(endpoints: &[String]) -> Gateway {
         let free = e2e_tests::reserve_port();
-        let address = free.local_addr().unwrap().to_string();
+        let address = free.address().to_string();
         let process = Command::new(server_binary())
             .args(["gateway", "start", "--retry-delay=100ms"])
             .arg(format!("--endpoints={}", endpoints.join(",")))

@@ -113,7 +113,7 @@ async fn installers_find_their_files_routes_and_outputs() {
     );
     assert!(ctl("member list").starts_with(&listed));
     let port = e2e_tests::reserve_port();
-    let url = format!("http://{}", port.local_addr().unwrap());
+    let url = format!("http://{}", port.address());
     let added = ctl(&format!("member add new --learner --peer-urls={url}"));
     let variables: Vec<_> = added.lines().filter(|line| line.starts_with("ETCD_")).collect();
     assert_eq!(variables.len(), 4, "{added}");

@@ -2,18 +2,16 @@
 
 use super::view::{self, Ports, View};
 use super::{Expect, Input, Medium};
-use crate::member::Process;
-use rustix::process::{Pid, Signal, kill_process};
-use socket2::{Domain, Socket, Type};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use crate::member::spawn;
 use std::path::Path;
 use tempfile::TempDir;
+use test_process::{ReservedPort, Signal, reserve_port_on_all_addresses};
 
 /// Compares the effects of an input, and the verdict of `quorate check`. Returns a description of the difference.
 pub fn compare(input: &Input, (etcd, etcd_minor): (&Path, u32), quorate: &Path) -> Result<(), String> {
     // The same ports for both, because the IDs of the members depend on them.
-    let reserved = [reserve(), reserve(), reserve()];
-    let [client, peer, other] = [0, 1, 2].map(|index| reserved[index].1);
+    let reserved = [(); 3].map(|()| reserve_port_on_all_addresses());
+    let [client, peer, other] = reserved.each_ref().map(ReservedPort::port);
     let ports = Ports { client, peer, other };
     let start = Start::new(input, ports);
     let mut verdict = None;
@@ -51,27 +49,14 @@ pub fn compare(input: &Input, (etcd, etcd_minor): (&Path, u32), quorate: &Path) 
 
 /// Starts `old`, and then `new` in the same directory. Returns what each shows, or the log of a failed start.
 pub fn observe_upgrade(input: &Input, old: &Path, new: &Path) -> [Result<Vec<String>, String>; 2] {
-    let reserved = [reserve(), reserve(), reserve()];
-    let [client, peer, other] = [0, 1, 2].map(|index| reserved[index].1);
+    let reserved = [(); 3].map(|()| reserve_port_on_all_addresses());
+    let [client, peer, other] = reserved.each_ref().map(ReservedPort::port);
     let ports = Ports { client, peer, other };
     let start = Start::new(input, ports);
     [old, new].map(|program| {
         let (view, log) = start.observe(program, ports, |_| ());
         view.ok_or(log)
     })
-}
-
-/// Binds a port on all addresses without listening. A server can still bind it, but no other test gets it.
-fn reserve() -> (Socket, u16) {
-    let bind = |address: SocketAddr| {
-        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
-        socket.set_reuse_address(true)?;
-        socket.bind(&address.into()).map(|()| socket)
-    };
-    let socket = bind((Ipv6Addr::UNSPECIFIED, 0).into()).or_else(|_| bind((Ipv4Addr::UNSPECIFIED, 0).into()));
-    let socket = socket.expect("a free port");
-    let address = socket.local_addr().expect("it is bound").as_socket();
-    (socket, address.expect("an IP address").port())
 }
 
 /// An input in a directory of its own.
@@ -128,19 +113,19 @@ impl Start {
     /// Returns the view of a member, or `None` if it does not start, and its output. Calls `meanwhile` with its ID.
     fn observe(&self, program: &Path, ports: Ports, meanwhile: impl FnOnce(u32)) -> (Option<View>, String) {
         let args = self.args.iter().cloned();
-        let mut member = Process::spawn_with(program, self.dir.path(), "output", args, &self.variables);
+        let mut member = spawn(program, self.dir.path(), "output", args, &self.variables);
         let view = member
             .wait_for(|| view::is_healthy(ports).then_some(()))
             .map(|()| {
                 let mut view = view::of_clients(ports, self.dir.path());
-                meanwhile(member.child.id());
+                meanwhile(member.id());
                 // Unlike a kill, this lets the member write its whole log.
-                kill_process(Pid::from_child(&member.child), Signal::TERM).expect("a running member");
+                member.signal(Signal::TERM).expect("a running member");
                 member.wait_for(|| None::<()>);
                 view.extend(view::of_files(self.dir.path()));
                 view
             });
-        (view, std::fs::read_to_string(&member.log).unwrap_or_default())
+        (view, member.log())
     }
 
     /// Returns whether `quorate check` passes, and its output.

@@ -1,9 +1,9 @@
 //! gRPC: frames and header fields of HTTP/2, messages, and the life of a connection.
 
-use super::Expect::{Fails, Lenient, Refused, Works, WorksAlone, WorksSlowly};
 use super::http1::Http1;
 use super::link::{ALL_ROUTES, Link, Route};
-use super::{Outcome, Request, Variation, pause};
+use super::variation::Expect::{Fails, Lenient, Refused, Works, WorksAlone, WorksSlowly};
+use super::variation::{Outcome, Request, Variation, pause};
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
 use std::io::{Read, Write};
 
@@ -198,7 +198,7 @@ fn take_message(body: &mut Vec<u8>) -> Option<String> {
     Some(message[2 + usize::from(message[1])..].escape_ascii().to_string())
 }
 
-const MALFORMED: super::Expect = Refused("malformed");
+const MALFORMED: super::variation::Expect = Refused("malformed");
 
 impl Request for Call {
     const NAME: &str = "gRPC";

@@ -1,8 +1,8 @@
 //! TLS: the first message of a client, and whether the server continues the handshake.
 
-use super::Expect::{Fails, Lenient, Refused, Works, WorksAlone};
 use super::link::{Link, Route};
-use super::{Outcome, Request, Variation};
+use super::variation::Expect::{Fails, Lenient, Refused, Works, WorksAlone};
+use super::variation::{Outcome, Request, Variation};
 
 const SERVER_NAME: u16 = 0;
 const GROUPS: u16 = 10;

@@ -1,8 +1,8 @@
 //! HTTP/1: the syntax of requests, and the life of a connection.
 
-use super::Expect::{Differs, Fails, Lenient, Refused, Works, WorksAlone, WorksSlowly};
 use super::link::{ALL_ROUTES, Link, Route};
-use super::{Outcome, Request, Variation, pause};
+use super::variation::Expect::{Differs, Fails, Lenient, Refused, Works, WorksAlone, WorksSlowly};
+use super::variation::{Outcome, Request, Variation, pause};
 use serde_json::Value;
 
 const RANGE: &str = r#"{"key":"Zm9v"}"#;

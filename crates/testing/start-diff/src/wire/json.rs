@@ -1,9 +1,9 @@
 //! JSON: the spellings of requests, and the chunks of streams.
 
-use super::Expect::{Differs, Fails, Lenient, Works, WorksAlone};
 use super::http1::{Http1, content, read_chunk};
 use super::link::{Link, Route};
-use super::{Outcome, Request, Variation};
+use super::variation::Expect::{Differs, Fails, Lenient, Works, WorksAlone};
+use super::variation::{Outcome, Request, Variation};
 use std::collections::BTreeMap;
 
 /// A range over `foo` and `fop`, unless a variation replaces it.

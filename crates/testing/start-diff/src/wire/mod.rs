@@ -10,6 +10,7 @@ mod http1;
 mod json;
 mod link;
 mod servers;
+mod variation;
 mod websocket;
 
 pub use servers::Servers;
@@ -19,41 +20,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use std::ops::Range;
-
-/// The content of a successful response, or the reason why there is none.
-type Outcome = Result<String, String>;
-
-/// Expected result of a variation. The texts are those with which docs/compatibility.md describes a difference.
-#[derive(Clone, Copy, PartialEq, Debug)]
-enum Expect {
-    /// Both succeed with the same content, also in combination with other variations.
-    Works,
-    /// The same, but the variation replaces the request or depends on its details.
-    WorksAlone,
-    /// The same, but the variation takes seconds.
-    WorksSlowly,
-    /// Both reject the request.
-    Fails,
-    /// Only Quorate succeeds.
-    Lenient,
-    /// Only etcd succeeds.
-    Refused(&'static str),
-    /// Both succeed, with different contents.
-    Differs(&'static str),
-}
-
-/// Name, expected result, and change of the plain request.
-type Variation<R> = (&'static str, Expect, fn(&mut R));
-
-/// A request of one protocol.
-trait Request: Default + Send + Sync + 'static {
-    const NAME: &str;
-    const VARIATIONS: &[Variation<Self>];
-    const ROUTES: &[Route];
-
-    /// Sends the request over a new connection.
-    fn send(&self, link: &mut Link) -> Outcome;
-}
+use variation::{Expect, Outcome, Request, Variation};
 
 /// One request over one kind of connection.
 pub struct Case {
@@ -158,10 +125,4 @@ impl Case {
             "{name}: expected {expect:?}, etcd {theirs:.300}, Quorate {ours:.300}"
         ))
     }
-}
-
-/// Lets time pass on an idle connection.
-#[expect(clippy::disallowed_methods, reason = "the pause is the input")]
-fn pause(seconds: u64) {
-    std::thread::sleep(std::time::Duration::from_secs(seconds));
 }

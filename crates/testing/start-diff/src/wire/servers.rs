@@ -2,12 +2,13 @@
 
 use super::http1::Http1;
 use super::link::{Link, Route};
-use crate::member::{Process, reserve};
+use crate::member::spawn;
 use crate::{certificates, probe};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use tempfile::TempDir;
+use test_process::{Process, ReservedPort, reserve_port};
 
 /// Running servers with the same data in both products. They stop when this value is dropped.
 pub struct Servers {
@@ -24,13 +25,13 @@ impl Servers {
         for (name, content) in certificates::plain().files {
             std::fs::write(dir.path().join(name), content).expect("a file");
         }
-        let reserved = [(); 5].map(|()| reserve());
-        let [member, member_tls, proxy, proxy_tls, peer] = [0, 1, 2, 3, 4].map(|index| reserved[index].1);
+        let reserved = [(); 5].map(|()| reserve_port());
+        let [member, member_tls, proxy, proxy_tls, peer] = reserved.each_ref().map(ReservedPort::address);
         let start = |log: &str, flags: String, address: SocketAddr| {
             let flags = flags.split(' ').map(str::to_owned);
-            let mut process = Process::spawn_with(program, dir.path(), log, flags, &[]);
+            let mut process = spawn(program, dir.path(), log, flags, &[]);
             let listens = process.wait_for(|| TcpStream::connect(address).ok());
-            listens.unwrap_or_else(|| panic!("{:?}", std::fs::read_to_string(&process.log)));
+            listens.unwrap_or_else(|| panic!("{}", process.log()));
             process
         };
         let tls = "--cert-file=own.pem --key-file=own.key";

@@ -1,9 +1,9 @@
 //! WebSockets: the upgrade, and the frames of a watch.
 
-use super::Expect::{Fails, Refused, Works, WorksAlone, WorksSlowly};
 use super::http1::{Http1, content};
 use super::link::{Link, Route};
-use super::{Outcome, Request, Variation, pause};
+use super::variation::Expect::{Fails, Refused, Works, WorksAlone, WorksSlowly};
+use super::variation::{Outcome, Request, Variation, pause};
 
 const LAST: u8 = 0x80;
 const TEXT: u8 = 1;

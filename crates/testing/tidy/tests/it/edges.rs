@@ -354,16 +354,20 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("bench", &["http2", "model"]),
     ("tidy", &[]),
     ("golden", &[]),
+    ("test-process", &[]),
     ("prerequisites", &[]),
     ("linearizability", &[]),
     ("trace-collector", &["otlp"]),
-    ("e2e-tests", &["linearizability", "support", "trace-collector"]),
+    (
+        "e2e-tests",
+        &["linearizability", "support", "test-process", "trace-collector"],
+    ),
     ("chaos", &["e2e-tests", "linearizability", "support"]),
     ("compatibility", &["differential", "e2e-tests", "start-diff"]),
     // Uses only the binaries of the servers.
-    ("differential", &["api", "model"]),
+    ("differential", &["api", "model", "test-process"]),
     // x509: signs the generated certificates.
-    ("start-diff", &["x509"]),
+    ("start-diff", &["test-process", "x509"]),
     // Applies an etcd's log with the parts of a member.
     (
         "log-diff",

@@ -1,7 +1,7 @@
 //! Client that measures how long a cluster does not accept writes while its members change.
 
+use super::writer::stored;
 use crate::cluster::connect;
-use crate::writer::stored;
 use etcd_client::Client;
 use std::collections::BTreeMap;
 use std::sync::Arc;
