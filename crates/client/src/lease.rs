@@ -49,6 +49,7 @@ pub struct KeepAlive {
 
 /// The reason why a lease was not renewed.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub enum Lapse {
     /// No attempt got a response.
     Unanswered,

@@ -15,14 +15,14 @@ use model::pb::{v3electionpb, v3lockpb};
 use tonic::Streaming;
 
 macro_rules! calls {
-    ($($client:ident { $($(#[$doc:meta])* $retry:ident $name:ident($method:ident, $request:ty) -> $answer:ty;)* })*) => {
+    ($($client:ident { $($(#[$doc:meta])* $retry:ident $name:ident($request:ty) -> $answer:ty;)* })*) => {
         impl Client {
             $($(
                 $(#[$doc])*
                 pub async fn $name(&self, request: $request) -> Result<$answer> {
                     let bytes_max = self.options().response_bytes_max;
                     self.unary(Retry::$retry, request, move |channel, request| async move {
-                        $client::new(channel).max_decoding_message_size(bytes_max).$method(request).await
+                        $client::new(channel).max_decoding_message_size(bytes_max).$name(request).await
                     })
                     .await
                 }
@@ -34,107 +34,107 @@ macro_rules! calls {
 calls! {
     KvClient {
         /// Reads keys.
-        Idempotent range(range, RangeRequest) -> RangeResponse;
+        Idempotent range(RangeRequest) -> RangeResponse;
         /// Writes a key.
-        Unsent put(put, PutRequest) -> PutResponse;
+        Unsent put(PutRequest) -> PutResponse;
         /// Deletes keys.
-        Unsent delete_range(delete_range, DeleteRangeRequest) -> DeleteRangeResponse;
+        Unsent delete_range(DeleteRangeRequest) -> DeleteRangeResponse;
         /// Executes a transaction: compares, then one of two lists of operations, all at one revision.
-        Unsent txn(txn, TxnRequest) -> TxnResponse;
+        Unsent txn(TxnRequest) -> TxnResponse;
         /// Compacts the event history up to a revision.
-        Unsent compact(compact, CompactionRequest) -> CompactionResponse;
+        Unsent compact(CompactionRequest) -> CompactionResponse;
     }
     LeaseClient {
         /// Grants a lease.
-        Unsent lease_grant(lease_grant, LeaseGrantRequest) -> LeaseGrantResponse;
+        Unsent lease_grant(LeaseGrantRequest) -> LeaseGrantResponse;
         /// Revokes a lease and deletes its keys.
-        Unsent lease_revoke(lease_revoke, LeaseRevokeRequest) -> LeaseRevokeResponse;
+        Unsent lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse;
         /// Returns the remaining time of a lease.
-        Idempotent lease_time_to_live(lease_time_to_live, LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse;
+        Idempotent lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse;
         /// Lists the leases.
-        Idempotent lease_leases(lease_leases, LeaseLeasesRequest) -> LeaseLeasesResponse;
+        Idempotent lease_leases(LeaseLeasesRequest) -> LeaseLeasesResponse;
     }
     ClusterClient {
         /// Adds a member.
-        Unsent member_add(member_add, MemberAddRequest) -> MemberAddResponse;
+        Unsent member_add(MemberAddRequest) -> MemberAddResponse;
         /// Removes a member.
-        Unsent member_remove(member_remove, MemberRemoveRequest) -> MemberRemoveResponse;
+        Unsent member_remove(MemberRemoveRequest) -> MemberRemoveResponse;
         /// Changes a member's peer addresses.
-        Unsent member_update(member_update, MemberUpdateRequest) -> MemberUpdateResponse;
+        Unsent member_update(MemberUpdateRequest) -> MemberUpdateResponse;
         /// Promotes a learner to a voter.
-        Unsent member_promote(member_promote, MemberPromoteRequest) -> MemberPromoteResponse;
+        Unsent member_promote(MemberPromoteRequest) -> MemberPromoteResponse;
     }
     MaintenanceClient {
         /// Defragments the storage of the endpoint.
-        Idempotent defragment(defragment, DefragmentRequest) -> DefragmentResponse;
+        Idempotent defragment(DefragmentRequest) -> DefragmentResponse;
         /// Returns the hash of the endpoint's store.
-        Idempotent hash(hash, HashRequest) -> HashResponse;
+        Idempotent hash(HashRequest) -> HashResponse;
         /// Returns the hash of the endpoint's keys up to a revision.
-        Idempotent hash_kv(hash_kv, HashKvRequest) -> HashKvResponse;
+        Idempotent hash_kv(HashKvRequest) -> HashKvResponse;
         /// Transfers leadership. The endpoint must be the leader.
-        Unsent move_leader(move_leader, MoveLeaderRequest) -> MoveLeaderResponse;
+        Unsent move_leader(MoveLeaderRequest) -> MoveLeaderResponse;
         /// Validates, enables or cancels a downgrade.
-        Unsent downgrade(downgrade, DowngradeRequest) -> DowngradeResponse;
+        Unsent downgrade(DowngradeRequest) -> DowngradeResponse;
     }
     AuthClient {
         /// Enables authentication.
-        Unsent auth_enable(auth_enable, AuthEnableRequest) -> AuthEnableResponse;
+        Unsent auth_enable(AuthEnableRequest) -> AuthEnableResponse;
         /// Disables authentication.
-        Unsent auth_disable(auth_disable, AuthDisableRequest) -> AuthDisableResponse;
+        Unsent auth_disable(AuthDisableRequest) -> AuthDisableResponse;
         /// Returns whether authentication is enabled.
-        Idempotent auth_status(auth_status, AuthStatusRequest) -> AuthStatusResponse;
+        Idempotent auth_status(AuthStatusRequest) -> AuthStatusResponse;
         /// Adds a user.
-        Unsent user_add(user_add, AuthUserAddRequest) -> AuthUserAddResponse;
+        Unsent user_add(AuthUserAddRequest) -> AuthUserAddResponse;
         /// Returns a user's roles.
-        Idempotent user_get(user_get, AuthUserGetRequest) -> AuthUserGetResponse;
+        Idempotent user_get(AuthUserGetRequest) -> AuthUserGetResponse;
         /// Lists the users.
-        Idempotent user_list(user_list, AuthUserListRequest) -> AuthUserListResponse;
+        Idempotent user_list(AuthUserListRequest) -> AuthUserListResponse;
         /// Deletes a user.
-        Unsent user_delete(user_delete, AuthUserDeleteRequest) -> AuthUserDeleteResponse;
+        Unsent user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse;
         /// Sets a user's password.
-        Unsent user_change_password(user_change_password, AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse;
+        Unsent user_change_password(AuthUserChangePasswordRequest) -> AuthUserChangePasswordResponse;
         /// Grants a role to a user.
-        Unsent user_grant_role(user_grant_role, AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse;
+        Unsent user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse;
         /// Revokes a role from a user.
-        Unsent user_revoke_role(user_revoke_role, AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse;
+        Unsent user_revoke_role(AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse;
         /// Adds a role.
-        Unsent role_add(role_add, AuthRoleAddRequest) -> AuthRoleAddResponse;
+        Unsent role_add(AuthRoleAddRequest) -> AuthRoleAddResponse;
         /// Returns a role's permissions.
-        Idempotent role_get(role_get, AuthRoleGetRequest) -> AuthRoleGetResponse;
+        Idempotent role_get(AuthRoleGetRequest) -> AuthRoleGetResponse;
         /// Lists the roles.
-        Idempotent role_list(role_list, AuthRoleListRequest) -> AuthRoleListResponse;
+        Idempotent role_list(AuthRoleListRequest) -> AuthRoleListResponse;
         /// Deletes a role.
-        Unsent role_delete(role_delete, AuthRoleDeleteRequest) -> AuthRoleDeleteResponse;
+        Unsent role_delete(AuthRoleDeleteRequest) -> AuthRoleDeleteResponse;
         /// Grants a permission to a role.
-        Unsent role_grant_permission(role_grant_permission, AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse;
+        Unsent role_grant_permission(AuthRoleGrantPermissionRequest) -> AuthRoleGrantPermissionResponse;
         /// Revokes a permission from a role.
-        Unsent role_revoke_permission(role_revoke_permission, AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse;
+        Unsent role_revoke_permission(AuthRoleRevokePermissionRequest) -> AuthRoleRevokePermissionResponse;
     }
     LockClient {
         /// Acquires a lock through the server. [`crate::Mutex`] also survives a lost connection.
-        Unsent lock(lock, v3lockpb::LockRequest) -> v3lockpb::LockResponse;
+        Unsent lock(v3lockpb::LockRequest) -> v3lockpb::LockResponse;
         /// Releases a lock.
-        Unsent unlock(unlock, v3lockpb::UnlockRequest) -> v3lockpb::UnlockResponse;
+        Unsent unlock(v3lockpb::UnlockRequest) -> v3lockpb::UnlockResponse;
     }
     ElectionClient {
         /// Campaigns through the server. [`crate::Election`] also survives a lost connection.
-        Unsent campaign(campaign, v3electionpb::CampaignRequest) -> v3electionpb::CampaignResponse;
+        Unsent campaign(v3electionpb::CampaignRequest) -> v3electionpb::CampaignResponse;
         /// Changes the leader's proclaimed value.
-        Unsent proclaim(proclaim, v3electionpb::ProclaimRequest) -> v3electionpb::ProclaimResponse;
+        Unsent proclaim(v3electionpb::ProclaimRequest) -> v3electionpb::ProclaimResponse;
         /// Returns the leader.
-        Idempotent leader(leader, v3electionpb::LeaderRequest) -> v3electionpb::LeaderResponse;
+        Idempotent leader(v3electionpb::LeaderRequest) -> v3electionpb::LeaderResponse;
         /// Resigns from leadership.
-        Unsent resign(resign, v3electionpb::ResignRequest) -> v3electionpb::ResignResponse;
+        Unsent resign(v3electionpb::ResignRequest) -> v3electionpb::ResignResponse;
     }
     ConsoleClient {
         /// Returns the children of a prefix.
-        Idempotent tree(tree, console::TreeRequest) -> console::TreeResponse;
+        Idempotent tree(console::TreeRequest) -> console::TreeResponse;
         /// Returns a version of a key, decoded for display.
-        Idempotent value(value, console::ValueRequest) -> console::ValueResponse;
+        Idempotent value(console::ValueRequest) -> console::ValueResponse;
         /// Returns locks and elections.
-        Idempotent locks(locks, console::LocksRequest) -> console::LocksResponse;
+        Idempotent locks(console::LocksRequest) -> console::LocksResponse;
         /// Returns the latest slow requests to the endpoint.
-        Idempotent slow_requests(slow_requests, console::SlowRequestsRequest) -> console::SlowRequestsResponse;
+        Idempotent slow_requests(console::SlowRequestsRequest) -> console::SlowRequestsResponse;
     }
 }
 
@@ -163,15 +163,15 @@ status_calls! {
     MaintenanceClient status(StatusRequest) -> StatusResponse;
 }
 
-macro_rules! console_streams {
-    ($($(#[$doc:meta])* $name:ident($request:ty) -> $answer:ty;)*) => {
+macro_rules! streams {
+    ($($(#[$doc:meta])* $client:ident $name:ident($request:ty) -> $answer:ty;)*) => {
         impl Client {
             $(
                 $(#[$doc])*
                 pub async fn $name(&self, request: $request) -> Result<Streaming<$answer>> {
                     let bytes_max = self.options().response_bytes_max;
                     self.open(request, move |channel, request| async move {
-                        ConsoleClient::new(channel).max_decoding_message_size(bytes_max).$name(request).await
+                        $client::new(channel).max_decoding_message_size(bytes_max).$name(request).await
                     })
                     .await
                 }
@@ -180,13 +180,15 @@ macro_rules! console_streams {
     };
 }
 
-console_streams! {
+streams! {
+    /// Reads keys in chunks, all at one revision.
+    KvClient range_stream(RangeRequest) -> RangeStreamResponse;
     /// Searches keys and values.
-    search(console::SearchRequest) -> console::SearchResponse;
+    ConsoleClient search(console::SearchRequest) -> console::SearchResponse;
     /// Returns the changes of a key or prefix, newest first.
-    history(console::HistoryRequest) -> console::HistoryResponse;
+    ConsoleClient history(console::HistoryRequest) -> console::HistoryResponse;
     /// Returns the keys that differ between two revisions.
-    diff(console::DiffRequest) -> console::DiffResponse;
+    ConsoleClient diff(console::DiffRequest) -> console::DiffResponse;
 }
 
 impl Client {
@@ -235,18 +237,6 @@ impl Client {
                 },
             )
             .await
-    }
-
-    /// Reads keys in chunks, all at one revision.
-    pub async fn range_stream(&self, request: RangeRequest) -> Result<Streaming<RangeStreamResponse>> {
-        let bytes_max = self.options().response_bytes_max;
-        self.open(request, move |channel, request| async move {
-            KvClient::new(channel)
-                .max_decoding_message_size(bytes_max)
-                .range_stream(request)
-                .await
-        })
-        .await
     }
 
     /// Returns a snapshot of the endpoint's store, in chunks.

@@ -21,6 +21,7 @@ const HEAD_START: Duration = Duration::from_millis(250);
 
 /// Whether a request may be sent again after a failure that leaves its outcome unknown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
 pub enum Retry {
     /// Always: the request is idempotent.
     Idempotent,
@@ -98,7 +99,7 @@ impl<T> Failover<T> {
     where
         F: Future<Output = Result<A, Status>>,
     {
-        let (mut attempts, mut patience) = (0, HEAD_START);
+        let (mut attempts, mut timeout) = (0, HEAD_START);
         loop {
             let endpoints = self.read().len();
             let mut link = self.current();
@@ -110,9 +111,9 @@ impl<T> Failover<T> {
             let result = tokio::select! {
                 biased;
                 result = attempt(Arc::clone(&link)) => result,
-                () = self.replaced(&link, patience), if may_move => {
+                () = self.replaced(&link, timeout), if may_move => {
                     // A request that slows down every member must complete somewhere.
-                    patience *= 2;
+                    timeout *= 2;
                     continue;
                 }
             };
@@ -144,12 +145,12 @@ impl<T> Failover<T> {
     }
 
     /// Waits until `link` does not work while another endpoint does, which is then in use. The endpoint is probed at
-    /// intervals of `patience`, and has as much time to respond.
-    pub async fn replaced(&self, link: &Arc<Link<T>>, patience: Duration) {
+    /// intervals of `timeout`, and has as much time to respond.
+    pub async fn replaced(&self, link: &Arc<Link<T>>, timeout: Duration) {
         loop {
-            tokio::time::sleep(patience).await;
+            tokio::time::sleep(timeout).await;
             // Boxed, because most callers never get here.
-            if Box::pin(self.replace(link, patience)).await {
+            if Box::pin(self.replace(link, timeout)).await {
                 return;
             }
         }

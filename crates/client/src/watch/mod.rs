@@ -75,7 +75,7 @@ impl WatchStream {
 }
 
 /// Interval at which the endpoint of an idle watch is probed, if there are others.
-const PATIENCE: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// Logins in a row. A new token can be outdated at once by a change of users or roles.
 const LOGINS_MAX: u32 = 3;
 
@@ -112,7 +112,7 @@ impl Watcher {
             let next = tokio::select! {
                 biased;
                 next = stream.receive() => next,
-                () = failover.replaced(&link, PATIENCE) => None,
+                () = failover.replaced(&link, PROBE_INTERVAL) => None,
             };
             match next {
                 Some(Ok(response)) => {

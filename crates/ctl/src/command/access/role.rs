@@ -94,45 +94,36 @@ pub struct Range {
 }
 
 pub async fn run(context: &Context, command: Command) -> Result {
+    let connect = || context.client_without_timeout();
     match command {
         Command::Add { args } => {
             let role = single(&args, "role add command requires role name as its argument")?;
             let request = AuthRoleAddRequest { name: role.clone() };
-            let response = context.client_without_timeout().await?.role_add(request).await?;
+            let response = connect().await?.role_add(request).await?;
             context.print(Report::RoleAdd(role, &response))
         }
         Command::Delete { args } => {
             let role = single(&args, "role delete command requires role name as its argument")?;
             let request = AuthRoleDeleteRequest { role: role.clone() };
-            let response = context
-                .client_without_timeout()
-                .await?
-                .role_delete(request)
-                .await?;
+            let response = connect().await?.role_delete(request).await?;
             context.print(Report::RoleDelete(role, &response))
         }
         Command::Get { args } => {
             let role = single(&args, "role get command requires role name as its argument")?;
             let request = AuthRoleGetRequest { role: role.clone() };
-            let response = context.client_without_timeout().await?.role_get(request).await?;
+            let response = connect().await?.role_get(request).await?;
             context.print(Report::RoleGet(role, &response))
         }
         Command::List { args } => {
             none(&args, "role list command requires no arguments")?;
-            let response = context
-                .client_without_timeout()
-                .await?
-                .role_list(AuthRoleListRequest {})
-                .await?;
+            let response = connect().await?.role_list(AuthRoleListRequest {}).await?;
             context.print(Report::RoleList(&response))
         }
         Command::GrantPermission(flags) => {
-            let [role, kind, keys @ ..] = &flags.args[..] else {
-                return Err(Failure::arguments(GRANT_USAGE));
+            let (role, kind, keys) = match &flags.args[..] {
+                [role, kind, keys @ ..] if !keys.is_empty() => (role, kind, keys),
+                _ => return Err(Failure::arguments(GRANT_USAGE)),
             };
-            if keys.is_empty() {
-                return Err(Failure::arguments(GRANT_USAGE));
-            }
             let Some(kind) = Type::from_str_name(&kind.to_uppercase()) else {
                 return Err(Failure::arguments(format!("invalid permission type: {kind}")));
             };
@@ -145,11 +136,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
                     range_end,
                 }),
             };
-            let response = context
-                .client_without_timeout()
-                .await?
-                .role_grant_permission(request)
-                .await?;
+            let response = connect().await?.role_grant_permission(request).await?;
             context.print(Report::RoleGrantPermission(role, &response))
         }
         Command::RevokePermission(flags) => {
@@ -165,11 +152,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 key,
                 range_end: range_end.clone(),
             };
-            let response = context
-                .client_without_timeout()
-                .await?
-                .role_revoke_permission(request)
-                .await?;
+            let response = connect().await?.role_revoke_permission(request).await?;
             context.print(Report::RoleRevokePermission(role, shown, &range_end, &response))
         }
     }

@@ -109,6 +109,7 @@ pub enum Command {
 }
 
 pub async fn run(context: &Context, command: Command) -> Result {
+    let connect = || context.client_without_timeout();
     match command {
         Command::Add {
             args,
@@ -130,17 +131,13 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 options: Some(UserAddOptions { no_password }),
                 ..Default::default()
             };
-            let response = context.client_without_timeout().await?.user_add(request).await?;
+            let response = connect().await?.user_add(request).await?;
             context.print(Report::UserAdd(name, &response))
         }
         Command::Delete { args } => {
             let name = single(&args, "user delete command requires user name as its argument")?;
             let request = AuthUserDeleteRequest { name: name.clone() };
-            let response = context
-                .client_without_timeout()
-                .await?
-                .user_delete(request)
-                .await?;
+            let response = connect().await?.user_delete(request).await?;
             context.print(Report::UserDelete(name, &response))
         }
         Command::Get { args, detail } => {
@@ -149,11 +146,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
         }
         Command::List { args } => {
             none(&args, "user list command requires no arguments")?;
-            let response = context
-                .client_without_timeout()
-                .await?
-                .user_list(AuthUserListRequest {})
-                .await?;
+            let response = connect().await?.user_list(AuthUserListRequest {}).await?;
             context.print(Report::UserList(&response))
         }
         Command::Passwd { args, interactive } => {
@@ -163,39 +156,27 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 password: new_password(name, interactive)?,
                 ..Default::default()
             };
-            let response = context
-                .client_without_timeout()
-                .await?
-                .user_change_password(request)
-                .await?;
+            let response = connect().await?.user_change_password(request).await?;
             context.print(Report::UserChangePassword(&response))
         }
         Command::GrantRole { args } => {
             let usage = "user grant command requires user name and role name as its argument";
-            let (user, role) = user_and_role(args, usage)?;
+            let [user, role] = user_and_role(args, usage)?;
             let request = AuthUserGrantRoleRequest {
                 user: user.clone(),
                 role: role.clone(),
             };
-            let response = context
-                .client_without_timeout()
-                .await?
-                .user_grant_role(request)
-                .await?;
+            let response = connect().await?.user_grant_role(request).await?;
             context.print(Report::UserGrantRole(&user, &role, &response))
         }
         Command::RevokeRole { args } => {
             let usage = "user revoke-role requires user name and role name as its argument";
-            let (user, role) = user_and_role(args, usage)?;
+            let [user, role] = user_and_role(args, usage)?;
             let request = AuthUserRevokeRoleRequest {
                 name: user.clone(),
                 role: role.clone(),
             };
-            let response = context
-                .client_without_timeout()
-                .await?
-                .user_revoke_role(request)
-                .await?;
+            let response = connect().await?.user_revoke_role(request).await?;
             context.print(Report::UserRevokeRole(&user, &role, &response))
         }
     }
@@ -220,11 +201,8 @@ async fn get(context: &Context, name: &str, detail: bool) -> Result {
     Ok(())
 }
 
-fn user_and_role(args: Vec<String>, usage: &str) -> Result<(String, String)> {
-    match <[String; 2]>::try_from(args) {
-        Ok([user, role]) => Ok((user, role)),
-        Err(_) => Err(Failure::arguments(usage)),
-    }
+fn user_and_role(args: Vec<String>, usage: &str) -> Result<[String; 2]> {
+    args.try_into().map_err(|_| Failure::arguments(usage))
 }
 
 /// Prompts for a password twice on the terminal, or reads a line from standard input.

@@ -12,11 +12,6 @@ use client::pb::etcdserverpb::{AlarmMember, AlarmRequest, AlarmResponse};
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[
     Page {
-        path: "alarm",
-        args: &[],
-        examples: &[],
-    },
-    Page {
         path: "alarm list",
         args: &[],
         examples: &[("Find out why the cluster rejects writes", "quoratectl alarm list")],

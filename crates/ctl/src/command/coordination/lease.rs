@@ -111,10 +111,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 id: lease_id(id)?,
                 keys,
             };
-            let client = context
-                .client_without_timeout()
-                .await
-                .map_err(Failure::into_connection)?;
+            let client = connect(context).await?;
             let response = client
                 .lease_time_to_live(request)
                 .await
@@ -122,10 +119,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             context.print(Report::TimeToLive(&response, keys))
         }
         Command::List { .. } => {
-            let client = context
-                .client_without_timeout()
-                .await
-                .map_err(Failure::into_connection)?;
+            let client = connect(context).await?;
             let response = client
                 .lease_leases(LeaseLeasesRequest {})
                 .await
@@ -142,11 +136,14 @@ pub async fn run(context: &Context, command: Command) -> Result {
     }
 }
 
+/// Connects for a command that has no timeout. etcdctl reports each of its errors as a bad connection.
+async fn connect(context: &Context) -> Result<client::Client> {
+    let connected = context.client_without_timeout().await;
+    connected.map_err(Failure::into_connection)
+}
+
 async fn keep_alive(context: &Context, id: i64, once: bool) -> Result {
-    let client = context
-        .client_without_timeout()
-        .await
-        .map_err(Failure::into_connection)?;
+    let client = connect(context).await?;
     if once {
         let response = client.keep_alive_once(id).await.map_err(Failure::connection)?;
         if response.ttl <= 0 {

@@ -34,7 +34,7 @@ impl<'a> Loss<'a> {
         let cause = match &self.lapse {
             Some(Lapse::Gone) => LEASE_GONE.to_owned(),
             Some(Lapse::Failed(error)) => describe(error),
-            Some(Lapse::Unanswered) => self.silence().await,
+            Some(_) => self.silence().await,
             None => self.deletion().await.to_owned(),
         };
         Failure::error(message).with_line(Some(&cause))

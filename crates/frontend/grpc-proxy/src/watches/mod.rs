@@ -36,7 +36,7 @@ use tonic_prost::{ProstDecoder, ProstEncoder};
 /// Pause before a lost watch is opened again.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Interval at which the member of an idle watch is probed, if there are others.
-const PATIENCE: Duration = Duration::from_secs(2);
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time after which a request for progress is repeated. Members ignore it until the watch has caught up.
 const PROGRESS_RETRY: Duration = Duration::from_secs(1);
 /// Time that each upstream watch adds to the interval of the regular requests for progress, if there are many. It limits
@@ -185,7 +185,7 @@ impl Watches {
             let error = tokio::select! {
                 biased;
                 error = self.receive(id, &connection, request, &caller, &progress, &mut outage) => error,
-                () = failover.replaced(&connection, PATIENCE) => continue,
+                () = failover.replaced(&connection, PROBE_INTERVAL) => continue,
             };
             let is_leaderless = client::is_leaderless(&error);
             let error = match connection_failure(error) {
