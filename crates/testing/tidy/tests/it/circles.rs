@@ -1,10 +1,15 @@
-//! Imports between the files of the front end: they run one way, and form no large circle.
+//! Imports between the files of a crate form no large cycle, and those of the gateway run one way.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-const CRATES: [&str; 3] = ["gateway", "admission", "audit"];
 /// Files in a circle that a reader can still keep in mind together.
 const CIRCLE_MAX: usize = 5;
+/// Larger circles that are older than the limit. They must not grow. Remove one when it is broken, and add none.
+const LARGE_CIRCLES: [(&str, usize); 3] = [
+    ("crates/app/config/src/", 17),
+    ("crates/recovery/startup/src/", 6),
+    ("crates/testing/sim/src/", 7),
+];
 /// Modules of the gateway. A file imports only from its own layer, and from later ones. Modules that are not listed
 /// contain shared state, and stand between `messages` and `transport`.
 const LAYERS: [&[&str]; 8] = [
@@ -27,17 +32,27 @@ type Graph = BTreeMap<Module, BTreeSet<Module>>;
 /// Fault: a file cannot be understood without dozens of others, each of which needs it in turn.
 #[test]
 fn circles_of_files_are_small() {
-    for name in CRATES {
-        let circle = largest_circle(&graph(&sources(name)));
-        println!("largest circle in {name}: {circle:?}");
-        assert!(circle.len() <= CIRCLE_MAX, "{name}: {circle:?}");
+    let mut wrong = Vec::new();
+    for directory in crate::source_directories() {
+        let graph = graph(&sources(&directory));
+        let circle = largest_circle(&graph);
+        let listed = LARGE_CIRCLES.iter().find(|(name, _)| *name == directory);
+        if circle.len() > listed.map_or(CIRCLE_MAX, |(_, files)| *files) {
+            wrong.push(format!("{directory}: {} files import each other", circle.len()));
+            for name in &circle {
+                let imports = graph[&module(name, "::")].iter().map(|to| to.join("::"));
+                let imports: Vec<String> = imports.filter(|to| circle.contains(to)).collect();
+                wrong.push(format!("  {name:?} imports {imports:?}"));
+            }
+        }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 /// Fault: the transport depends on a node, or a service on the way in which its call has arrived.
 #[test]
 fn imports_of_the_gateway_run_one_way() {
-    let graph = graph(&sources("gateway"));
+    let graph = graph(&sources("crates/frontend/gateway/src/"));
     let layer = |module: &Module| {
         let first = module.first().map_or("", String::as_str);
         let layer = LAYERS.iter().position(|layer| layer.contains(&first));
@@ -73,20 +88,23 @@ fn module(path: &str, separator: &str) -> Module {
     names.map(str::to_owned).collect()
 }
 
-fn sources(name: &str) -> BTreeMap<Module, String> {
-    let directory = format!("crates/frontend/{name}/src/");
+fn sources(directory: &str) -> BTreeMap<Module, String> {
     let source = |file: &std::path::PathBuf| {
-        let path = file.to_str()?.strip_prefix(&directory)?.strip_suffix(".rs")?;
+        let path = file.to_str()?.strip_prefix(directory)?.strip_suffix(".rs")?;
         Some((module(path, "/"), crate::read(file)?))
     };
-    let sources: BTreeMap<_, _> = crate::files().iter().filter_map(source).collect();
-    assert!(sources.len() > 1, "{name} has no files");
+    let mut sources: BTreeMap<_, _> = crate::files().iter().filter_map(source).collect();
+    // The root of a crate without a library.
+    if let Some(main) = sources.remove(&module("main", "/")) {
+        sources.entry(Module::new()).or_insert(main);
+    }
+    assert!(!sources.is_empty(), "{directory} has no files");
     sources
 }
 
 /// Returns all paths in a file, without those in comments and tests. `a::{b, c}` has two.
 fn paths(text: &str) -> Vec<Module> {
-    let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
+    let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     let lines: Vec<&str> = code.lines().filter_map(|line| line.split("//").next()).collect();
     let code = lines.join("\n") + "\n";
     let (mut found, mut groups) = (Vec::new(), Vec::<String>::new());

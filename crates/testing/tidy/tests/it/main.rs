@@ -10,6 +10,7 @@ mod linters;
 mod names;
 mod scripts;
 mod skips;
+mod structure;
 mod tutorials;
 
 use std::path::{Path, PathBuf};
@@ -45,4 +46,13 @@ fn files() -> Vec<PathBuf> {
 /// Returns the text of a file, or `None` if it is not UTF-8.
 fn read(file: &Path) -> Option<String> {
     String::from_utf8(std::fs::read(root().join(file)).ok()?).ok()
+}
+
+/// Returns the folder `src/` of every crate.
+fn source_directories() -> std::collections::BTreeSet<String> {
+    let directory = |file: &PathBuf| {
+        let name = file.to_str()?.strip_suffix("Cargo.toml")?.to_owned() + "src/";
+        (name.starts_with("crates/") && root().join(&name).is_dir()).then_some(name)
+    };
+    files().iter().filter_map(directory).collect()
 }

@@ -1,0 +1,121 @@
+//! Limits that keep the source readable: folders, functions, and seeded bugs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Entries of a folder besides its `mod.rs`, `lib.rs` or `main.rs`.
+const ENTRIES_MAX: usize = 15;
+const FUNCTION_LINES_MAX: usize = 100;
+/// Functions that are older than the limit, by crate. Remove a name when its function is split, and add none.
+const LONG_FUNCTIONS: &[(&str, &str)] = &[("sim", "config_for_bug"), ("sim", "inject")];
+
+/// Returns the path and the text of each Rust file in a folder `src/`.
+fn sources() -> Vec<(String, String)> {
+    let directories = crate::source_directories();
+    let source = |file: std::path::PathBuf| {
+        let name = file.to_str()?.to_owned();
+        let is_source = name.ends_with(".rs") && directories.iter().any(|it| name.starts_with(it));
+        is_source
+            .then(|| crate::read(&file))
+            .flatten()
+            .map(|text| (name, text))
+    };
+    crate::files().into_iter().filter_map(source).collect()
+}
+
+/// Fault: a listing shows dozens of files instead of the design.
+#[test]
+fn folders_have_few_entries() {
+    let mut folders: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (file, _) in sources() {
+        let mut path = file.strip_suffix(".rs").unwrap();
+        while let Some((folder, entry)) = path.rsplit_once('/').filter(|_| path.contains("/src/")) {
+            if !["mod", "lib", "main"].contains(&entry) {
+                folders
+                    .entry(folder.to_owned())
+                    .or_default()
+                    .insert(entry.to_owned());
+            }
+            path = folder;
+        }
+    }
+    assert!(folders.len() > 50);
+    let large = folders.iter().filter(|(_, entries)| entries.len() > ENTRIES_MAX);
+    let wrong: Vec<String> = large
+        .map(|(folder, entries)| format!("{folder}: {} entries", entries.len()))
+        .collect();
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Returns the name and the length of each function outside of tests. Relies on the indentation of rustfmt.
+fn functions(text: &str) -> Vec<(&str, usize)> {
+    let code = text.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
+    let code = if text[code.len()..]
+        .lines()
+        .nth(1)
+        .is_some_and(|it| it.ends_with('{'))
+    {
+        code
+    } else {
+        text
+    };
+    let lines: Vec<&str> = code.lines().collect();
+    let function = |(first, line): (usize, &&'_ str)| {
+        let (before, after) = lines[first].split_once("fn ")?;
+        let is_keyword = |word: &str| word.starts_with("pub") || ["async", "const", "unsafe"].contains(&word);
+        before.split_whitespace().all(is_keyword).then_some(())?;
+        let indent = line.len() - line.trim_start().len();
+        let is_last =
+            |line: &&str| line.len() - line.trim_start().len() == indent && line.ends_with(['}', ';']);
+        let name = after.split(['(', '<']).next()?;
+        Some((name, lines[first..].iter().position(is_last)? + 1))
+    };
+    lines.iter().enumerate().filter_map(function).collect()
+}
+
+#[test]
+fn lengths_of_functions_are_measured() {
+    let text = "trait T {\n    fn a();\n    // fn no()\n    pub(crate) async fn b<X>(\n        x: X,\n    ) {\n        if x {}\n    }\n}\n\
+        #[cfg(test)]\nmod tests {\n    fn c() {}\n}\n";
+    assert_eq!(functions(text), [("a", 1), ("b", 5)]);
+}
+
+#[test]
+fn new_functions_are_short() {
+    let mut long = BTreeSet::new();
+    for (file, text) in sources() {
+        let name = file
+            .split("/src/")
+            .next()
+            .unwrap()
+            .rsplit('/')
+            .next()
+            .unwrap()
+            .to_owned();
+        let functions = functions(&text)
+            .into_iter()
+            .filter(|(_, lines)| *lines > FUNCTION_LINES_MAX);
+        long.extend(functions.map(|(function, _)| (name.clone(), function.to_owned())));
+    }
+    let listed = LONG_FUNCTIONS
+        .iter()
+        .map(|(name, function)| (name.to_string(), function.to_string()));
+    assert_eq!(
+        long,
+        listed.collect(),
+        "functions with more than {FUNCTION_LINES_MAX} lines"
+    );
+}
+
+/// Fault: a reader must take a seeded bug out of a condition to understand it.
+#[test]
+fn seeded_bugs_stand_in_attributes() {
+    let is_wrong = |(file, text): &(String, String)| {
+        !file.starts_with("crates/testing/") && !file.contains("/src/sim/") && text.contains(".is_on()")
+    };
+    let wrong: Vec<String> = sources()
+        .into_iter()
+        .filter(is_wrong)
+        .map(|(file, _)| file)
+        .collect();
+    assert!(wrong.is_empty(), "use #[seeded_bug] in:\n{}", wrong.join("\n"));
+}
