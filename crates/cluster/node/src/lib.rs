@@ -66,6 +66,7 @@
 //! `lifecycle/start.rs` opens the log and the store, and the engine applies the entries that the store has not flushed. After a
 //! local fault, such as a failed write, the node fails all waiting requests and stops: another member has the data.
 
+mod capabilities;
 mod engine;
 mod error;
 mod handle;

@@ -252,6 +252,14 @@ impl Peers {
         result
     }
 
+    /// Queries a member for its capabilities. etcd reports none.
+    pub async fn capabilities_of(&self, id: MemberId) -> Result<Option<Vec<String>>, Error> {
+        match self.etcd(id) {
+            Some(_) => Ok(None),
+            None => self.quorate.capabilities_of(id).await,
+        }
+    }
+
     /// Queries a member for the newest format of the store that it can read. Snapshots for etcd are exported from any.
     pub async fn store_format_of(&self, id: MemberId) -> Result<u8, Error> {
         match self.etcd(id) {

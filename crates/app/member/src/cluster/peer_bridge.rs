@@ -70,6 +70,11 @@ impl node::Peers for PeerClient {
         })
     }
 
+    fn capabilities(&self, member: MemberId) -> BoxFuture<Option<Vec<String>>> {
+        let peers = self.peers.clone();
+        Box::pin(async move { peers.capabilities_of(member).await.ok().flatten() })
+    }
+
     fn store_format(&self, member: MemberId) -> BoxFuture<Option<u8>> {
         let peers = self.peers.clone();
         Box::pin(async move { peers.store_format_of(member).await.ok() })
@@ -309,6 +314,10 @@ impl peer::Requests for PeerRequestHandler {
             storage: version(Handle::storage_version, "unknown"),
             quorate: VERSION.to_owned(),
         }
+    }
+
+    fn capabilities(&self) -> Option<Vec<String>> {
+        Some(self.get()?.capabilities())
     }
 
     fn store_format(&self) -> u8 {

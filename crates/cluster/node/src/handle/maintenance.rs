@@ -176,6 +176,11 @@ impl Handle {
         }
     }
 
+    /// Returns the names of the capabilities that this member reports to the others.
+    pub fn capabilities(&self) -> Vec<String> {
+        crate::capabilities::of_store_format(self.accepted_store_format())
+    }
+
     /// Starts to time a snapshot for a client. The time is recorded when the result is dropped.
     pub fn time_snapshot(&self) -> prometheus::HistogramTimer {
         self.node.metrics.backend_snapshot.start_timer()

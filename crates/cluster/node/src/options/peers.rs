@@ -54,6 +54,12 @@ pub trait Peers: Send + Sync + 'static {
     /// Returns the server version of a member such as `3.7.1`; `None` if it does not respond.
     fn version(&self, member: MemberId) -> BoxFuture<Option<String>>;
 
+    /// Returns the names of a member's capabilities. `None` if it does not respond or reports none, like earlier versions.
+    fn capabilities(&self, member: MemberId) -> BoxFuture<Option<Vec<String>>> {
+        let _ = member;
+        Box::pin(std::future::ready(None))
+    }
+
     /// Returns the newest format of the store that a member can read; `None` if it does not respond.
     fn store_format(&self, member: MemberId) -> BoxFuture<Option<u8>> {
         let _ = member;

@@ -3,6 +3,7 @@
 //! A member changes to the newest format only when all others can read it, so a rolling upgrade can be abandoned until
 //! its last step. If an earlier version joins after that, its snapshots are converted.
 
+use crate::capabilities::{Capability, all_support};
 use crate::state::inner::NodeInner;
 use model::MemberId;
 use std::sync::Arc;
@@ -11,6 +12,9 @@ use std::time::Duration;
 /// Interval of checks while the store has an older format.
 const INTERVAL: Duration = Duration::from_secs(4);
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
+
+const NEWEST: Capability = Capability::StoreFormat3;
+const _: () = assert!(mvcc::FORMAT == 3, "a new format needs a new capability");
 
 /// Allows the newest format while all members can read it.
 pub(crate) async fn upgrade(node: Arc<NodeInner>) {
@@ -28,7 +32,7 @@ pub(crate) async fn upgrade(node: Arc<NodeInner>) {
     loop {
         // An installed snapshot can have the older format again.
         let round = async {
-            store.allow_newest_format(store.format() < mvcc::FORMAT && all_read_newest(&node).await);
+            store.allow_newest_format(store.format() < mvcc::FORMAT && all_support(&node, NEWEST).await);
             tokio::time::sleep(INTERVAL).await;
         };
         tokio::select! {
@@ -37,16 +41,6 @@ pub(crate) async fn upgrade(node: Arc<NodeInner>) {
             () = round => {}
         }
     }
-}
-
-async fn all_read_newest(node: &NodeInner) -> bool {
-    let cluster = node.state.cluster();
-    for member in cluster.members().filter(|member| member.id != node.member) {
-        if readable_format(node, member.id).await < Some(mvcc::FORMAT) {
-            return false;
-        }
-    }
-    true
 }
 
 /// Asks the receiver of each snapshot for its format and its engine. An earlier answer would not do: it may have been rolled

@@ -147,6 +147,14 @@ impl Peers {
         .await
     }
 
+    /// Queries a member for its capabilities.
+    pub async fn capabilities_of(&self, id: MemberId) -> Result<Option<Vec<String>>, Error> {
+        self.try_urls(id, |connector, url| async move {
+            http::capabilities_of(connector, &url).await
+        })
+        .await
+    }
+
     /// Queries a member for the newest format of the store that it can read, over a separate connection.
     pub async fn store_format_of(&self, id: MemberId) -> Result<u8, Error> {
         self.try_urls(id, |connector, url| async move {

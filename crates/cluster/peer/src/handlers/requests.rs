@@ -82,6 +82,11 @@ pub trait Requests: Send + Sync + 'static {
     /// Returns the response to `GET /version`.
     fn versions(&self) -> Versions;
 
+    /// Returns the names of the features that this member supports, and that would stop an earlier version.
+    fn capabilities(&self) -> Option<Vec<String>> {
+        None
+    }
+
     /// Returns the newest format of the store that this member can read.
     fn store_format(&self) -> u8 {
         STORE_FORMAT_WITHOUT_PATH

@@ -21,6 +21,7 @@ use url::Url;
 
 const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
+const CAPABILITIES_PATH: &str = "/quorate/capabilities";
 const STORE_ENGINE_PATH: &str = "/quorate/store-engine";
 const STORE_FORMAT_PATH: &str = "/quorate/store-format";
 
@@ -52,6 +53,14 @@ pub async fn members_of(connector: &dyn Connector, url: &str) -> Result<ClusterM
 /// Fetches the versions of the member at a peer URL.
 pub async fn version_of(connector: &dyn Connector, url: &str) -> Result<Versions, Error> {
     Ok(call(connector, url, "/version", None).await?.1)
+}
+
+/// Fetches the capabilities of the member at a peer URL. etcd and earlier versions report none.
+pub async fn capabilities_of(connector: &dyn Connector, url: &str) -> Result<Option<Vec<String>>, Error> {
+    match call(connector, url, CAPABILITIES_PATH, None).await {
+        Err(error) if is_not_found(&error) => Ok(None),
+        response => Ok(response?.1),
+    }
 }
 
 /// Fetches the newest format of the store that the member at a peer URL can read.
@@ -134,6 +143,7 @@ pub(crate) fn respond(
                 .insert(ALLOW, HeaderValue::from_static("GET"));
             response
         }
+        CAPABILITIES_PATH => json(&requests.capabilities()),
         STORE_ENGINE_PATH => json(&requests.store_engine()),
         STORE_FORMAT_PATH => json(&requests.store_format()),
         "/version" => json(&requests.versions()),
