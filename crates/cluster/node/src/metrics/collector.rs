@@ -31,6 +31,8 @@ metrics! {
         db_in_use: IntGauge = "etcd_mvcc_db_total_size_in_use_in_bytes";
         /// Version of the format of the store.
         store_format: IntGauge = "quorate_store_format";
+        /// 1 for the storage engine of this member.
+        storage_backend: IntGaugeVec = "quorate_storage_backend", ["backend"];
         /// Memory of the cache for the newest versions of keys.
         row_cache: IntGauge = "quorate_row_cache_bytes";
         /// Open read transactions: always 0, because reads use snapshots.
@@ -137,6 +139,8 @@ impl NodeCollector {
         let sizes = node.state.store.sizes();
         gauges.db_size.set(number(sizes.allocated));
         gauges.db_in_use.set(number(sizes.in_use));
+        let backend = node.store.backend().name().unwrap_or_default();
+        gauges.storage_backend.with_label_values(&[backend]).set(1);
         gauges.store_format.set(node.state.store.format().into());
         gauges.row_cache.set(number(node.state.store.row_cache_bytes()));
         gauges.open_reads.set(0);
