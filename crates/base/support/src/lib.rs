@@ -4,9 +4,12 @@ mod backoff;
 pub mod fs;
 pub mod go_duration;
 mod random;
+mod seeds;
 mod settings_error;
 pub mod varint;
 
 pub use backoff::Backoff;
 pub use random::{SplitMix64, mix};
+#[doc(hidden)]
+pub use seeds::seeds;
 pub use settings_error::SettingsError;

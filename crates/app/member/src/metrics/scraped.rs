@@ -6,7 +6,7 @@ use prometheus::proto::MetricFamily;
 /// Metrics with their present values.
 pub type Readings = Vec<Box<dyn Collector>>;
 
-/// Collector that creates its metrics anew for each scrape, because scrapes can overlap.
+/// Collector that creates its metrics again for each scrape, because scrapes can overlap.
 pub struct Scraped {
     read: fn() -> prometheus::Result<Readings>,
     /// Only for their descriptions.

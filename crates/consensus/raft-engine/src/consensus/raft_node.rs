@@ -31,7 +31,7 @@ pub(super) struct RaftNode {
     election_ticks: u64,
 }
 
-/// What raft wants to be written, sent and applied. The log in memory already has the snapshot and the entries.
+/// Entries and messages to write, send and apply. The log in memory already has the snapshot and the entries.
 pub(super) struct Ready {
     pub number: u64,
     pub snapshot: Option<AppliedPosition>,

@@ -5,9 +5,6 @@ use bytes::Bytes;
 use super::configuration::MEMBERS_MAX;
 use super::wire::{Fields, Malformed, put_bytes, put_number};
 
-/// Entry type of a command, or of an entry without data.
-pub(crate) const NORMAL: u8 = 0;
-
 /// Entry type of a single change, in the log and in raft.
 pub(crate) const CONF_CHANGE: u8 = 1;
 

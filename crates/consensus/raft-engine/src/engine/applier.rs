@@ -12,7 +12,6 @@ use super::jobs::ApplyJob;
 use super::shared::Shared;
 use super::waiter::ReadWaiter;
 use crate::consensus::{AppliedChange, Event, SnapshotInstall};
-use crate::encoding::change::NORMAL;
 use crate::{
     AppliedPosition, Checkpoint, CommittedEntry, ConfChange, ConfChangeResult, Configuration, EntryRange,
     Fault, MachineError, StateMachine,
@@ -192,10 +191,10 @@ impl Applier {
             data,
         }: Entry,
     ) -> (CommittedEntry, Option<ConfChange>) {
-        if kind == NORMAL && data.is_empty() {
+        if kind == Entry::NORMAL && data.is_empty() {
             return (CommittedEntry::Empty { index, term }, None);
         }
-        if kind == NORMAL {
+        if kind == Entry::NORMAL {
             return (CommittedEntry::Command { index, term, data }, None);
         }
         match ConfChange::decode(kind, data) {

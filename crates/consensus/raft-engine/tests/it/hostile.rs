@@ -352,11 +352,7 @@ fn attack(seed: u64) -> (usize, usize) {
 #[test]
 fn no_peer_message_stops_a_member() {
     let (mut taken, mut led) = (0, 0);
-    let seeds = std::env::var("SEEDS")
-        .ok()
-        .and_then(|seeds| seeds.parse().ok())
-        .unwrap_or(500);
-    for seed in 0..seeds {
+    for seed in support::seeds(0..500) {
         let outcome = std::panic::catch_unwind(|| attack(seed));
         let Ok((now_taken, now_led)) = outcome else {
             panic!("seed {seed}")

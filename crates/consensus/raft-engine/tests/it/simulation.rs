@@ -317,11 +317,7 @@ fn run(seed: u64) -> SafetyChecker {
 #[test]
 fn safety_holds_under_random_network_and_disk_faults() {
     let mut sum = [0; 6];
-    let seeds = std::env::var("SEEDS")
-        .ok()
-        .and_then(|seeds| seeds.parse().ok())
-        .unwrap_or(300);
-    for seed in 0..seeds {
+    for seed in support::seeds(0..300) {
         let checker = run(seed);
         let counts = [
             checker.elections,
@@ -341,15 +337,6 @@ fn safety_holds_under_random_network_and_disk_faults() {
     );
     assert!(elections > 1000 && applied > 20_000 && confirmed > 5000 && installed > 100 && changes > 1000);
     assert!(dropped > 1000);
-}
-
-/// Runs the seed in the environment variable `SEED`, for reproducing a failure.
-#[test]
-fn reproduce_seed() {
-    run(std::env::var("SEED")
-        .ok()
-        .and_then(|seed| seed.parse().ok())
-        .unwrap_or(0));
 }
 
 #[test]

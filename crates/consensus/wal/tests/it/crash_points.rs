@@ -1,5 +1,5 @@
 //! Simulates a power failure after every disk operation, with different parts of the unsynced data lost.
-//! `CRASH_SEEDS=A..B` runs more workloads.
+//! `QUORATE_SEEDS=A..B` runs more workloads.
 
 use crate::crash::{Model, Workload};
 use crate::util::{METADATA, options};
@@ -194,11 +194,7 @@ fn check_every_crash_point(seed: u64, steps: usize) -> (u64, u64) {
 /// too little.
 #[test]
 fn every_crash_point_keeps_synced_records_and_a_prefix_of_the_others() {
-    let seeds = std::env::var("CRASH_SEEDS").ok().and_then(|text| {
-        let (first, last) = text.split_once("..")?;
-        Some(first.parse().ok()?..last.parse().ok()?)
-    });
-    let seeds = Mutex::new(seeds.unwrap_or(1..5u64));
+    let seeds = Mutex::new(support::seeds(1..5));
     let sum = Mutex::new((0, 0));
     let work = || {
         while let Some(seed) = { seeds.lock().next() } {

@@ -1,6 +1,6 @@
 //! Restores random requests from damaged backups, and compares the results with a search over single entries.
 //!
-//! `RESTORE_SEEDS` sets the number of backups.
+//! `QUORATE_SEEDS` selects other backups.
 
 use crate::history::{History, Stored, reader};
 use archive::{Target, Timeline};
@@ -295,8 +295,7 @@ fn check(seed: u64) -> Result<(), String> {
 
 #[test]
 fn restores_return_the_requested_state_or_fail() {
-    let seeds = std::env::var("RESTORE_SEEDS").map_or(SEEDS, |seeds| seeds.parse().unwrap());
-    (0..seeds).try_for_each(check).unwrap();
+    support::seeds(0..SEEDS).try_for_each(check).unwrap();
 }
 
 seeded_bugs::test_detection!(seeded_bugs_are_found, RestoreBug, || (0..SEEDS)

@@ -136,8 +136,7 @@ fn check(seed: u64) -> Result<(), String> {
 
 #[test]
 fn a_restore_returns_one_history_in_use_or_fails() {
-    let seeds = std::env::var("RESTORE_SEEDS").map_or(SEEDS, |seeds| seeds.parse().unwrap());
-    (0..seeds).try_for_each(check).unwrap();
+    support::seeds(0..SEEDS).try_for_each(check).unwrap();
 }
 
 seeded_bugs::test_detection!(seeded_bugs_are_found, MarkBug, || (0..SEEDS)

@@ -101,8 +101,7 @@ fn check(seed: u64) -> Result<(), String> {
 
 #[test]
 fn exactly_the_reported_ranges_can_be_restored() {
-    let seeds = std::env::var("RESTORE_SEEDS").map_or(SEEDS / 3, |seeds| seeds.parse().unwrap());
-    (0..seeds).try_for_each(check).unwrap();
+    support::seeds(0..SEEDS / 3).try_for_each(check).unwrap();
 }
 
 seeded_bugs::test_detection!(seeded_bugs_are_found, RangeBug, || (0..SEEDS)

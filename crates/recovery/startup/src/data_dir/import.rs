@@ -228,7 +228,7 @@ fn check_log(log: &Recovered, database: &Database) -> Result<u64> {
     let requests = log
         .entries
         .iter()
-        .filter(|entry| entry.kind == 0 && !entry.data.is_empty());
+        .filter(|entry| entry.is_normal() && !entry.data.is_empty());
     for entry in requests.filter(|entry| entry.index > applied) {
         if let Err(error) = apply::decode_entry(LogIndex(entry.index), entry.data.clone()) {
             fail!(

@@ -68,7 +68,7 @@ pub(crate) fn term_at(log: &Recovered, index: u64) -> Option<u64> {
 
 /// Decodes an entry that changes the membership. Returns `None` for any other entry.
 pub(crate) fn membership_change(entry: &Entry) -> Result<Option<Change>> {
-    if entry.kind == 0 {
+    if entry.is_normal() {
         return Ok(None);
     }
     let invalid = |reason: &dyn std::fmt::Display| {

@@ -97,7 +97,7 @@ impl DataDir {
 /// Returns the oldest etcd that can open a database of the version `stored`, and apply the entries after it. The store of
 /// a killed member can lack the entry that raises the cluster version, on which an older etcd panics.
 fn version_needed(stored: Version, entries: &[Entry]) -> Version {
-    let requests = entries.iter().filter(|entry| entry.kind == 0);
+    let requests = entries.iter().filter(|entry| entry.is_normal());
     let set = requests.filter_map(|entry| {
         let command = apply::decode_entry(LogIndex(entry.index), entry.data.clone()).ok()??;
         match command.request {

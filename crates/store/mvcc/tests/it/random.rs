@@ -68,9 +68,8 @@ seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, MvccBug, || {
 const THREADS: usize = 8;
 
 fn play<E: Engine>(seeds: u64, steps: usize) {
-    // SEEDS=10000 runs for an hour.
-    let seeds = std::env::var("SEEDS").map_or(seeds, |count| count.parse().unwrap());
-    let seeds = (0..seeds).map(|seed| 0x5eed_0000 + seed);
+    // 10,000 seeds take an hour.
+    let seeds = support::seeds(0x5eed_0000..0x5eed_0000 + seeds);
     let seeds: Vec<u64> = FAILED_SEEDS.iter().copied().chain(seeds).collect();
     let compared = &AtomicU64::new(0);
     std::thread::scope(|scope| {

@@ -1,4 +1,4 @@
-//! Runs mutations of the seeds for `FUZZ_SECONDS` (0.3 seconds by default), beginning with `FUZZ_SEED`. An input that
+//! Runs mutations of the seeds for `FUZZ_SECONDS` (0.3 seconds by default), beginning with `QUORATE_SEEDS`. An input that
 //! causes a panic is written to the directory for temporary files, and can be passed to `scripts/fuzz` as well.
 
 use fuzzing::{Mutator, TARGETS, target};
@@ -52,7 +52,7 @@ fn mutate(name: &str) {
     watch_threads();
     let target = target(name);
     let budget = number("FUZZ_SECONDS").map_or(Duration::from_millis(300), Duration::from_secs);
-    let seed = number("FUZZ_SEED").unwrap_or(1);
+    let seed = support::seeds(1..2).start;
     let seeds: Vec<Vec<u8>> = crate::committed(name)
         .into_iter()
         .map(|(_, bytes)| bytes)

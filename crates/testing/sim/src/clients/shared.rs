@@ -1,4 +1,4 @@
-//! What the clients share with the simulation: their calls in flight, and the checkers.
+//! State that the clients share with the simulation: their calls in flight, and the checkers.
 
 use crate::call::{Call, CallResponse, is_definite};
 use crate::oracle::{Checker, PendingCall, Violation, WatchChecker};

@@ -99,7 +99,7 @@ impl Checker {
         }
         self.applied = entry.index;
         self.log.insert(entry.index, mine);
-        if entry.kind != 0 || entry.data.is_empty() {
+        if !entry.is_normal() || entry.data.is_empty() {
             return Ok(());
         }
         let command = Command::decode(entry.data.clone()).map_err(|error| error.to_string())?;

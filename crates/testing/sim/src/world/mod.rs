@@ -1,4 +1,4 @@
-//! What members run on: machines with their clocks, disks and stores, and the network.
+//! Machines with their clocks, disks and stores, and the network.
 
 pub mod bit_rot;
 pub mod disk;

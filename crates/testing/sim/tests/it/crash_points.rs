@@ -1,4 +1,4 @@
-//! Crash points of runs with some thousands of operations. `CRASH_SEEDS=A..B` tests more seeds.
+//! Crash points of runs with some thousands of operations. `QUORATE_SEEDS=A..B` tests more seeds.
 
 #[cfg(feature = "bugs")]
 use seeded_bugs::SeededBug;
@@ -55,21 +55,11 @@ fn check(seeds: std::ops::Range<u64>, members: u64, patterns: usize) -> CrashRep
     sum
 }
 
-fn seeds(default: std::ops::Range<u64>) -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("CRASH_SEEDS") else {
-        return default;
-    };
-    let range = text
-        .split_once("..")
-        .and_then(|(first, last)| Some(first.parse().ok()?..last.parse().ok()?));
-    range.expect("CRASH_SEEDS must have the form A..B, with two numbers")
-}
-
 /// Catches acknowledged writes that are not durable, a log truncated or released too early, a recovered state that does
 /// not match the log, and a failed start after a power failure, also of a new data directory.
 #[test]
 fn single_member_recovers_all_acknowledged_writes() {
-    let report = check(seeds(1..2), 1, 3);
+    let report = check(support::seeds(1..2), 1, 3);
     assert!(
         report.totals.answered + report.totals.rejected >= 1900,
         "{report:?}"
@@ -79,7 +69,7 @@ fn single_member_recovers_all_acknowledged_writes() {
 /// Catches votes and append responses that are not durable, and half-installed snapshots.
 #[test]
 fn members_recover_votes_and_reported_log() {
-    let report = check(seeds(4..5), 3, 3);
+    let report = check(support::seeds(4..5), 3, 3);
     assert!(report.totals.answered >= 500, "{report:?}");
     assert!(report.totals.snapshots > 0, "{report:?}");
 }

@@ -1,15 +1,11 @@
-//! Stores and logs rot, and the members repair themselves. `REPAIR_SEEDS=N` runs more seeds.
+//! Stores and logs rot, and the members repair themselves. `QUORATE_SEEDS` selects other seeds.
 
 use sim::{Overlap, run_with_damage, run_with_overlap};
-
-fn seeds() -> u64 {
-    std::env::var("REPAIR_SEEDS").map_or(8, |text| text.parse().expect("REPAIR_SEEDS is a number"))
-}
 
 #[test]
 fn damage_is_repaired_and_does_not_spread() {
     let (mut stores, mut logs, mut crashes) = (0, 0, 0);
-    for seed in 0..seeds() {
+    for seed in support::seeds(0..8) {
         let report = run_with_damage(seed).unwrap_or_else(|violation| panic!("{violation}"));
         (stores, logs, crashes) = (
             stores + report.stores,
@@ -38,7 +34,7 @@ const OVERLAPS: [Overlap; 4] = [
 #[test]
 fn a_second_fault_makes_no_repair_harmful() {
     for overlap in OVERLAPS {
-        for seed in 0..seeds() / 2 {
+        for seed in support::seeds(0..4) {
             if let Err(violation) = run_with_overlap(seed, overlap) {
                 panic!("{overlap:?}, {violation}");
             }

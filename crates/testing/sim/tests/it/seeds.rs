@@ -1,13 +1,13 @@
 //! Seeds that run on every change.
 //!
 //! A failing seed is reported with its last events. `cargo run -p sim -- --seed N --trace` reproduces it.
-//! `SIM_SEEDS=A..B,C..D` selects other seeds; `scripts/test` runs thousands.
+//! `QUORATE_SEEDS` selects other seeds.
 
 use sim::{Failure, SECOND, Totals, run_seed, run_seeds, threads};
 use std::ops::{ControlFlow, Range};
 
 /// Default seeds. They take some twenty seconds on two cores.
-const SEEDS: Range<u64> = 0..200;
+const SEEDS: Range<u64> = 0..500;
 
 /// Runs seeds until the first failure.
 fn run(seeds: Range<u64>, totals: &mut Totals) -> Result<(), Box<Failure>> {
@@ -26,25 +26,11 @@ fn run(seeds: Range<u64>, totals: &mut Totals) -> Result<(), Box<Failure>> {
     outcome
 }
 
-fn ranges() -> Vec<Range<u64>> {
-    let Ok(text) = std::env::var("SIM_SEEDS") else {
-        return vec![SEEDS];
-    };
-    let range = |text: &str| {
-        let (first, last) = text.split_once("..")?;
-        Some(first.parse().ok()?..last.parse().ok()?)
-    };
-    let ranges: Option<Vec<_>> = text.split(',').map(range).collect();
-    ranges.expect("SIM_SEEDS must have the form A..B,C..D")
-}
-
 #[test]
 fn faults_cause_no_violation() {
     let mut totals = Totals::default();
-    for seeds in ranges() {
-        if let Err(failure) = run(seeds, &mut totals) {
-            panic!("{failure}");
-        }
+    if let Err(failure) = run(support::seeds(SEEDS), &mut totals) {
+        panic!("{failure}");
     }
     println!("{totals:#?}");
     // Catches changes that let the runs test nothing.

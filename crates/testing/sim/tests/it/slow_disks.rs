@@ -1,10 +1,9 @@
-//! Slow and stalled disks, and priorities. `SCENARIO_SEEDS=N` plays each scenario with more seeds.
+//! Slow and stalled disks, and priorities. `QUORATE_SEEDS` plays each scenario with other seeds.
 
 use sim::{Part, Scenario, run_seed};
 
 fn play(scenario: Scenario) {
-    let seeds = std::env::var("SCENARIO_SEEDS").map_or(2, |seeds| seeds.parse().expect("a number"));
-    for seed in 0..seeds {
+    for seed in support::seeds(0..2) {
         if let Err(failure) = run_seed(seed, Some(scenario.config(seed)), false) {
             panic!("{failure}\n{scenario:?}");
         }

@@ -1,4 +1,4 @@
-//! Compares Quorate with the etcd in `ETCD_BIN`. `START_DIFF_SEEDS=0..500` selects a longer run.
+//! Compares Quorate with the etcd in `ETCD_BIN`. `QUORATE_SEEDS=0..500` selects a longer run.
 
 mod check;
 mod settings;
@@ -48,19 +48,9 @@ fn has_current_go(etcd: &Product) -> bool {
     minor.unwrap().parse::<u32>().unwrap() >= 25
 }
 
-fn seeds(default: &str) -> std::ops::Range<u64> {
-    let given = std::env::var("START_DIFF_SEEDS").ok();
-    let (first, end) = given
-        .as_deref()
-        .unwrap_or(default)
-        .split_once("..")
-        .expect("FIRST..END");
-    first.parse().unwrap()..end.parse().unwrap()
-}
-
 fn cases() -> Vec<Case> {
     let mut cases = certificates::single();
-    cases.extend(seeds("0..20").map(certificates::random));
+    cases.extend(support::seeds(0..20).map(certificates::random));
     cases
 }
 

@@ -1,6 +1,6 @@
-//! Files, flags, variables and URLs. With `START_DIFF_SEEDS`, every variation also runs in every medium.
+//! Files, flags, variables and URLs. With `QUORATE_SEEDS`, every variation also runs in every medium.
 
-use crate::{etcd_minor, quorate, seeds, variable};
+use crate::{etcd_minor, quorate, variable};
 use start_diff::settings::{compare, random, single};
 use std::sync::Mutex;
 
@@ -13,8 +13,8 @@ fn settings_have_the_same_effect_as_in_etcd() {
         quorate().server,
     );
     let minor = etcd_minor(&etcd);
-    let mut inputs = single(variable("START_DIFF_SEEDS").is_some());
-    inputs.extend(seeds("0..6").map(random));
+    let mut inputs = single(variable("QUORATE_SEEDS").is_some());
+    inputs.extend(support::seeds(0..6).map(random));
     println!("{} cases", inputs.len());
     let (queue, differences) = (Mutex::new(inputs.iter()), Mutex::new(Vec::new()));
     let next = || queue.lock().unwrap().next();

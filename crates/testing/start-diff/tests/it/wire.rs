@@ -1,6 +1,6 @@
-//! Raw bytes. With `START_DIFF_SEEDS`, the cases with idle connections run too.
+//! Raw bytes. With `QUORATE_SEEDS`, the cases with idle connections run too.
 
-use crate::{etcd_minor, quorate, seeds, variable};
+use crate::{etcd_minor, quorate, variable};
 use start_diff::wire::{Case, Servers, cases};
 
 /// Fault: a client that works with etcd sends something that Quorate rejects, or cannot read its response.
@@ -10,8 +10,9 @@ fn wire_bytes_have_the_same_effect_as_in_etcd() {
     let etcd = variable("ETCD_BIN").expect("ETCD_BIN names an etcd");
     let is_current = etcd_minor(&etcd) >= 7;
     let (etcd, quorate) = (Servers::start(&etcd), Servers::start(&quorate().server));
-    let (mut slow, quick): (Vec<_>, Vec<_>) = cases(seeds("0..30")).into_iter().partition(Case::is_slow);
-    slow.retain(|_| variable("START_DIFF_SEEDS").is_some());
+    let (mut slow, quick): (Vec<_>, Vec<_>) =
+        cases(support::seeds(0..30)).into_iter().partition(Case::is_slow);
+    slow.retain(|_| variable("QUORATE_SEEDS").is_some());
     println!("{} cases", slow.len() + quick.len());
     let compare = |case: &Case| case.compare(&etcd, is_current, &quorate).err();
     let differences = std::thread::scope(|scope| {

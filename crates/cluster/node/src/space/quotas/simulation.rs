@@ -1,6 +1,6 @@
 //! A model of tenants that share a store, with compactions in steps, restarts and a full store.
 //!
-//! `QUORATE_QUOTA_SEEDS` sets the number of runs.
+//! `QUORATE_SEEDS` selects other seeds.
 
 use super::{Measurement, Quota, QuotaScope, QuotaUsage, Step, StoreSpace};
 use crate::space::SpaceBug;
@@ -284,9 +284,8 @@ fn a_full_store_recovers(rng: &mut StdRng) -> Outcome {
     Ok(())
 }
 
-fn run() -> Outcome {
-    let seeds = std::env::var("QUORATE_QUOTA_SEEDS").map_or(16, |seeds| seeds.parse().unwrap());
-    for seed in 0..seeds {
+fn run(seeds: std::ops::Range<u64>) -> Outcome {
+    for seed in seeds {
         for scenario in [
             a_full_store_recovers,
             a_full_tenant_deletes,
@@ -301,7 +300,7 @@ fn run() -> Outcome {
 
 #[test]
 fn quotas_and_recovery_follow_the_model() {
-    assert_eq!(run(), Ok(()));
+    assert_eq!(run(support::seeds(0..16)), Ok(()));
 }
 
-seeded_bugs::test_detection!(the_model_finds_seeded_bugs, SpaceBug, || run().is_err());
+seeded_bugs::test_detection!(the_model_finds_seeded_bugs, SpaceBug, || run(0..16).is_err());

@@ -1,4 +1,4 @@
-//! Who leads: elections and leadership transfers.
+//! Elections and leadership transfers.
 
 pub mod lost_tail;
 pub mod role;

@@ -12,7 +12,6 @@ use wal::Entry;
 
 use crate::consensus::raft_node::RaftNode;
 use crate::consensus::violation::{InvariantViolation, ensure};
-use crate::encoding::change::NORMAL;
 
 /// Limits for the entries that are ahead of the disk. Readers of the state must search their writes.
 const ENTRIES_MAX: u64 = 4096;
@@ -60,7 +59,7 @@ impl ApplyPositions {
             return None;
         }
         let entry = raft.log().get(index)?;
-        (entry.kind == NORMAL && raft.log().bytes(self.durable, index) <= BYTES_MAX).then_some(entry)
+        (entry.is_normal() && raft.log().bytes(self.durable, index) <= BYTES_MAX).then_some(entry)
     }
 
     pub fn set_applied(&mut self, index: u64) -> Result<(), InvariantViolation> {

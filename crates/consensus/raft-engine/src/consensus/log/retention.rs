@@ -10,7 +10,6 @@ use crate::consensus::options::{CoreOptions, RecoveredState};
 use crate::consensus::raft_node::RaftNode;
 use crate::consensus::replication::catch_up::{self, CatchUp};
 use crate::consensus::violation::InvariantViolation;
-use crate::encoding::change::NORMAL;
 use crate::{AppliedPosition, Configuration};
 
 /// If the caller does not read the log on disk, the entries for followers that catch up may take this many times the
@@ -51,7 +50,7 @@ impl Retention {
         };
         replayed().for_each(|entry| history.committed(entry.index, entry.term));
         let mut changes = replayed()
-            .filter(|entry| entry.kind != NORMAL)
+            .filter(|entry| !entry.is_normal())
             .map(|entry| entry.index);
         if let Some(first) = changes.next() {
             let configuration = state.applied.configuration.clone();

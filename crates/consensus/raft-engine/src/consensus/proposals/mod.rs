@@ -21,7 +21,7 @@ use sent_changes::SentChanges;
 /// Ticks that a new leader gets for applying the entries of earlier terms; the first may be a fraction of an interval.
 const NEW_LEADER_TICKS: u64 = 3;
 
-/// What the disks and the state machines allow at the moment.
+/// The current limits of the disks and the state machines.
 #[derive(Clone, Copy)]
 pub struct Admission {
     /// A leader may append more entries.

@@ -17,7 +17,6 @@ use wal::Entry;
 
 use crate::UnknownOutcome;
 use crate::consensus::event::ProposalStats;
-use crate::encoding::change::NORMAL;
 
 /// Maximum number and size in bytes of bound proposals. Further ones wait. The oldest unbound ones are forgotten at the
 /// same limits.
@@ -97,7 +96,7 @@ impl SentProposals {
             let lost = self.pop_bound().filter(|proposal| proposal.is_own);
             self.lost.extend(lost);
         }
-        if entry.kind != NORMAL {
+        if !entry.is_normal() {
             return;
         }
         if let Some(oldest) = self.bound.front()

@@ -8,7 +8,6 @@ use seeded_bugs::{SeededBug, seeded_bug};
 use wal::Entry;
 
 use crate::UnknownOutcome;
-use crate::encoding::change::NORMAL;
 
 struct SentChange {
     /// ID of the change.
@@ -42,7 +41,7 @@ impl SentChanges {
 
     /// Processes the next committed entry.
     pub fn committed(&mut self, entry: &Entry) {
-        if entry.kind != NORMAL {
+        if !entry.is_normal() {
             self.waiting.retain(|change| change.data != entry.data);
         }
     }

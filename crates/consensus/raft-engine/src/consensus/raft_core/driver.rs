@@ -1,4 +1,4 @@
-//! What the caller of the core reads and sets, besides events and effects.
+//! Queries and settings of the core, besides events and effects.
 
 use std::ops::Range;
 use std::time::Duration;
