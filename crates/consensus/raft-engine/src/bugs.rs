@@ -11,3 +11,33 @@ seeded_bugs::declare! {
         ChangeGivenUpEarly,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs in reads and grants that the simulator must find.
+    pub enum RoundTripBug {
+        /// A leader grants entries before its own sync.
+        GrantBeforeSync,
+        /// A leader grants entries to a follower with which it is no quorum.
+        GrantWithoutQuorum,
+        /// A follower commits granted entries before its own sync.
+        CommitBeforeOwnSync,
+        /// A follower with a grant commits all that it has synced.
+        GrantWithoutLimit,
+        /// Reads use the commit index, although a follower may be ahead of it.
+        ReadAtCommitIndex,
+        /// A response has the read index in the field that its receiver commits.
+        ReadIndexCommitted,
+        /// A leader responds after a round of heartbeats, but before the read index is committed.
+        ResponseBeforeCommit,
+        /// A round of heartbeats confirms a request that has arrived after it began.
+        EarlierRoundConfirms,
+        /// A leader responds at once to a follower with which it is no quorum.
+        ResponseWithoutQuorum,
+        /// A response to a term query counts although its sender is in a later term.
+        TermResponseOfLaterTerm,
+        /// A reader does not wait for the responses to its term queries.
+        ConditionIgnored,
+        /// A leader renews a lease whose revocation it has granted.
+        RenewalAtCommitIndex,
+    }
+}

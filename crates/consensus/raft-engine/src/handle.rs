@@ -172,7 +172,8 @@ impl Handle {
         self.shared.applied.load(Ordering::Acquire)
     }
 
-    /// Returns the highest committed index; one atomic load.
+    /// Returns the highest index that this member knows to be committed; one atomic load. A follower can know a higher one
+    /// than the leader.
     pub fn committed(&self) -> u64 {
         self.shared.committed.load(Ordering::Acquire)
     }
@@ -196,6 +197,12 @@ impl Handle {
     /// once that has caught up and is healthy, unless it leads because of [`transfer_leader`](Self::transfer_leader).
     pub fn set_leader_priority(&self, priority: u16) {
         self.shared.priority.store(priority, Ordering::Relaxed);
+    }
+
+    /// Sets whether requests at followers may take one round trip between members instead of two, which is the default. A
+    /// follower can then commit and apply an entry before the leader does.
+    pub fn set_one_round_trip(&self, is_enabled: bool) {
+        self.shared.saves_round_trips.store(is_enabled, Ordering::Relaxed);
     }
 
     /// Returns how long the oldest committed entry has waited for the state machine, in whole heartbeat intervals.

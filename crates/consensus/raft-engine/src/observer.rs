@@ -30,6 +30,8 @@ pub trait Observer: Send + Sync + 'static {
     fn committed(&self, _index: u64) {}
     /// Entries go to the state machine. Called before any message tells another member that they are committed.
     fn handed_out(&self, _entries: &[wal::Entry]) {}
+    /// This leader allows followers to commit an entry that it has not committed itself. Called before any message says so.
+    fn granted(&self, _entry: &wal::Entry) {}
     /// A group was applied.
     fn applied(&self, _index: u64, _entries: usize, _took: Duration) {}
     /// A group of log records was written.

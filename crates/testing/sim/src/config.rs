@@ -58,6 +58,8 @@ pub struct SimConfig {
     pub duplicate_ppm: u64,
     /// Probability of delaying a message.
     pub delay_ppm: u64,
+    /// Time added to every message between members.
+    pub peer_delay: Nanos,
     /// Number of watch clients.
     pub watchers: u64,
     /// Number of clients that use leases.
@@ -72,7 +74,7 @@ pub struct SimConfig {
     pub alarms: bool,
     /// Corruption checks are enabled, both periodic and after compactions.
     pub corruption_checks: bool,
-    /// Members with even IDs do not offer bound proposals as leaders, like etcd and older versions.
+    /// Members with even IDs neither offer bound proposals nor save round trips, like etcd and older versions.
     pub older_members: bool,
     /// All faults hit this member. No request at the others may fail.
     pub faulty_member: Option<u64>,
@@ -188,6 +190,7 @@ impl SimConfig {
             loss_ppm: if noisy { rng.below(50_000) } else { 0 },
             duplicate_ppm: if noisy { rng.below(30_000) } else { 0 },
             delay_ppm: if noisy { rng.below(100_000) } else { 0 },
+            peer_delay: 0,
             watchers: rng.within(1, 4),
             lease_clients: rng.within(0, 3),
             lock_clients: *rng.pick(&[0, 0, 2, 3]),
@@ -204,6 +207,7 @@ impl SimConfig {
         let mut later = Rng::new(config.faults_for ^ config.fault_interval);
         config.faults.crawl = !quiet && later.percent(30);
         config.priorities = later.percent(20);
+        config.peer_delay = *later.pick(&[0, 0, MILLI, 4 * MILLI]);
         config.faults.suspicion = !quiet && rng.percent(40);
         config.faults.reset = !quiet && rng.percent(40);
         match rng.percent(15) {

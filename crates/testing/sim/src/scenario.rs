@@ -42,11 +42,34 @@ pub enum Scenario {
     RenewalsBesideStalledStores,
     /// A follower removes the leader, with the shortest election timeout.
     LeaderRemovedByFollower,
+    /// With this many distant members, reads at a follower take one round trip. With three, writes do too.
+    OneRoundTrip(u64),
+    /// A follower confirms a revocation that the leader has not committed. The leader does not renew the lease.
+    RevocationAheadOfLeader,
+    /// The followers' logs stall while they have a grant. They commit nothing until they have recovered.
+    GrantsToStalledFollowers,
+    /// Two of five members still follow a deposed leader. They confirm no read.
+    DeposedLeaderWithFollower,
 }
 
 impl Scenario {
     /// Returns the configuration in which a seed plays this scenario.
     pub fn config(self, seed: u64) -> SimConfig {
+        let distant = |members: u64| SimConfig {
+            members,
+            peer_delay: 10 * MILLI,
+            faulty_member: None,
+            ..self.nearby(seed)
+        };
+        match self {
+            Scenario::OneRoundTrip(members) => distant(members),
+            Scenario::RevocationAheadOfLeader | Scenario::GrantsToStalledFollowers => distant(3),
+            Scenario::DeposedLeaderWithFollower => distant(5),
+            _ => self.nearby(seed),
+        }
+    }
+
+    fn nearby(self, seed: u64) -> SimConfig {
         let config = SimConfig::of(seed).with_one_faulty_member();
         SimConfig {
             scenario: Some(self),

@@ -11,7 +11,7 @@ mod scenarios;
 use crate::clients::{Clients, SharedState};
 use crate::config::{STARTED_BY, SimConfig};
 use crate::crashes::CrashImageRecorder;
-use crate::oracle::{DurabilityChecker, Violation};
+use crate::oracle::{CommitChecker, DurabilityChecker, Violation};
 use crate::totals::Totals;
 use crate::world::machine::{Machine, bootstrap};
 use crate::world::net::Net;
@@ -72,6 +72,7 @@ pub struct Simulation {
     /// Number of snapshots since the end of the faults, by receiver and its term.
     late_snapshots: BTreeMap<(u64, u64), u64>,
     durability: DurabilityChecker,
+    commits: CommitChecker,
     /// Captures crash images, if the run tests crash points.
     recorder: Option<Arc<CrashImageRecorder>>,
     /// Statistics.
@@ -101,6 +102,7 @@ impl Simulation {
             leaders: BTreeMap::new(),
             late_snapshots: BTreeMap::new(),
             durability: DurabilityChecker::default(),
+            commits: CommitChecker::default(),
             recorder: None,
             totals: Totals {
                 seeds: 1,

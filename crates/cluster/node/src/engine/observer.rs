@@ -110,6 +110,13 @@ impl Observer for RaftObserver {
         self.with(|node| node.revocations.add(entries, node.applied_index.get().0));
     }
 
+    fn granted(&self, entry: &wal::Entry) {
+        self.with(|node| {
+            node.metrics.entries_granted.inc();
+            node.revocations.add_granted(entry, node.applied_index.get().0);
+        });
+    }
+
     fn reads_confirmed(&self, count: usize, ok: bool) {
         if !ok {
             self.with(|node| node.metrics.reads_failed.inc_by(count as u64));

@@ -8,6 +8,7 @@ use apply::LeaseKeys;
 use lease::{Renewal, raise_ttl, ttl_min};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LeaseId, MemberId, Rejection, Request, Response};
+use raft_engine::RoundTripBug;
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::time::Duration;
 
@@ -128,9 +129,12 @@ impl Handle {
 
     /// Renews leases as leader, also for a forwarded [`Handle::keep_alives`]. Stops before one that must wait, unless it
     /// is the first. Fails with `not a primary lessor` on other members.
+    #[seeded_bug(RoundTripBug::RenewalAtCommitIndex, self.node.revocations.last_granted(..) => None)]
     pub async fn keep_alives_as_leader(&self, ids: &[LeaseId]) -> Result<Vec<i64>> {
+        let term = self.node.engine.term();
         self.confirm_leadership(ids).await?;
         failpoint::point_async!("beforeCheckpointInLeaseRenew");
+        let granted = self.node.revocations.last_granted(ids, term);
         let committed = self.node.engine.committed();
         let is_behind = self.node.applied_index.get().0 < committed;
         let mut caught_up = false;
@@ -163,7 +167,10 @@ impl Handle {
                 Renewal::Expired => tokio::time::sleep(RETRY).await,
             }
         }
-        if is_behind {
+        if let Some(index) = granted {
+            self.wait_applied_in_term(index, term).await?;
+        }
+        if is_behind || granted.is_some() {
             self.wait_for_revocations(ids, committed).await?;
             let lessor = &self.node.state.lessor;
             let mut has_ended = false;
@@ -273,6 +280,16 @@ impl Handle {
                 return Ok(applied?);
             }
         }
+    }
+
+    /// Waits until an entry of this leader is applied. Fails if its term ends first: the entry may never be committed.
+    async fn wait_applied_in_term(&self, index: u64, term: u64) -> Result<()> {
+        while self.node.leadership.leading_term() == Some(term) {
+            if let Ok(applied) = tokio::time::timeout(RETRY, self.node.wait_applied(index)).await {
+                return Ok(applied?);
+            }
+        }
+        Err(Rejection::NotPrimaryLessor.into())
     }
 
     /// Confirms that a quorum follows this member, and waits until everything committed before the call is applied

@@ -1,4 +1,4 @@
-//! Revocations of leases that are committed, but not applied yet.
+//! Revocations of leases that are committed, here or on a follower with a grant, but not applied yet.
 //!
 //! A faster member may have confirmed such a revocation, so the leader must not renew that lease. With this list, the
 //! renewals of all other leases need not wait for the state machine, which can take longer than their TTL.
@@ -14,29 +14,42 @@ pub(crate) struct Revocations {
     examined: AtomicU64,
     /// Index and lease, in the order of the log.
     unapplied: Mutex<VecDeque<(u64, LeaseId)>>,
+    /// Term, index and lease of those that this member has granted in its last term as leader.
+    granted: Mutex<Vec<(u64, u64, LeaseId)>>,
 }
 
 impl Revocations {
     /// Examines the next committed entries.
     pub fn add(&self, entries: &[wal::Entry], applied: u64) {
-        for entry in entries
-            .iter()
-            .filter(|entry| entry.is_normal() && !is_write(&entry.data))
-        {
-            if let Ok(Command {
-                request: Request::LeaseRevoke(request),
-                ..
-            }) = Command::decode(entry.data.clone())
-            {
+        for entry in entries {
+            if let Some(lease) = revoked_by(entry) {
                 let mut unapplied = self.unapplied.lock();
                 let done = unapplied.partition_point(|(index, _)| *index <= applied);
                 unapplied.drain(..done);
-                unapplied.push_back((entry.index, LeaseId(request.id)));
+                unapplied.push_back((entry.index, lease));
             }
         }
         if let Some(last) = entries.last() {
             self.examined.store(last.index, Ordering::Release);
         }
+    }
+
+    /// Examines an entry that followers may commit before this leader does.
+    pub fn add_granted(&self, entry: &wal::Entry, applied: u64) {
+        if let Some(lease) = revoked_by(entry) {
+            let mut granted = self.granted.lock();
+            let done = granted.partition_point(|(term, index, _)| (*term, *index) <= (entry.term, applied));
+            granted.drain(..done);
+            granted.push((entry.term, entry.index, lease));
+        }
+    }
+
+    /// Returns the index of the last revocation of one of `leases` that was granted in `term` or later.
+    pub fn last_granted(&self, leases: &[LeaseId], term: u64) -> Option<u64> {
+        let granted = self.granted.lock();
+        let mut latest_first = granted.iter().rev();
+        let last = latest_first.find(|(since, _, lease)| *since >= term && leases.contains(lease));
+        last.map(|(_, index, _)| *index)
     }
 
     /// Returns an index that must be applied before the lessor shows all revocations of `leases` up to `committed`.
@@ -49,6 +62,14 @@ impl Revocations {
             .iter()
             .rfind(|(index, lease)| *index <= committed && leases.contains(lease));
         last.map_or(0, |(index, _)| *index)
+    }
+}
+
+fn revoked_by(entry: &wal::Entry) -> Option<LeaseId> {
+    (entry.is_normal() && !is_write(&entry.data)).then_some(())?;
+    match Command::decode(entry.data.clone()).ok()?.request {
+        Request::LeaseRevoke(request) => Some(LeaseId(request.id)),
+        _ => None,
     }
 }
 

@@ -18,6 +18,8 @@ metrics! {
             ["success"], doubling(0.0001, 20);
         /// Attempts of this member to hand over its leadership by itself.
         handovers: IntCounterVec = "quorate_leader_handovers_total", ["reason"];
+        /// Entries that this member, as leader, has allowed followers to commit before it did.
+        entries_granted: IntCounter = "quorate_raft_granted_entries_total";
         /// 1 while this member is so far behind the leader that its clients should use another one.
         lagging: IntGauge = "quorate_member_lagging";
         /// Requests whose application took unusually long.

@@ -11,7 +11,8 @@
 //! | --- | --- |
 //! | drops proposals that it cannot take | `proposals::queue` holds them |
 //! | loses proposals with a connection or a leader | `proposals::forwarding` resends them, `proposals::sent` repeats them |
-//! | accepts any response to a read context | `reads` never reuses one |
+//! | takes two round trips for a read at a follower | `reads` replaces its ReadIndex |
+//! | commits on a follower only when the leader says so | `replication::grants` lets a follower commit by itself |
 //! | starts elections after a random timeout | `election::suspicion` starts them at once, in a fixed order |
 //! | votes with a log that has lost its end | `election::lost_tail` refuses candidates without the lost entries |
 //! | keeps a removed or slow leader | `election::transfer` and `health` transfer leadership |

@@ -1,10 +1,7 @@
 //! The `raft` crate's state machine. Only this file reads and changes its fields.
 
 use raft::eraftpb::{self, ConfChangeV2, ConfState, Message, MessageType};
-use raft::{
-    Config, INVALID_ID, Progress, ProgressState, RaftState, RawNode, ReadOnlyOption, ReadState,
-    SnapshotStatus, StateRole,
-};
+use raft::{Config, INVALID_ID, Progress, ProgressState, RaftState, RawNode, SnapshotStatus, StateRole};
 use seeded_bugs::{SeededBug, seeded_bug};
 use wal::Entry;
 
@@ -41,7 +38,6 @@ pub(super) struct Ready {
     pub messages: Vec<Message>,
     /// Entries that are committed, and durable here.
     pub committed: Vec<eraftpb::Entry>,
-    pub reads: Vec<ReadState>,
 }
 
 /// Queries.
@@ -153,11 +149,6 @@ impl RaftNode {
         self.raw.snap().map(|snapshot| snapshot.get_metadata().index)
     }
 
-    /// Returns the number of ReadIndex requests that this leader has not yet confirmed.
-    pub fn pending_reads(&self) -> usize {
-        self.raw.raft.pending_read_count()
-    }
-
     pub fn configuration(&self) -> Configuration {
         configuration::from_raft(&self.raw.raft.prs().conf().to_conf_state())
     }
@@ -183,6 +174,28 @@ impl RaftNode {
     /// Returns the voters, those of both halves in a joint configuration.
     pub fn voters(&self) -> Vec<u64> {
         self.raw.raft.prs().conf().voters().ids().iter().collect()
+    }
+
+    pub fn voters_except(&self, ids: [u64; 2]) -> Vec<u64> {
+        let mut voters = self.voters();
+        voters.retain(|id| !ids.contains(id));
+        voters
+    }
+
+    pub fn is_joint(&self) -> bool {
+        self.configuration().is_joint()
+    }
+
+    /// Returns whether the members for which `holds` is true are a quorum, of both halves in a joint configuration.
+    pub fn is_quorum(&self, holds: impl Fn(u64) -> bool) -> bool {
+        // The crate does not export the type of the result.
+        let voters = self.raw.raft.prs().conf().voters();
+        voters.vote_result(|id| Some(holds(id))) == voters.vote_result(|_| Some(true))
+    }
+
+    /// Returns whether another member is a quorum together with this one.
+    pub fn is_partner(&self, other: u64) -> bool {
+        self.is_quorum(|id| id == self.id() || id == other)
     }
 
     /// Returns whether `holds` is true for more than half of the [voters](Self::voters).
@@ -231,7 +244,6 @@ impl RaftNode {
             // Both are off by default in the `raft` crate.
             check_quorum: true,
             pre_vote: options.pre_vote,
-            read_only_option: ReadOnlyOption::Safe,
             max_uncommitted_size: UNCOMMITTED_BYTES_MAX,
             max_committed_size_per_ready: COMMITTED_BYTES_MAX,
             ..Config::default()
@@ -367,8 +379,25 @@ impl RaftNode {
         }
     }
 
-    pub fn read_index(&mut self, context: Vec<u8>) {
-        self.raw.read_index(context);
+    pub fn send_heartbeats_to_voters(&mut self) {
+        let (from, term, committed) = (self.id(), self.term(), self.committed());
+        let voters = self.peers().filter(|(id, _)| *id != from && self.is_voter(*id));
+        let heartbeat = |(to, peer): (u64, &Progress)| Message {
+            msg_type: MessageType::MsgHeartbeat,
+            from,
+            to,
+            term,
+            commit: peer.matched.min(committed),
+            ..Message::default()
+        };
+        let mut heartbeats = voters.map(heartbeat).collect();
+        self.outbox().append(&mut heartbeats);
+    }
+
+    /// Commits the log up to `index` if that entry is from the current term. It must be durable on a quorum.
+    pub fn commit_in_term(&mut self, index: u64) {
+        let term = self.term();
+        self.raw.raft.raft_log.maybe_commit(index, term);
     }
 
     /// Appends entries as leader, or else forwards them to the leader.
@@ -399,14 +428,13 @@ impl RaftNode {
         self.raw.mut_store()
     }
 
-    /// Takes the confirmed reads without a Ready, and also the messages if raft has nothing else.
-    pub fn bypass_ready(&mut self) -> (Vec<ReadState>, Vec<Message>) {
-        let reads = std::mem::take(&mut self.raw.raft.read_states);
+    /// Takes the messages without a Ready, if raft has nothing else.
+    pub fn bypass_ready(&mut self) -> Vec<Message> {
         let mut messages = std::mem::take(self.outbox());
         if self.raw.has_ready() {
             std::mem::swap(self.outbox(), &mut messages);
         }
-        (reads, messages)
+        messages
     }
 
     /// Takes the next Ready. Raft continues at once, and learns later that it [is durable](Self::on_persisted).
@@ -432,7 +460,6 @@ impl RaftNode {
                 false => ready.take_persisted_messages(),
             },
             committed: ready.take_committed_entries(),
-            reads: ready.take_read_states(),
         };
         if let Some(snapshot) = &taken.snapshot {
             self.log_mut().reset(snapshot.index, snapshot.term);

@@ -39,6 +39,7 @@ pub(crate) struct RaftLoop {
     handed_out: u64,
     disk_stalled: bool,
     store_stalled: bool,
+    started: Instant,
     next_tick: Instant,
 }
 
@@ -84,6 +85,7 @@ impl RaftLoop {
         let start = shared.now();
         Self {
             released: core.releasable(),
+            started: start,
             next_tick: start + shared.options.heartbeat_interval,
             shared,
             core,
@@ -111,6 +113,9 @@ impl RaftLoop {
     pub fn turn(&mut self, batch: EventBatch) -> Result<(), Fault> {
         let time = self.shared.now();
         failpoint::point!("raftBeforeTurn");
+        let saves_round_trips = self.shared.saves_round_trips.load(Ordering::Relaxed);
+        self.core
+            .begin_turn(time.saturating_duration_since(self.started), saves_round_trips);
         self.process_batch(batch)?;
         if time >= self.next_tick {
             self.tick(time)?;
@@ -129,6 +134,10 @@ impl RaftLoop {
         self.core
             .check_invariants()
             .map_err(|InvariantViolation(reason)| Fault::Internal(reason))
+    }
+
+    pub fn core(&self) -> &RaftCore {
+        &self.core
     }
 
     /// Closes the queues of the log writer and the applier. Both finish the jobs that are already queued.
@@ -360,6 +369,7 @@ impl RaftLoop {
         if !effects.committed.is_empty() {
             observer.handed_out(&effects.committed);
         }
+        self.core.take_granted().for_each(|entry| observer.granted(entry));
         let committed = self.core.committed();
         if shared.committed.swap(committed, Ordering::AcqRel) != committed {
             observer.committed(committed);

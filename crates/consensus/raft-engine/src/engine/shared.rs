@@ -37,6 +37,7 @@ pub(crate) struct Shared {
     /// As of the last tick.
     pub health: Mutex<Health>,
     pub priority: AtomicU16,
+    pub saves_round_trips: AtomicBool,
     pub status: Mutex<Status>,
     /// The raft loop. The thread that holds the lock runs it. `None` before the start, after the end, and without
     /// threads.
@@ -68,6 +69,7 @@ impl Shared {
             apply_time: Stopwatch::default(),
             health: Mutex::default(),
             priority: AtomicU16::new(DEFAULT_LEADER_PRIORITY),
+            saves_round_trips: AtomicBool::new(true),
             status: Mutex::new(status),
             raft_loop: Mutex::new(None),
             failed: AtomicBool::new(false),

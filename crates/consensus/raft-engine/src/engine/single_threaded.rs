@@ -141,6 +141,11 @@ impl SingleThreadedEngine {
         entries.flatten()
     }
 
+    /// Returns the entries after `index` whose sync the raft loop has learned of, unless it has compacted them.
+    pub fn durable_after(&self, index: u64) -> impl Iterator<Item = &Entry> {
+        self.raft.core().durable_after(index)
+    }
+
     /// Runs the jobs that the applier has taken.
     pub fn finish_apply(&mut self) {
         let applies = std::mem::take(&mut self.apply_jobs);

@@ -3,12 +3,14 @@
 mod auth_history;
 mod auth_model;
 mod checker;
+mod commits;
 mod durability;
 mod kv_model;
 mod leases;
 mod watches;
 
 pub use checker::{Checker, PendingCall};
+pub use commits::CommitChecker;
 pub use durability::{DurabilityChecker, Promise};
 pub use kv_model::KvModel;
 pub use watches::WatchChecker;

@@ -164,6 +164,7 @@ impl Simulation {
         };
         let leader_before = process.node.is_leader();
         let result = process.run_ready(now, &machine.clock, machine.freeze.is_some());
+        self.commits.observe(id, &process.parts.engine);
         let leads = process.node.is_leader();
         let (incarnation, term) = (machine.incarnation, process.node.term());
         let slow = machine.disk_percent;
@@ -299,7 +300,7 @@ impl Simulation {
         let mut shared = self.shared.lock();
         for entry in process.parts.engine.applying() {
             let check = shared.checker.entry(id, entry, now);
-            shared.check(check);
+            shared.check(check.and(self.commits.applying(id, entry)));
         }
         drop(shared);
         process.finish_apply(now, &machine.clock);

@@ -1,6 +1,7 @@
 //! Plays a scenario, and checks its outcome.
 
 mod requests;
+mod round_trips;
 
 use crate::oracle::Violation;
 use crate::scenario::{Part, Scenario};
@@ -79,6 +80,10 @@ impl Simulation {
             Scenario::ReadsAfterTransfer => self.play_reads_after_transfer(leader, follower),
             Scenario::RenewalsBesideStalledStores => self.play_renewals(leader, follower),
             Scenario::LeaderRemovedByFollower => self.play_leader_removal(leader, follower),
+            Scenario::OneRoundTrip(_) => self.play_one_round_trip(leader, follower),
+            Scenario::RevocationAheadOfLeader => self.play_early_revocation(leader, follower),
+            Scenario::GrantsToStalledFollowers => self.play_grants_to_stalled_followers(leader, follower),
+            Scenario::DeposedLeaderWithFollower => self.play_deposed_leader(leader, follower),
             Scenario::IsolatedLeader => {
                 for other in (1..=self.config.members).filter(|other| *other != leader) {
                     self.net.cut(leader, other);

@@ -188,6 +188,8 @@ impl Machine {
         };
         let (node, parts) = started?;
         node.raft().set_leader_priority(self.priority);
+        let is_older = config.older_members && self.id.is_multiple_of(2);
+        node.raft().set_one_round_trip(!is_older);
         if config.corruption_checks {
             let _guard = runtime.enter();
             node.start_corruption_checks(CorruptionChecks {

@@ -126,7 +126,7 @@ impl Net {
         if cut || is_reset || (self.noisy && members_only && rng.chance(config.loss_ppm)) {
             return DeliveryOutcome::Lost;
         }
-        let mut time = rng.within(100 * MICRO, MILLI);
+        let mut time = rng.within(100 * MICRO, MILLI) + u64::from(members_only) * config.peer_delay;
         if matches!(envelope.message, Message::Snapshot(..)) {
             time += rng.within(MILLI, SECOND / 2);
         }

@@ -5,6 +5,7 @@ mod failover;
 mod leases;
 mod operator;
 mod repairs;
+mod round_trips;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;
 mod seeds;

@@ -214,6 +214,12 @@ impl HealthMonitor {
         }
     }
 
+    /// Returns the duration of syncs and applies that the sender of a heartbeat response expects.
+    pub fn reported_delay(response: &Message) -> Duration {
+        let report = Report::decode(response.reject_hint).unwrap_or_default();
+        Duration::from_millis(report.delay_ms.into())
+    }
+
     pub fn step_heartbeat_response(&mut self, raft: &mut RaftNode, response: Message) {
         self.apply_lag.read_report(&response, raft.now());
         let (from, report) = (response.from, Report::decode(response.reject_hint));

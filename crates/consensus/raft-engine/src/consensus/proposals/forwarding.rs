@@ -67,7 +67,7 @@ impl Forwarding {
         if !(confirms || kind == MessageType::MsgAppend) || message.term < self.received_term {
             return;
         }
-        message.reject_hint = BINDS_PROPOSALS;
+        message.reject_hint |= BINDS_PROPOSALS;
         if confirms
             && message.term == self.received_term
             && let Some(last) = self.received.get(&message.to).and_then(|boots| boots.last())

@@ -52,8 +52,8 @@ impl RaftCore {
     pub fn withdraw_waiting(&mut self, withdraw: &dyn Fn(&Bytes) -> bool) {
         if self.raft.leader() == 0 || self.health.is_lagging() {
             self.proposer.queue.withdraw(withdraw);
-            self.reads.leader_changed();
-            self.reads.withdraw();
+            self.reads.queue.leader_changed();
+            self.reads.queue.withdraw();
         }
     }
 
@@ -73,7 +73,7 @@ impl RaftCore {
         self.writes.check_all(&self.raft)?;
         self.raft.log().check(self.raft.term())?;
         self.proposer.queue.check()?;
-        self.reads.check()?;
+        self.reads.queue.check()?;
         self.retention.check()
     }
 
@@ -132,6 +132,22 @@ impl RaftCore {
     /// Records this member's leader priority, and what the log writer and the applier have done. Call before each tick.
     pub(crate) fn observe(&mut self, priority: u16, log: Activity, store: Activity) {
         self.health.observe(&self.raft, priority, log, store);
+    }
+
+    /// Sets the time since the start, and whether this member saves round trips. Call before each turn.
+    pub(crate) fn begin_turn(&mut self, now: Duration, saves_round_trips: bool) {
+        (self.round_trips.now, self.round_trips.is_enabled) = (now, saves_round_trips);
+    }
+
+    /// Returns the uncommitted entries that followers have been allowed to commit since the last call.
+    pub(crate) fn take_granted(&mut self) -> impl Iterator<Item = &Entry> {
+        let indexes = self.grants.take_granted(&self.raft);
+        indexes.filter_map(|index| self.raft.log().get(index))
+    }
+
+    /// Returns the entries after `index` that are durable here, as far as they are in memory.
+    pub(crate) fn durable_after(&self, index: u64) -> impl Iterator<Item = &Entry> {
+        (index + 1..=self.raft.persisted()).filter_map(|index| self.raft.log().get(index))
     }
 
     pub(crate) fn health(&self) -> Health {

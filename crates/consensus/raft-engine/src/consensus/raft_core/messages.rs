@@ -3,6 +3,8 @@
 use raft::eraftpb::{Message, MessageType};
 
 use super::{RaftCore, validate};
+use crate::consensus::health::monitor::HealthMonitor;
+use crate::consensus::replication::grants::Grants;
 
 impl RaftCore {
     /// `files` is the ID of the directory that has come with a snapshot.
@@ -25,6 +27,7 @@ impl RaftCore {
             // A snapshot message without files cannot be installed.
             MessageType::MsgSnapshot => {}
             MessageType::MsgPropose => self.proposer.receive(raft, message),
+            MessageType::MsgAppend if Grants::is_grant(&message) => self.grants.receive(raft, &message),
             MessageType::MsgAppend => {
                 self.proposer.read_stamp(&message);
                 self.acknowledgements.step_append(raft, message);
@@ -33,11 +36,23 @@ impl RaftCore {
                 self.lost_tail.check_commit(raft, &mut message);
                 let (term, received) = (message.term, self.proposer.read_stamp(&message));
                 self.health.read_leader_report(raft, &message);
+                let hint = message.reject_hint;
                 raft.step(message);
+                self.round_trips.read_heartbeat(raft, term, hint);
                 self.proposer
                     .resend_after(raft, term, received.unwrap_or(0), &mut self.effects);
             }
-            MessageType::MsgHeartbeatResponse => self.health.step_heartbeat_response(raft, message),
+            MessageType::MsgHeartbeatResponse => {
+                let delay = HealthMonitor::reported_delay(&message);
+                if let Some(round) = self.round_trips.read_response(raft, &message, delay) {
+                    self.reads.confirmations.responded(message.from, round);
+                }
+                self.health.step_heartbeat_response(raft, message);
+            }
+            MessageType::MsgReadIndex | MessageType::MsgReadIndexResp => {
+                let is_enabled = self.round_trips.is_enabled;
+                self.reads.receive(raft, &mut self.grants, is_enabled, &message);
+            }
             MessageType::MsgAppendResponse if self.rejections.is_late(raft, &message) => {}
             MessageType::MsgTimeoutNow => self.health.step_timeout_now(raft, message),
             MessageType::MsgRequestPreVote if self.suspicion.ignores_candidate(raft, &message) => {}

@@ -24,9 +24,11 @@ use super::log::writes::Writes;
 use super::options::{CoreOptions, RecoveredState};
 use super::proposals::{Admission, Proposer};
 use super::raft_node::RaftNode;
-use super::reads::ReadIndexQueue;
+use super::reads::Reads;
 use super::replication::acknowledgements::Acknowledgements;
+use super::replication::grants::Grants;
 use super::replication::rejections::Rejections;
+use super::replication::round_trips::RoundTrips;
 use super::violation::InvariantViolation;
 use crate::encoding::configuration;
 use crate::{ConfChangeResult, Role};
@@ -38,7 +40,9 @@ pub struct RaftCore {
     pub(super) retention: Retention,
     positions: ApplyPositions,
     proposer: Proposer,
-    reads: ReadIndexQueue,
+    reads: Reads,
+    grants: Grants,
+    round_trips: RoundTrips,
     role: RoleTracker,
     suspicion: Suspicion,
     transfer: Transfer,
@@ -60,12 +64,9 @@ impl RaftCore {
             retention,
             positions: ApplyPositions::new(raft.applied()),
             proposer: Proposer::new(&options),
-            reads: ReadIndexQueue::new(
-                options.id,
-                options.seed,
-                options.read_retry_ticks,
-                options.request_ticks,
-            ),
+            reads: Reads::new(&options),
+            grants: Grants::default(),
+            round_trips: RoundTrips::default(),
             role: RoleTracker::new(&options, &mut raft),
             suspicion: Suspicion::new(options.pre_vote),
             transfer: Transfer::default(),
@@ -101,7 +102,7 @@ impl RaftCore {
                     self.retention.durable(&self.raft, index, &mut self.effects);
                 }
             }
-            Event::Read(number) => self.reads.add(number, now),
+            Event::Read(number) => self.reads.queue.add(number, now),
             Event::Transfer { to, number } => {
                 if self.transfer.start(&mut self.raft, to, number, &mut self.effects) {
                     self.health.transfer_requested();
@@ -163,14 +164,16 @@ impl RaftCore {
         self.proposer.repeat_lost();
         self.health.continue_handover(&mut self.raft);
         self.flush_proposals(is_abandoned);
-        self.reads.flush(&mut self.raft);
+        self.grants.advance(&mut self.raft, &self.round_trips);
+        self.reads
+            .advance(&mut self.raft, &self.grants, &self.round_trips);
         self.update_role();
         let had_ready = self.process_ready();
         self.advance_applied();
         self.apply_ahead();
         self.retention
             .request_checkpoint(&mut self.raft, &mut self.effects);
-        self.effects.reads.append(&mut self.reads.take_completed());
+        self.effects.reads.append(&mut self.reads.queue.take_completed());
         (self.effects.proposed, self.effects.failed) = self.proposer.queue.take_released();
         had_ready
     }
@@ -190,7 +193,8 @@ impl RaftCore {
         self.proposer.tick(&self.raft);
         let (handed_out, applied) = (self.positions.handed_out, self.positions.applied);
         self.health.apply_lag.tick(self.raft.now(), handed_out, applied);
-        self.reads.tick(self.raft.now());
+        self.reads.queue.tick(self.raft.now());
+        self.round_trips.tick(&self.raft);
         self.update_role();
         self.transfer.tick(&mut self.raft, &mut self.effects);
         Proposer::leave_joint(&mut self.raft);
@@ -219,9 +223,11 @@ impl RaftCore {
         if (now.term, now.role) != (before.term, before.role) {
             self.proposer.queue.drop_term_bound();
             self.health.role_changed();
+            self.grants.role_changed();
         }
         if (now.term, now.leader) != (before.term, before.leader) {
             self.reads.leader_changed();
+            self.round_trips.leader_changed();
             self.suspicion.leader_changed(&self.raft);
         }
         self.effects.role = Some(now);
@@ -249,8 +255,7 @@ impl RaftCore {
     /// Turns raft's Ready into effects. Returns whether there was one.
     fn process_ready(&mut self) -> bool {
         if let Some(number) = self.writes.hanging() {
-            let (reads, messages) = self.raft.bypass_ready();
-            self.reads.confirmed_all(reads);
+            let messages = self.raft.bypass_ready();
             self.send(number, messages);
         }
         let Some(mut ready) = self.raft.take_ready() else {
@@ -259,7 +264,6 @@ impl RaftCore {
         if let Some(write) = self.writes.begin(&mut ready, self.raft.now()) {
             self.effects.write = Some(write);
         }
-        self.reads.confirmed_all(ready.reads);
         for entry in ready.committed {
             if self.positions.returned(entry.index) {
                 self.hand_out(from_raft(entry));
@@ -273,9 +277,12 @@ impl RaftCore {
 
     /// Sends the messages of Ready `number`, at once or when its write is durable.
     fn send(&mut self, number: u64, mut messages: Vec<Message>) {
+        messages.retain(|message| !self.grants.is_redundant(&self.raft, message));
         for message in &mut messages {
             self.proposer.stamp(message);
             self.health.add_report(&self.raft, &self.writes, message);
+            self.round_trips
+                .stamp(&self.raft, self.reads.confirmations.round(), message);
         }
         self.writes.send(&self.raft, number, messages, &mut self.effects);
     }

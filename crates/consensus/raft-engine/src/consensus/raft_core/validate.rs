@@ -10,9 +10,6 @@ use crate::consensus::log::writes::Writes;
 use crate::consensus::raft_node::RaftNode;
 use crate::consensus::reads;
 
-/// Maximum number of pending ReadIndex rounds requested by other members.
-const FORWARDED_READS_MAX: usize = 4096;
-
 /// Maximum number of elections that a member can have missed: at a thousand per second it would take seven weeks.
 const TERM_JUMP_MAX: u64 = 1 << 32;
 
@@ -50,19 +47,9 @@ pub fn check(
         MsgRequestVoteResponse | MsgRequestPreVoteResponse | MsgTimeoutNow if !may_campaign() => {
             Err("election while writes or a snapshot are under way")
         }
-        MsgReadIndex => {
-            // Contexts are identified by their owner, so a member may only use its own.
-            if m.entries.first().and_then(|entry| reads::owner(&entry.data)) != Some(m.from) {
-                return Err("read context of another member");
-            }
-            if !raft.is_leader() {
-                // Forwarding it could create a loop. The sender retries.
-                return Err("not leader");
-            }
-            if raft.pending_reads() >= FORWARDED_READS_MAX {
-                return Err("too many pending reads");
-            }
-            Ok(())
+        // Contexts are identified by their owner, so a member may only use its own.
+        MsgReadIndex if m.entries.first().and_then(|e| reads::owner(&e.data)) != Some(m.from) => {
+            Err("read context of another member")
         }
         MsgReadIndexResp if m.entries.first().and_then(|e| reads::owner(&e.data)) != Some(raft.id()) => {
             Err("response to another member's read")

@@ -2,4 +2,6 @@
 
 pub mod acknowledgements;
 pub mod catch_up;
+pub mod grants;
 pub mod rejections;
+pub mod round_trips;

@@ -10,7 +10,7 @@ use node::Handle;
 use tokio::sync::oneshot::{self, Receiver};
 
 impl Simulation {
-    fn send<T: Send + 'static, F>(
+    pub(super) fn send<T: Send + 'static, F>(
         &self,
         id: u64,
         request: impl FnOnce(Handle) -> F,
@@ -24,7 +24,7 @@ impl Simulation {
         Ok(response)
     }
 
-    fn receive<T>(
+    pub(super) fn receive<T>(
         &mut self,
         what: &str,
         mut response: Receiver<node::Result<T>>,

@@ -1,0 +1,86 @@
+//! A leader's requests for a read index that wait for a round of heartbeats, and then for the commit of that index.
+//!
+//! Raft's own ReadIndex cannot be used. It takes the commit index, which a follower with a grant can be ahead of. It also
+//! starts a round for each request, and sends it to learners too.
+//!
+//! Every heartbeat carries the number of the newest round, and its response returns that number. A response confirms only
+//! the requests that had arrived before its heartbeat was sent, however late or often it is delivered.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use seeded_bugs::seeded_bug;
+
+use crate::RoundTripBug;
+use crate::consensus::raft_node::RaftNode;
+
+/// Maximum number of waiting requests. Further ones are dropped, and their senders retry.
+const REQUESTS_MAX: usize = 4096;
+
+struct Request {
+    from: u64,
+    context: Bytes,
+    index: u64,
+    /// The first round that began after it arrived.
+    round: u64,
+}
+
+#[derive(Default)]
+pub struct Confirmations {
+    /// Number of the newest round.
+    round: u64,
+    /// In the order of arrival, so neither rounds nor indexes decrease.
+    requests: VecDeque<Request>,
+    /// The newest round to which each member has responded in this term.
+    responses: BTreeMap<u64, u64>,
+}
+
+impl Confirmations {
+    pub fn round(&self) -> u64 {
+        self.round
+    }
+
+    pub fn clear(&mut self) {
+        self.requests.clear();
+        self.responses.clear();
+    }
+
+    #[seeded_bug(RoundTripBug::EarlierRoundConfirms, self.round + 1 => self.round)]
+    pub fn add(&mut self, from: u64, context: Bytes, index: u64) {
+        if self.requests.len() < REQUESTS_MAX {
+            self.requests.push_back(Request {
+                from,
+                context,
+                index,
+                round: self.round + 1,
+            });
+        }
+    }
+
+    /// Sends heartbeats to the other voters if a request waits for a new round. If they are lost, those of the next tick
+    /// take their place.
+    pub fn start_round(&mut self, raft: &mut RaftNode) {
+        if self.requests.back().is_some_and(|last| last.round > self.round) {
+            self.round += 1;
+            raft.send_heartbeats_to_voters();
+        }
+    }
+
+    /// Records the response to a heartbeat of the current term.
+    pub fn responded(&mut self, from: u64, round: u64) {
+        if round <= self.round {
+            let newest = self.responses.entry(from).or_default();
+            *newest = round.max(*newest);
+        }
+    }
+
+    /// Returns sender, context and read index of the next request that is confirmed and whose index is committed.
+    #[seeded_bug(RoundTripBug::ResponseBeforeCommit, first.index <= raft.committed() => true)]
+    pub fn take_confirmed(&mut self, raft: &RaftNode) -> Option<(u64, Bytes, u64)> {
+        let first = self.requests.front()?;
+        let has_responded = |id| id == raft.id() || self.responses.get(&id) >= Some(&first.round);
+        (first.index <= raft.committed() && raft.is_quorum(has_responded)).then_some(())?;
+        let request = self.requests.pop_front()?;
+        Some((request.from, request.context, request.index))
+    }
+}
