@@ -164,6 +164,11 @@ impl Handle {
     /// Returns a consistent snapshot of the whole state. Also works on a learner.
     pub async fn snapshot(&self, caller: &Caller) -> Result<SnapshotSource> {
         self.authorize_root(caller)?;
+        // Operators expect the leader to have every acknowledged write, but a follower can be ahead of it. A snapshot must
+        // also succeed without a quorum.
+        if self.node.leads() {
+            let _ = tokio::time::timeout(self.node.options.election_timeout, self.node.read_barrier()).await;
+        }
         self.snapshot_unchecked()
     }
 
