@@ -1,11 +1,12 @@
 //! The operator's actions, right and wrong, and the faults between them.
 
-use super::backups::Backup;
 use super::crashes::Crash;
+use super::error::text;
+use super::host::backup::Backup;
+use super::host::volume::Volume;
 use super::host::{Flags, VOTERS, url_of};
 use super::journal::Loss;
-use super::site::{HOSTS, Site, text};
-use super::volume::Volume;
+use super::site::{HOSTS, Site};
 use crate::oracle::Violation;
 use crate::world::time::{MILLI, SECOND};
 use std::fs;

@@ -3,11 +3,10 @@
 //! Each write has a key of its own, so the keys of a member show its history without any help from the product.
 
 use super::site::{HOSTS, Site};
+use super::writes::{Writes, writes_of};
 use crate::oracle::Violation;
 use crate::world::time::{Nanos, SECOND};
 use model::pb::etcdserverpb as pb;
-use model::pb::mvccpb::KeyValue;
-use mvcc::Read;
 use node::Handle;
 use parking_lot::Mutex;
 use startup::Started;
@@ -17,9 +16,6 @@ use std::sync::Arc;
 /// Time in which two histories that can reach each other must notice it. A former member is asked every two seconds, and
 /// the request before may have been lost in a partition.
 const NOTICE_TIME: Nanos = 9 * SECOND;
-
-/// Numbers of writes.
-pub type Writes = BTreeSet<u32>;
 
 /// An acknowledged write.
 struct Acknowledged {
@@ -76,22 +72,6 @@ impl Checks {
     pub fn has_conflicts(&self) -> bool {
         !self.conflicts.is_empty()
     }
-}
-
-/// Returns the writes that a member has applied.
-pub fn writes_of(view: &impl Read) -> Writes {
-    let all = pb::RangeRequest {
-        key: b"\0".as_slice().into(),
-        range_end: b"\0".as_slice().into(),
-        keys_only: true,
-        ..Default::default()
-    };
-    let found = view.range(&all).unwrap_or_default().kvs;
-    let keys = found
-        .into_iter()
-        .filter_map(|kv| <KeyValue as prost::Message>::decode(kv).ok());
-    keys.filter_map(|kv| Some(u32::from_be_bytes(kv.key[..].try_into().ok()?)))
-        .collect()
 }
 
 impl Site {

@@ -4,8 +4,10 @@
 //! 2. An intact log keeps its vote, and every entry that the new store does not replace.
 //! 3. A new log begins after everything that the damaged one had.
 
+use super::error::text;
 use super::host::VOTERS;
-use super::site::{HOSTS, Site, text};
+use super::host::volume::BeforeRepair;
+use super::site::{HOSTS, OldStore, Site};
 use crate::oracle::Violation;
 use crate::world::bit_rot::{MET, ROTTEN};
 use crate::world::time::SECOND;
@@ -17,22 +19,6 @@ use std::path::{Path, PathBuf};
 
 /// Origin of the damage of a store that was intact at its source.
 const IN_TRANSIT: &str = "in transit";
-
-/// The state of a volume when its repair began, or before its log was damaged.
-#[derive(Clone)]
-pub struct BeforeRepair {
-    /// ID of the simulated store.
-    store: String,
-    log: wal::Recovered,
-    is_log_damaged: bool,
-    completed_repairs: u64,
-}
-
-/// A store that a member had early in the run, which a source with a fault delivers for a repair.
-pub struct OldStore {
-    founding: Option<u128>,
-    path: PathBuf,
-}
 
 /// The way in which a store arrives for a repair.
 #[derive(Clone)]

@@ -4,8 +4,9 @@
 
 use super::crashes::CRASH;
 use super::damage::end_of;
-use super::site::{Site, text};
-use super::volume::Volume;
+use super::error::text;
+use super::host::volume::Volume;
+use super::site::Site;
 use crate::oracle::Violation;
 use crate::world::time::SECOND;
 use startup::data_dir::{DataDir, Options};

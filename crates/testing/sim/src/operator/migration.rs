@@ -8,8 +8,9 @@ pub(super) mod etcd;
 
 use self::etcd::{Etcd, Outcome, Refusal, State, write_database};
 use super::crashes::CRASH;
+use super::error::text;
 use super::host::VOTERS;
-use super::site::{HOSTS, Site, text};
+use super::site::{HOSTS, Site};
 use crate::oracle::Violation;
 use crate::world::time::SECOND;
 use apply::ConsistentIndex;

@@ -10,7 +10,7 @@ mod checks;
 mod crashes;
 mod damage;
 mod engines;
-mod environment;
+mod error;
 mod foundings;
 mod host;
 mod journal;
@@ -18,7 +18,7 @@ mod migration;
 mod network;
 mod procedure;
 mod site;
-mod volume;
+mod writes;
 
 use crate::run::{Failure, TRACE_LINES, panic_text};
 pub use crashes::Crash;

@@ -1,7 +1,7 @@
 //! Delivers requests and Raft messages by address. This file plays the part of the crate `peer`.
 
 use super::damage::Delivery;
-use super::environment::Request;
+use super::host::environment::Request;
 use super::site::{HOSTS, Site};
 use crate::world::transport::{Endpoint, Envelope, Message};
 use model::MemberId;

@@ -1,9 +1,9 @@
 //! The procedures of the manual. Whatever has happened before, they must end with three voters that serve.
 
 use super::actions::initial_cluster;
-use super::checks::{Writes, writes_of};
 use super::host::VOTERS;
 use super::site::{HOSTS, Site};
+use super::writes::{Writes, writes_of};
 use crate::oracle::Violation;
 use crate::world::time::{Nanos, SECOND};
 use model::MemberId;

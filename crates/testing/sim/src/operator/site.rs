@@ -2,9 +2,9 @@
 
 use super::checks::Checks;
 use super::crashes::{CRASH, Crash};
-use super::damage::OldStore;
+use super::error::text;
 use super::host::Host;
-use super::volume::{LOG_DIRS, Volume};
+use super::host::volume::{LOG_DIRS, SEGMENT_BYTES, Volume};
 use crate::config::SimConfig;
 use crate::oracle::Violation;
 use crate::trace::EventTrace;
@@ -19,7 +19,6 @@ use std::sync::Arc;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 pub const HOSTS: usize = 5;
-pub const SEGMENT_BYTES: u64 = 16 << 10;
 /// Time at which a run begins. All connections count as open since 0.
 const BEGIN: Nanos = 10 * SECOND;
 /// Step of the clock. Within one, messages go back and forth a few times.
@@ -50,8 +49,10 @@ pub struct Site {
     dir: tempfile::TempDir,
 }
 
-pub fn text(error: impl ToString) -> Violation {
-    error.to_string()
+/// A store that a member had early in the run, which a source with a fault delivers for a repair.
+pub struct OldStore {
+    pub founding: Option<u128>,
+    pub path: PathBuf,
 }
 
 impl Site {

@@ -1,7 +1,7 @@
 //! A model of how etcd reads and writes its files. It has its own code for the log, so that it can disagree with ours.
 
-use crate::operator::checks::Writes;
-use crate::operator::volume::Volume;
+use crate::operator::host::volume::Volume;
+use crate::operator::writes::Writes;
 use backup::BboltReader;
 use bytes::Bytes;
 use membership::{Cluster, Member};

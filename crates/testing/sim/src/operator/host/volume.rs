@@ -1,8 +1,7 @@
 //! A data directory that an operator can put aside, copy and mount elsewhere.
 
-use super::checks::Writes;
-use super::damage::BeforeRepair;
-use super::site::text;
+use crate::operator::error::text;
+use crate::operator::writes::Writes;
 use crate::oracle::Violation;
 use crate::world::bit_rot;
 use crate::world::store::Stores;
@@ -10,6 +9,8 @@ use startup::data_dir::{self, NewMember, StoreOpener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
+
+pub const SEGMENT_BYTES: u64 = 16 << 10;
 
 /// Places of the log on a volume: the default, a directory of its own, and one that it shares with the data directory.
 pub const LOG_DIRS: [&str; 3] = ["data/member/wal", "log", ""];
@@ -19,6 +20,16 @@ const OWN_FILES: [&[&str]; 2] = [
     &["notes", "member/store.backup", "member/snap/backup.db"],
     &["backup.db", "my.wal", "spare-keys.tmp"],
 ];
+
+/// The state of a volume when its repair began, or before its log was damaged.
+#[derive(Clone)]
+pub struct BeforeRepair {
+    /// ID of the simulated store.
+    pub store: String,
+    pub log: wal::Recovered,
+    pub is_log_damaged: bool,
+    pub completed_repairs: u64,
+}
 
 /// A file system with a data directory and a log, and what the checks know about it.
 pub struct Volume {
@@ -178,7 +189,7 @@ impl Volume {
         )?;
         fs::rename(unfinished, store)?;
         let options = wal::Options {
-            segment_bytes: super::site::SEGMENT_BYTES,
+            segment_bytes: SEGMENT_BYTES,
             background: false,
             fsync: true,
         };

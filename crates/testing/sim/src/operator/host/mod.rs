@@ -1,19 +1,24 @@
 //! A machine with an address, flags and a volume. It plays the part of the crate `member` and of a service manager.
 
-use super::backups::Backup;
+pub mod backup;
+pub mod environment;
+mod flags;
+pub mod volume;
+
+pub use flags::Flags;
+
+use self::environment::{Requests, Surroundings};
+use self::volume::Volume;
 use super::crashes::Crashes;
-use super::environment::{Requests, Surroundings};
-use super::volume::Volume;
 use crate::config::SimConfig;
 use crate::world::machine::{Machine, Process};
 use crate::world::rng::Rng;
 use crate::world::time::{Nanos, SECOND, SkewedClock};
 use crate::world::transport::Outbox;
 use archive::Archive;
-use membership::{Cluster, InitialCluster, ReplacementPolicy};
+use membership::ReplacementPolicy;
 use node::{Bootstrap, Handle, MemberReplacer};
 use parking_lot::Mutex;
-use startup::data_dir::NewMember;
 use startup::{Error, Lobby, Settings, Started};
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
@@ -24,33 +29,6 @@ use tokio::runtime::{Builder, Runtime};
 
 /// The `--target-voters` of runs with automatic replacement, and the size that the operator maintains.
 pub const VOTERS: usize = 3;
-
-/// The settings of a member that an operator writes.
-#[derive(Clone, Debug, Default)]
-pub struct Flags {
-    pub name: String,
-    pub initial_cluster: String,
-    pub token: String,
-    pub is_existing: bool,
-    pub force: bool,
-    pub replaces: bool,
-    /// Whether the program is etcd or a version without foundings, which has no supervisor.
-    pub is_earlier: bool,
-    pub backup: Option<Backup>,
-}
-
-impl Flags {
-    /// Returns the cluster that these flags found.
-    pub fn founder(&self) -> Result<NewMember, String> {
-        let members = InitialCluster::parse(&self.initial_cluster).map_err(|error| error.to_string())?;
-        let cluster = Cluster::bootstrap(&members, &self.token).map_err(|error| error.to_string())?;
-        let own = cluster
-            .member_by_name(&self.name)
-            .ok_or("the flags lack this member")?
-            .id;
-        Ok(NewMember { cluster, own })
-    }
-}
 
 pub struct Host {
     pub url: String,
