@@ -30,6 +30,27 @@ fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
         priorities: false,
         ..SimConfig::of(seed)
     };
+    match bug {
+        SeededBug::SlowLeaderStays => Scenario::SlowLeader(Part::Log).config(seed),
+        SeededBug::StalledStoreLeads => Scenario::StalledLeader(Part::Store).config(seed),
+        SeededBug::HandoverToSlowMember => Scenario::AllSlow(Part::Log).config(seed),
+        SeededBug::PriorityOfSlowMember | SeededBug::PriorityOverridesOperator => {
+            Scenario::Priority.config(seed)
+        }
+        SeededBug::StalledFollowerServes => Scenario::StalledFollower(Part::Store).config(seed),
+        SeededBug::LeaderWaitsForOwnDisk | SeededBug::StoreAheadOfLog => {
+            Scenario::PowerFailureAheadOfLog.config(seed)
+        }
+        SeededBug::LostChangeWaits => Scenario::ChangeLostWithLeader.config(seed),
+        // At most one of these changes the configuration.
+        _ => [for_state_bug, for_lease_bug, for_request_bug]
+            .iter()
+            .fold(config, |config, extend| extend(bug, config)),
+    }
+}
+
+/// Extends a configuration for a bug in the log, the store, snapshots or watches.
+fn for_state_bug(bug: SeededBug, config: SimConfig) -> SimConfig {
     let three = config.members.max(3);
     match bug {
         SeededBug::VoteNotPersisted | SeededBug::SentBeforeDurable => SimConfig {
@@ -68,32 +89,6 @@ fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
             },
             ..config
         },
-        // The leader must pause between two steps of one decision.
-        SeededBug::RevokeForwarded => SimConfig {
-            members: three,
-            clients: 1,
-            lease_clients: 8,
-            heartbeat: 30 * MILLI,
-            election: 300 * MILLI,
-            faults_for: 40 * SECOND,
-            fault_interval: SECOND,
-            faults: FaultKinds {
-                pause: true,
-                ..FaultKinds::default()
-            },
-            ..config
-        },
-        SeededBug::RevokeByFollower | SeededBug::RenewedWithoutLeadership => SimConfig {
-            members: three,
-            lease_clients: 8,
-            heartbeat: 30 * MILLI,
-            election: 300 * MILLI,
-            faults: FaultKinds {
-                pause: true,
-                ..config.faults
-            },
-            ..config
-        },
         // Members must lag behind while their processes, and so their watches, stay alive.
         SeededBug::WatchNotRestored | SeededBug::LogReleasedAfterSnapshot => SimConfig {
             members: three,
@@ -122,6 +117,93 @@ fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
             },
             ..config
         },
+        SeededBug::CompactionDropsTombstone | SeededBug::ProgressBeforeEvents => SimConfig {
+            compactor: true,
+            watchers: 4,
+            watch_queue: 1,
+            keys: 3,
+            ..config
+        },
+        // The leader must be ahead of its disk when a follower needs a snapshot.
+        SeededBug::CheckpointWithoutHeldWrites => SimConfig {
+            members: 5,
+            clients: 6,
+            think_time: 5 * MILLI,
+            snapshot_count: 10,
+            catch_up_entries: 5,
+            fault_interval: 300 * MILLI,
+            faults: FaultKinds {
+                kill: true,
+                crawl: true,
+                ..FaultKinds::default()
+            },
+            ..config
+        },
+        _ => config,
+    }
+}
+
+/// Extends a configuration for a bug in leases.
+fn for_lease_bug(bug: SeededBug, config: SimConfig) -> SimConfig {
+    let three = config.members.max(3);
+    match bug {
+        // The leader must pause between two steps of one decision.
+        SeededBug::RevokeForwarded => SimConfig {
+            members: three,
+            clients: 1,
+            lease_clients: 8,
+            heartbeat: 30 * MILLI,
+            election: 300 * MILLI,
+            faults_for: 40 * SECOND,
+            fault_interval: SECOND,
+            faults: FaultKinds {
+                pause: true,
+                ..FaultKinds::default()
+            },
+            ..config
+        },
+        SeededBug::RevokeByFollower | SeededBug::RenewedWithoutLeadership => SimConfig {
+            members: three,
+            lease_clients: 8,
+            heartbeat: 30 * MILLI,
+            election: 300 * MILLI,
+            faults: FaultKinds {
+                pause: true,
+                ..config.faults
+            },
+            ..config
+        },
+        // A leader that was taken for dead must still serve clients.
+        SeededBug::PromotedWithoutGrace | SeededBug::LeaseEndKnownEarly => SimConfig {
+            members: 3,
+            pre_vote: true,
+            heartbeat: 100 * MILLI,
+            election: SECOND,
+            clients: 1,
+            watchers: 0,
+            think_time: 20 * MILLI,
+            users: false,
+            alarms: false,
+            lease_clients: 40,
+            lock_clients: 2,
+            faults_for: 60 * SECOND,
+            loss_ppm: 0,
+            delay_ppm: 0,
+            fault_interval: 2 * SECOND,
+            faults: FaultKinds {
+                suspicion: true,
+                ..FaultKinds::default()
+            },
+            ..config
+        },
+        _ => config,
+    }
+}
+
+/// Extends a configuration for a bug that loses, repeats or delays reads and proposals.
+fn for_request_bug(bug: SeededBug, config: SimConfig) -> SimConfig {
+    let three = config.members.max(3);
+    match bug {
         // A response must be duplicated or late, while only the requesting member lags behind.
         SeededBug::ReadContextReused => SimConfig {
             members: three,
@@ -135,13 +217,6 @@ fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
                 stall: true,
                 ..FaultKinds::default()
             },
-            ..config
-        },
-        SeededBug::CompactionDropsTombstone | SeededBug::ProgressBeforeEvents => SimConfig {
-            compactor: true,
-            watchers: 4,
-            watch_queue: 1,
-            keys: 3,
             ..config
         },
         SeededBug::ProposalTwice => SimConfig {
@@ -200,55 +275,6 @@ fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
                 ..FaultKinds::default()
             },
             ..config.with_one_faulty_member()
-        },
-        // A leader that was taken for dead must still serve clients.
-        SeededBug::PromotedWithoutGrace | SeededBug::LeaseEndKnownEarly => SimConfig {
-            members: 3,
-            pre_vote: true,
-            heartbeat: 100 * MILLI,
-            election: SECOND,
-            clients: 1,
-            watchers: 0,
-            think_time: 20 * MILLI,
-            users: false,
-            alarms: false,
-            lease_clients: 40,
-            lock_clients: 2,
-            faults_for: 60 * SECOND,
-            loss_ppm: 0,
-            delay_ppm: 0,
-            fault_interval: 2 * SECOND,
-            faults: FaultKinds {
-                suspicion: true,
-                ..FaultKinds::default()
-            },
-            ..config
-        },
-        SeededBug::SlowLeaderStays => Scenario::SlowLeader(Part::Log).config(seed),
-        SeededBug::StalledStoreLeads => Scenario::StalledLeader(Part::Store).config(seed),
-        SeededBug::HandoverToSlowMember => Scenario::AllSlow(Part::Log).config(seed),
-        SeededBug::PriorityOfSlowMember | SeededBug::PriorityOverridesOperator => {
-            Scenario::Priority.config(seed)
-        }
-        SeededBug::StalledFollowerServes => Scenario::StalledFollower(Part::Store).config(seed),
-        SeededBug::LeaderWaitsForOwnDisk | SeededBug::StoreAheadOfLog => {
-            Scenario::PowerFailureAheadOfLog.config(seed)
-        }
-        SeededBug::LostChangeWaits => Scenario::ChangeLostWithLeader.config(seed),
-        // The leader must be ahead of its disk when a follower needs a snapshot.
-        SeededBug::CheckpointWithoutHeldWrites => SimConfig {
-            members: 5,
-            clients: 6,
-            think_time: 5 * MILLI,
-            snapshot_count: 10,
-            catch_up_entries: 5,
-            fault_interval: 300 * MILLI,
-            faults: FaultKinds {
-                kill: true,
-                crawl: true,
-                ..FaultKinds::default()
-            },
-            ..config
         },
         _ => config,
     }

@@ -96,18 +96,7 @@ impl Simulation {
             return;
         }
         if fault == Fault::Blackout {
-            self.record("all machines lose power");
-            let ids: Vec<u64> = self.machines.keys().copied().collect();
-            for id in ids {
-                if self
-                    .machines
-                    .get(&id)
-                    .is_some_and(|machine| machine.process.is_some())
-                {
-                    self.crash(id, true);
-                    self.restart(id);
-                }
-            }
+            self.blackout();
             return;
         }
         let Some(id) = self.victim() else {
@@ -134,21 +123,7 @@ impl Simulation {
                         .set_faults(|faults| faults.power_fails_after = Some(operations));
                 }
             }
-            Fault::Pause => {
-                self.totals.pauses += 1;
-                let time = duration(&mut self.rng);
-                if self.rng.percent(50) {
-                    if let Some(machine) = self.machines.get_mut(&id) {
-                        machine.freeze = Some(time);
-                    }
-                    return;
-                }
-                self.record(&format!("m{id:x} is paused for {} ms", time / MILLI));
-                if let Some(machine) = self.machines.get_mut(&id) {
-                    machine.paused_until = self.now + time;
-                }
-                self.schedule(self.now + time, Event::Resume(id));
-            }
+            Fault::Pause => self.pause(id),
             Fault::Stall => {
                 self.totals.pauses += 1;
                 let time = duration(&mut self.rng);
@@ -167,42 +142,9 @@ impl Simulation {
                 }
             }
             Fault::Partition | Fault::OneWay | Fault::Isolate => self.partition(fault, id),
-            Fault::Eio | Fault::Full => {
-                self.totals.disk_faults += 1;
-                let full = fault == Fault::Full;
-                self.record(&format!(
-                    "disk of m{id:x} {}",
-                    if full { "is full" } else { "will return EIO once" }
-                ));
-                if let Some(machine) = self.machines.get_mut(&id) {
-                    machine.may_fail = true;
-                    machine.disk.set_faults(|faults| match full {
-                        true => faults.full = true,
-                        false => faults.fail_next = true,
-                    });
-                }
-            }
+            Fault::Eio | Fault::Full => self.fail_disk(id, fault == Fault::Full),
             Fault::Flip => self.flip(id),
-            Fault::Clock => {
-                if self.rng.percent(50) {
-                    let millis = self.rng.within(0, 2 * 86_400_000) as i64 - 86_400_000;
-                    self.record(&format!("wall clock of m{id:x} jumps by {millis} ms"));
-                    if let Some(machine) = self.machines.get_mut(&id) {
-                        machine.clock.jump(millis);
-                    }
-                } else {
-                    let ppm = *self
-                        .rng
-                        .pick(&[500_000, 900_000, 1_000_000, 1_100_000, 2_000_000]);
-                    self.record(&format!(
-                        "monotonic clock of m{id:x} now runs at {ppm} ppm of true time"
-                    ));
-                    self.shared.lock().checker.leases.clock(ppm);
-                    if let Some(machine) = self.machines.get_mut(&id) {
-                        machine.clock.set_rate(self.now, ppm);
-                    }
-                }
-            }
+            Fault::Clock => self.disturb_clock(id),
             Fault::Suspicion => self.suspect_leader(id),
             Fault::Reset => {
                 let time = self.rng.within(MILLI, 100 * MILLI);
@@ -220,6 +162,75 @@ impl Simulation {
                 }
             }
             Fault::Heal | Fault::Blackout => {}
+        }
+    }
+
+    fn blackout(&mut self) {
+        self.record("all machines lose power");
+        let ids: Vec<u64> = self.machines.keys().copied().collect();
+        for id in ids {
+            if self
+                .machines
+                .get(&id)
+                .is_some_and(|machine| machine.process.is_some())
+            {
+                self.crash(id, true);
+                self.restart(id);
+            }
+        }
+    }
+
+    /// Pauses a process, now or in the middle of a later step.
+    fn pause(&mut self, id: u64) {
+        self.totals.pauses += 1;
+        let time = duration(&mut self.rng);
+        if self.rng.percent(50) {
+            if let Some(machine) = self.machines.get_mut(&id) {
+                machine.freeze = Some(time);
+            }
+            return;
+        }
+        self.record(&format!("m{id:x} is paused for {} ms", time / MILLI));
+        if let Some(machine) = self.machines.get_mut(&id) {
+            machine.paused_until = self.now + time;
+        }
+        self.schedule(self.now + time, Event::Resume(id));
+    }
+
+    fn fail_disk(&mut self, id: u64, full: bool) {
+        self.totals.disk_faults += 1;
+        self.record(&format!(
+            "disk of m{id:x} {}",
+            if full { "is full" } else { "will return EIO once" }
+        ));
+        if let Some(machine) = self.machines.get_mut(&id) {
+            machine.may_fail = true;
+            machine.disk.set_faults(|faults| match full {
+                true => faults.full = true,
+                false => faults.fail_next = true,
+            });
+        }
+    }
+
+    /// Lets the wall clock of a machine jump, or changes the rate of its monotonic clock.
+    fn disturb_clock(&mut self, id: u64) {
+        if self.rng.percent(50) {
+            let millis = self.rng.within(0, 2 * 86_400_000) as i64 - 86_400_000;
+            self.record(&format!("wall clock of m{id:x} jumps by {millis} ms"));
+            if let Some(machine) = self.machines.get_mut(&id) {
+                machine.clock.jump(millis);
+            }
+        } else {
+            let ppm = *self
+                .rng
+                .pick(&[500_000, 900_000, 1_000_000, 1_100_000, 2_000_000]);
+            self.record(&format!(
+                "monotonic clock of m{id:x} now runs at {ppm} ppm of true time"
+            ));
+            self.shared.lock().checker.leases.clock(ppm);
+            if let Some(machine) = self.machines.get_mut(&id) {
+                machine.clock.set_rate(self.now, ppm);
+            }
         }
     }
 

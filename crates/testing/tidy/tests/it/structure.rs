@@ -5,8 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Entries of a folder besides its `mod.rs`, `lib.rs` or `main.rs`.
 const ENTRIES_MAX: usize = 15;
 const FUNCTION_LINES_MAX: usize = 100;
-/// Functions that are older than the limit, by crate. Remove a name when its function is split, and add none.
-const LONG_FUNCTIONS: &[(&str, &str)] = &[("sim", "config_for_bug"), ("sim", "inject")];
 
 /// Returns the path and the text of each Rust file in a folder `src/`.
 fn sources() -> Vec<(String, String)> {
@@ -80,30 +78,15 @@ fn lengths_of_functions_are_measured() {
 }
 
 #[test]
-fn new_functions_are_short() {
-    let mut long = BTreeSet::new();
+fn functions_are_short() {
+    let mut wrong = Vec::new();
     for (file, text) in sources() {
-        let name = file
-            .split("/src/")
-            .next()
-            .unwrap()
-            .rsplit('/')
-            .next()
-            .unwrap()
-            .to_owned();
-        let functions = functions(&text)
+        let long = functions(&text)
             .into_iter()
             .filter(|(_, lines)| *lines > FUNCTION_LINES_MAX);
-        long.extend(functions.map(|(function, _)| (name.clone(), function.to_owned())));
+        wrong.extend(long.map(|(function, lines)| format!("{file}: {function} has {lines} lines")));
     }
-    let listed = LONG_FUNCTIONS
-        .iter()
-        .map(|(name, function)| (name.to_string(), function.to_string()));
-    assert_eq!(
-        long,
-        listed.collect(),
-        "functions with more than {FUNCTION_LINES_MAX} lines"
-    );
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 /// Fault: a reader must take a seeded bug out of a condition to understand it.
