@@ -4,42 +4,9 @@
 //! otherwise the first one that is valid.
 
 use crate::config::Config;
-use crate::flag::{self, Flag, Kind};
+use crate::flag;
 use crate::settings::{Settings, SettingsError};
-use crate::value;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
-
-/// The places in which the readings of some settings differ.
-#[derive(Clone, Default, PartialEq, Debug)]
-pub(crate) struct Readings {
-    /// Variables such as `ETCD_data_dir`, by the flag that they have set. etcd and release 0115238 ignore them.
-    pub respelled: BTreeMap<&'static str, String>,
-    /// Values as release 5c7bd85 read them.
-    pub earlier: BTreeMap<&'static str, String>,
-}
-
-/// Returns the flag that a variable sets although it is not written in capitals.
-pub(crate) fn respelled_flag(variable: &str, given: &str) -> Option<&'static Flag> {
-    let flag = flag::find(&variable.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-"))?;
-    let value = value::normalize(flag, given).ok()?;
-    // A member that has ignored the variable so far must neither lose its peers nor begin to reject requests.
-    let is_excluded = ["config-file", "force-new-cluster", "version"].contains(&flag.name);
-    let number = |text: &str| text.parse::<i128>().ok();
-    let lowers_limit = flag.name.starts_with("max-") && number(&value) < number(flag.default);
-    (!is_excluded && !lowers_limit).then_some(flag)
-}
-
-/// Returns the text that release 5c7bd85 made of an unquoted YAML scalar, if that is another one: `1.1` for `1.10`.
-pub(crate) fn earlier_text(flag: &Flag, text: &str) -> Option<String> {
-    let earlier = match serde_yaml::from_str(text).ok()? {
-        serde_yaml::Value::Bool(value) => value.to_string(),
-        serde_yaml::Value::Number(number) if number.is_f64() => number.as_f64()?.to_string(),
-        serde_yaml::Value::Number(number) => number.to_string(),
-        _ => return None,
-    };
-    (flag.kind == Kind::Text && earlier != text).then_some(earlier)
-}
 
 /// Returns the configuration that `build` makes of the reading that counts.
 pub(crate) fn choose(

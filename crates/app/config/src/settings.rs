@@ -3,12 +3,10 @@
 use crate::cli::arguments::{self, Syntax};
 use crate::config_file;
 use crate::flag::{self, Flag, Kind, Values, obsolete};
-use crate::readings::{self, Readings};
 use crate::sections::audit_settings::RuleSettings;
 use crate::sections::limit_settings::ListedClients;
 use crate::value;
 use std::collections::BTreeMap;
-use thiserror::Error;
 
 /// The values of all flags that are set.
 #[derive(Clone, Default, PartialEq, Debug)]
@@ -37,33 +35,16 @@ pub struct Settings {
     pub(crate) listed_clients: ListedClients,
 }
 
-/// An error on the command line, or a request for help.
-#[derive(Clone, PartialEq, Eq, Debug, Error)]
-pub enum UsageError {
-    /// The flag does not exist. Same text as in Go's flag package.
-    #[error("flag provided but not defined: -{0}")]
-    UnknownFlag(String),
-    /// The last flag lacks its value.
-    #[error("flag needs an argument: -{0}")]
-    MissingValue(String),
-    /// A value does not have the form that the flag needs.
-    #[error("invalid value {value:?} for flag -{flag}: {reason}")]
-    InvalidValue {
-        /// The flag.
-        flag: String,
-        /// The value.
-        value: String,
-        /// The reason.
-        reason: String,
-    },
-    /// `--help`.
-    #[error("help")]
-    Help,
-    /// `-h`.
-    #[error("help")]
-    ShortHelp,
+/// The places in which the readings of some settings differ. `readings.rs` chooses among them.
+#[derive(Clone, Default, PartialEq, Debug)]
+pub(crate) struct Readings {
+    /// Variables such as `ETCD_data_dir`, by the flag that they have set. etcd and release 0115238 ignore them.
+    pub respelled: BTreeMap<&'static str, String>,
+    /// Values as release 5c7bd85 read them.
+    pub earlier: BTreeMap<&'static str, String>,
 }
 
+pub use crate::cli::usage_error::UsageError;
 pub use support::SettingsError;
 
 impl Settings {
@@ -116,7 +97,7 @@ impl Settings {
             }
             let name = flag_name(&variable).unwrap_or_default();
             if name.is_empty()
-                && let Some(flag) = readings::respelled_flag(&variable, &value)
+                && let Some(flag) = respelled_flag(&variable, &value)
                 && !self.is_set(flag.name)
                 && self.set(flag, &value).is_ok()
             {
@@ -282,6 +263,17 @@ pub(crate) fn flag_name(variable: &str) -> Option<String> {
     let name = variable.strip_prefix("ETCD_")?;
     let is_exact = !name.contains(|letter: char| letter.is_lowercase() || letter == '-');
     is_exact.then(|| name.to_lowercase().replace('_', "-"))
+}
+
+/// Returns the flag that a variable sets although it is not written in capitals.
+fn respelled_flag(variable: &str, given: &str) -> Option<&'static Flag> {
+    let flag = flag::find(&variable.strip_prefix("ETCD_")?.to_lowercase().replace('_', "-"))?;
+    let value = value::normalize(flag, given).ok()?;
+    // A member that has ignored the variable so far must neither lose its peers nor begin to reject requests.
+    let is_excluded = ["config-file", "force-new-cluster", "version"].contains(&flag.name);
+    let number = |text: &str| text.parse::<i128>().ok();
+    let lowers_limit = flag.name.starts_with("max-") && number(&value) < number(flag.default);
+    (!is_excluded && !lowers_limit).then_some(flag)
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! The parser of command lines, for the member and for the proxies.
 
 use crate::cli::suggest;
+use crate::cli::usage_error::UsageError;
 use crate::flag::{Flag, Kind, Support};
-use crate::settings::UsageError;
 use crate::value;
 use std::collections::BTreeMap;
 

@@ -7,3 +7,4 @@ pub(crate) mod grammar;
 pub(crate) mod help;
 pub(crate) mod manual;
 pub mod suggest;
+pub(crate) mod usage_error;

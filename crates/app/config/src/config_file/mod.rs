@@ -10,7 +10,7 @@ mod yaml;
 
 use crate::flag::{self, FLAGS, Flag, Kind, obsolete};
 use crate::settings::{Settings, SettingsError};
-use crate::{readings, value};
+use crate::value;
 use serde::de::DeserializeOwned;
 use serde_yaml::Value;
 use yaml::{Entry, Node};
@@ -166,7 +166,7 @@ impl<'a> Reader<'a> {
         }
         let result = self.settings.set(flag, &text);
         if let Node::Scalar { is_quoted: false, .. } = node
-            && let Some(earlier) = readings::earlier_text(flag, &text)
+            && let Some(earlier) = earlier_text(flag, &text)
         {
             self.settings.readings.earlier.insert(flag.name, earlier);
         }
@@ -278,4 +278,15 @@ fn to_value(node: &Node) -> Value {
             Value::Mapping(entries.iter().map(pair).collect())
         }
     }
+}
+
+/// Returns the text that release 5c7bd85 made of an unquoted YAML scalar, if that is another one: `1.1` for `1.10`.
+fn earlier_text(flag: &Flag, text: &str) -> Option<String> {
+    let earlier = match serde_yaml::from_str(text).ok()? {
+        serde_yaml::Value::Bool(value) => value.to_string(),
+        serde_yaml::Value::Number(number) if number.is_f64() => number.as_f64()?.to_string(),
+        serde_yaml::Value::Number(number) => number.to_string(),
+        _ => return None,
+    };
+    (flag.kind == Kind::Text && earlier != text).then_some(earlier)
 }

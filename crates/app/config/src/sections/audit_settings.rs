@@ -1,12 +1,12 @@
 //! The section `audit` of a configuration file.
 
 use crate::sections::audit_otlp::CollectorOutput;
-use crate::settings::SettingsError;
 use gateway::audit::{Level, OpenOutput, Options, Policy, RequestType, Rule};
 use logging::rotation::{RotatingFile, Rotation};
 use serde::Deserialize;
 use std::io;
 use std::sync::Arc;
+use support::SettingsError;
 
 /// Settings of the audit log.
 #[derive(Clone, PartialEq, Debug)]

@@ -2,10 +2,11 @@
 
 use super::*;
 use crate::founding::{FoundingId, Record, Start};
-use crate::history::History;
+use crate::history::{History, Profile};
 use crate::{Answer, Caller, Initial, Restored};
 use membership::{Cluster, InitialCluster, Member};
 use model::ClusterId;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const THREE: &str = "a=http://a:1,b=http://b:1,c=http://c:1";

@@ -5,11 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Files in a circle that a reader can still keep in mind together.
 const CIRCLE_MAX: usize = 5;
 /// Larger circles that are older than the limit. They must not grow. Remove one when it is broken, and add none.
-const LARGE_CIRCLES: [(&str, usize); 3] = [
-    ("crates/app/config/src/", 17),
-    ("crates/recovery/startup/src/", 6),
-    ("crates/testing/sim/src/", 7),
-];
+const LARGE_CIRCLES: [(&str, usize); 1] = [("crates/testing/sim/src/", 6)];
 /// Modules of the gateway. A file imports only from its own layer, and from later ones. Modules that are not listed
 /// contain shared state, and stand between `messages` and `transport`.
 const LAYERS: [&[&str]; 8] = [
