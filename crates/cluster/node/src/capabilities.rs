@@ -1,10 +1,26 @@
 //! The one gate for features that would stop a member with an earlier version, such as a new kind of entry.
 
-use crate::state::inner::NodeInner;
+use crate::Peers;
+use membership::Cluster;
 use model::MemberId;
+use seeded_bugs::seeded_bug;
 use std::time::Duration;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
+
+seeded_bugs::declare! {
+    /// Bugs that the tests of the gate must find.
+    pub enum CapabilityBug {
+        /// Learners are not asked.
+        LearnersIgnored,
+        /// A member that does not respond supports everything.
+        SilenceAccepted,
+        /// Any capability counts as the one in question.
+        NameNotCompared,
+        /// The store format counts although the member reports its capabilities.
+        ReportIgnored,
+    }
+}
 
 /// A feature that may be used only while all members support it.
 #[derive(Clone, Copy)]
@@ -28,14 +44,21 @@ pub(crate) fn of_store_format(format: u8) -> Vec<String> {
 
 /// Asks all other members, because any of them may have been rolled back since its last response. A member that does not
 /// respond supports nothing. Call only after this member is ready: until then, it may not know all others.
-pub(crate) async fn all_support(node: &NodeInner, capability: Capability) -> bool {
-    let cluster = node.state.cluster();
-    for member in cluster.members().filter(|member| member.id != node.member) {
-        let names = tokio::time::timeout(PEER_TIMEOUT, of_member(node, member.id)).await;
+#[seeded_bug(CapabilityBug::LearnersIgnored, member.id != own => _ && !member.is_learner)]
+#[seeded_bug(CapabilityBug::SilenceAccepted, names.unwrap_or_default() => names.unwrap_or(of_store_format(u8::MAX)))]
+#[seeded_bug(CapabilityBug::NameNotCompared, name == capability.name() => true)]
+pub(crate) async fn all_support(
+    peers: &dyn Peers,
+    cluster: &Cluster,
+    own: MemberId,
+    capability: Capability,
+) -> bool {
+    for member in cluster.members().filter(|member| member.id != own) {
+        let response = tokio::time::timeout(PEER_TIMEOUT, of_member(peers, member.id)).await;
+        let names = response.ok().flatten();
         if !names
-            .into_iter()
-            .flatten()
-            .flatten()
+            .unwrap_or_default()
+            .iter()
             .any(|name| name == capability.name())
         {
             return false;
@@ -44,9 +67,153 @@ pub(crate) async fn all_support(node: &NodeInner, capability: Capability) -> boo
     true
 }
 
-async fn of_member(node: &NodeInner, member: MemberId) -> Option<Vec<String>> {
-    match node.options.peers.capabilities(member).await {
+#[seeded_bug(CapabilityBug::ReportIgnored, peers.capabilities(member).await => None)]
+async fn of_member(peers: &dyn Peers, member: MemberId) -> Option<Vec<String>> {
+    match peers.capabilities(member).await {
         Some(names) => Some(names),
-        None => node.options.peers.store_format(member).await.map(of_store_format),
+        None => peers.store_format(member).await.map(of_store_format),
     }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{BoxFuture, Result};
+    use membership::Member;
+    use model::pb::etcdserverpb as pb;
+    use model::{ClusterId, LeaseId};
+    use std::future::{pending, ready};
+
+    const OWN: MemberId = MemberId(0);
+
+    /// The behaviour of another member.
+    #[derive(Clone, Copy, Debug)]
+    enum Other {
+        /// Reports these capabilities, and accepts format 3.
+        Reports(&'static [&'static str]),
+        /// An earlier version, which reports only its store format.
+        HasFormat(u8),
+        /// The same, but its request for the format never ends.
+        HangsAtFormat,
+        Hangs,
+        Unreachable,
+    }
+
+    /// Each behaviour, and whether it supports format 3. The name is written out, because it must never change.
+    const OTHERS: [(Other, bool); 10] = [
+        (Other::Reports(&["store-format-3"]), true),
+        (Other::Reports(&["of-a-later-version", "store-format-3"]), true),
+        (Other::Reports(&["store-format-30"]), false),
+        (Other::Reports(&[]), false),
+        (Other::HasFormat(2), false),
+        (Other::HasFormat(3), true),
+        (Other::HasFormat(4), true),
+        (Other::HangsAtFormat, false),
+        (Other::Hangs, false),
+        (Other::Unreachable, false),
+    ];
+
+    /// The members with the IDs from 1 on.
+    struct Others(Vec<Other>);
+
+    impl Others {
+        fn get(&self, member: MemberId) -> Other {
+            assert_ne!(member, OWN, "a member has no connection to itself");
+            self.0[member.0 as usize - 1]
+        }
+    }
+
+    impl Peers for Others {
+        fn capabilities(&self, member: MemberId) -> BoxFuture<Option<Vec<String>>> {
+            match self.get(member) {
+                Other::Reports(names) => {
+                    Box::pin(ready(Some(names.iter().map(|it| it.to_string()).collect())))
+                }
+                Other::Hangs => Box::pin(pending()),
+                _ => Box::pin(ready(None)),
+            }
+        }
+
+        fn store_format(&self, member: MemberId) -> BoxFuture<Option<u8>> {
+            match self.get(member) {
+                Other::Reports(_) => Box::pin(ready(Some(3))),
+                Other::HasFormat(format) => Box::pin(ready(Some(format))),
+                Other::Hangs | Other::HangsAtFormat => Box::pin(pending()),
+                Other::Unreachable => Box::pin(ready(None)),
+            }
+        }
+
+        fn keep_alive(&self, _: MemberId, _: LeaseId) -> BoxFuture<Result<i64>> {
+            unreachable!()
+        }
+
+        fn time_to_live(
+            &self,
+            _: MemberId,
+            _: pb::LeaseTimeToLiveRequest,
+        ) -> BoxFuture<Result<pb::LeaseTimeToLiveResponse>> {
+            unreachable!()
+        }
+
+        fn promote(&self, _: MemberId, _: MemberId, _: Option<String>) -> BoxFuture<Result<Vec<pb::Member>>> {
+            unreachable!()
+        }
+
+        fn version(&self, _: MemberId) -> BoxFuture<Option<String>> {
+            unreachable!()
+        }
+
+        fn connected_for(&self, _: MemberId) -> Option<Duration> {
+            unreachable!()
+        }
+
+        fn members_changed(&self, _: &[pb::Member]) {}
+    }
+
+    /// Returns the decision of a member beside `others`, of which the first `learners` do not vote.
+    fn decide(others: &[Other], learners: u64) -> bool {
+        let member = |id| Member {
+            id: MemberId(id),
+            peer_urls: vec![format!("http://m{id}:2380")],
+            is_learner: (1..=learners).contains(&id),
+            name: format!("m{id}"),
+            client_urls: Vec::new(),
+        };
+        let cluster = Cluster::from_members(ClusterId(7), (0..=others.len() as u64).map(member).collect());
+        let peers = Others(others.to_vec());
+        let decision = all_support(&peers, &cluster, OWN, Capability::StoreFormat3);
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.enable_time().start_paused(true).build().unwrap();
+        let in_time = runtime.block_on(async { tokio::time::timeout(2 * PEER_TIMEOUT, decision).await });
+        in_time.expect("a member that hangs delays the decision by one timeout")
+    }
+
+    /// Returns the clusters of three members in which the decision is wrong.
+    fn wrong_decisions() -> Vec<String> {
+        let mut wrong = Vec::new();
+        for (first, first_supports) in OTHERS {
+            for (second, second_supports) in OTHERS {
+                for learners in 0..=2 {
+                    if decide(&[first, second], learners) != (first_supports && second_supports) {
+                        wrong.push(format!("{first:?} and {second:?}, {learners} learners"));
+                    }
+                }
+            }
+        }
+        wrong
+    }
+
+    /// Fault: the store changes to a format that a member cannot read, or never changes.
+    #[test]
+    fn a_capability_needs_every_voter_and_learner() {
+        assert_eq!(wrong_decisions(), [""; 0]);
+    }
+
+    #[test]
+    fn a_single_member_asks_nobody() {
+        assert!(decide(&[], 0));
+    }
+
+    seeded_bugs::test_detection!(seeded_bugs_are_found, CapabilityBug, || !wrong_decisions()
+        .is_empty());
 }

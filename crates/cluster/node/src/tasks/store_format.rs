@@ -32,7 +32,9 @@ pub(crate) async fn upgrade(node: Arc<NodeInner>) {
     loop {
         // An installed snapshot can have the older format again.
         let round = async {
-            store.allow_newest_format(store.format() < mvcc::FORMAT && all_support(&node, NEWEST).await);
+            let is_allowed = store.format() < mvcc::FORMAT
+                && all_support(&*node.options.peers, &node.state.cluster(), node.member, NEWEST).await;
+            store.allow_newest_format(is_allowed);
             tokio::time::sleep(INTERVAL).await;
         };
         tokio::select! {
