@@ -16,6 +16,9 @@ pub enum Error {
         /// Error from the server.
         failure: Failure,
     },
+    /// A transaction of a fill that exceeds a limit of the server, as all others would.
+    #[error("cannot write the keys: {0}; use a smaller --value-size, or run fill with a smaller --limit")]
+    TooLarge(Failure),
     /// A response with another type than expected.
     #[error("{0}: cannot decode the response; is it an etcd v3 endpoint?")]
     Malformed(&'static str),

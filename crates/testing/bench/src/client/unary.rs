@@ -2,6 +2,7 @@
 
 use super::event_loop::{At, EventLoop, Load};
 use super::http2::Failure;
+use crate::Error;
 use crate::clock::Nanos;
 use crate::load::pace::Pace;
 use crate::load::phase_clock::PhaseClock;
@@ -16,6 +17,10 @@ pub trait Plan: Send {
     fn request(&mut self, number: u64, client: usize, body: &mut Vec<u8>) -> &'static str;
     /// Handles a response message to the request.
     fn on_response(&mut self, number: u64, client: usize, message: &[u8]) -> ResponseSummary;
+    /// Returns the error with which a failed request ends the run. By default, failures are only counted.
+    fn fatal_error(&self, _: &Failure) -> Option<Error> {
+        None
+    }
 }
 
 /// Summary of a response.
@@ -63,6 +68,7 @@ pub struct Unary {
     body: Vec<u8>,
     phase_clock: Arc<PhaseClock>,
     result: ThreadResult,
+    fatal_error: Option<Error>,
 }
 
 /// Measurements of a thread.
@@ -104,12 +110,13 @@ impl Unary {
             body: Vec::new(),
             phase_clock,
             result: ThreadResult::default(),
+            fatal_error: None,
         }
     }
 
-    /// Returns the measurements.
-    pub fn into_result(self) -> ThreadResult {
-        self.result
+    /// Returns the measurements, or the error that has ended the run.
+    pub fn into_result(self) -> Result<ThreadResult, Error> {
+        self.fatal_error.map_or(Ok(self.result), Err)
     }
 
     fn begin(&mut self, event_loop: &mut EventLoop, client: usize, due: Nanos) {
@@ -182,6 +189,10 @@ impl Load for Unary {
         if result.is_ok() && self.clients[client].more {
             return self.request(event_loop, client);
         }
+        if let Some(error) = result.as_ref().err().and_then(|it| self.plan.fatal_error(it)) {
+            self.fatal_error = Some(error);
+            return self.phase_clock.end();
+        }
         self.in_flight -= 1;
         let Client {
             due, number, hash, ..
@@ -225,6 +236,7 @@ impl Load for Unary {
     }
 
     fn finished(&self) -> bool {
-        self.in_flight == 0 && (self.left == Some(0) || self.phase_clock.is_over())
+        let is_done = self.in_flight == 0 && (self.left == Some(0) || self.phase_clock.is_over());
+        is_done || self.fatal_error.is_some()
     }
 }

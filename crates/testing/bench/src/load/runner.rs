@@ -91,9 +91,9 @@ impl LoadRunner {
             let report = report.clone();
             let name = format!("clients-{thread}");
             std::thread::Builder::new().name(name).spawn(move || {
-                let result = event_loop.run(&mut unary, || false).map(|()| unary.into_result());
+                let result = event_loop.run(&mut unary, || false).map_err(Error::from);
                 // The receiver is dropped if another thread has failed.
-                let _ = report.send(result.map_err(Error::from));
+                let _ = report.send(result.and_then(|()| unary.into_result()));
             })?;
         }
         Ok(LoadRunner {

@@ -3,6 +3,7 @@
 use super::background;
 use crate::client::caller::Caller;
 use crate::client::grpc::method::{RANGE, TXN};
+use crate::client::http2::Failure;
 use crate::client::unary::{Plan, ResponseSummary};
 use crate::keys::{END, Keys};
 use crate::load::runner::{Job, LoadRunner, measure};
@@ -130,5 +131,9 @@ impl Plan for Fill {
             items: self.per_txn,
             ..ResponseSummary::one(0)
         }
+    }
+
+    fn fatal_error(&self, failure: &Failure) -> Option<Error> {
+        failure.is_too_large().then(|| Error::TooLarge(failure.clone()))
     }
 }

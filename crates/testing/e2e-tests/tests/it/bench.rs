@@ -2,7 +2,9 @@
 
 use e2e_tests::{Cluster, binary};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+use tokio::time::Instant;
 
 fn bench(args: &[&str]) -> String {
     let program = binary("QUORATE_BENCH_BIN", "quorate-bench");
@@ -77,4 +79,37 @@ async fn report_finds_no_difference_on_the_same_server() {
     let report = bench(&["report", &results.display().to_string()]);
     assert!(report.contains("| page |"), "{report}");
     assert!(report.contains("In 1 of 1 workloads"), "{report}");
+}
+
+/// Catches a fill that goes on although the server rejects each of its transactions.
+#[tokio::test(flavor = "multi_thread")]
+async fn fill_fails_at_once_if_its_transactions_are_too_large() {
+    let cluster = Cluster::start(1).await;
+    let endpoint = cluster.members[0].endpoint();
+    for (workload, size, cause) in [
+        ("fill", "--value-size 16384", "request is too large"),
+        ("fill", "--value-size 50000", "larger than max"),
+        ("fill", "--limit 1000", "too many operations"),
+        ("page", "--value-size 50000", "larger than max"),
+    ] {
+        let mut run = Command::new(binary("QUORATE_BENCH_BIN", "quorate-bench"))
+            .args(["run", workload, "--endpoints", &endpoint])
+            .args("--keys 1000000000 --conns 2 --clients 4".split(' '))
+            .args(size.split(' '))
+            .stderr(Stdio::piped())
+            .spawn()
+            .expect("the program runs");
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while run.try_wait().expect("a status").is_none() && Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        run.kill().expect("the program ends");
+        let output = run.wait_with_output().expect("its output");
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{workload} {size}: {error}");
+        assert!(
+            error.contains(cause) && error.contains("--limit"),
+            "{workload} {size}: {error}"
+        );
+    }
 }

@@ -408,6 +408,8 @@ impl Connection {
 
     fn end(&mut self, stream: u32, result: Result<(), Failure>) -> Option<Event> {
         let state = self.streams.remove(&stream)?;
+        // The server may reject a call before it has all its data. The rest must not block the calls behind it.
+        self.send_waiting();
         Some(Event {
             tag: state.tag,
             stream,
@@ -549,6 +551,21 @@ mod tests {
         assert!(connection.next_event().is_none());
         assert!(connection.output().len() > 100_000);
         assert!(connection.waiting.is_empty());
+    }
+
+    /// Fault: the run never ends, because no frame from the server is left to resume the sending.
+    #[test]
+    fn a_call_that_ends_early_does_not_block_the_next() {
+        let mut connection = Connection::new("a", Windows::WIDE);
+        let rejected = connection.call("/a", 1, &vec![1; 100_000], true);
+        connection.call("/a", 2, b"next", true);
+        let mut frames = Vec::new();
+        window_update(0, 100_000, &mut frames);
+        frame(RST_STREAM, 0, rejected, 4, &mut frames);
+        frames.extend([0; 4]);
+        connection.receive(&frames);
+        assert_eq!(connection.next_event().map(|event| event.tag), Some(1));
+        assert!(connection.output().ends_with(b"next"));
     }
 
     #[test]

@@ -17,3 +17,16 @@ pub struct Failure {
     /// Message from the server, or ours if the server sent none.
     pub message: String,
 }
+
+impl Failure {
+    /// Returns whether the request exceeds a limit of the server. Overload has the same code as gRPC's limit, so only
+    /// the texts tell.
+    pub fn is_too_large(&self) -> bool {
+        let texts = [
+            "received message larger than max",
+            "request is too large",
+            "too many operations in txn",
+        ];
+        texts.iter().any(|text| self.message.contains(text))
+    }
+}
