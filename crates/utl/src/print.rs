@@ -1,17 +1,8 @@
 //! etcdutl's output formats.
 
 use crate::Result;
+use ctl::print::Format;
 use ctl::{Failure, go};
-
-/// `--write-out`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Format {
-    Simple,
-    Json,
-    Fields,
-    Protobuf,
-    Table,
-}
 
 /// A result to print.
 pub enum Report<'a> {
@@ -19,33 +10,20 @@ pub enum Report<'a> {
     HashKv(&'a mvcc::HashKv),
 }
 
-impl Format {
-    pub fn parse(text: &str) -> Result<Format> {
-        match text {
-            "simple" => Ok(Format::Simple),
-            "json" => Ok(Format::Json),
-            "fields" => Ok(Format::Fields),
-            "protobuf" => Ok(Format::Protobuf),
-            "table" => Ok(Format::Table),
-            _ => Err(Failure::feature("unsupported output format")),
-        }
-    }
-
+impl Report<'_> {
     /// Returns the text for standard output.
-    pub fn render(self, report: &Report<'_>) -> Result<Vec<u8>> {
-        let (titles, row) = report.row();
-        let text = match self {
+    pub fn render(&self, format: Format) -> Result<Vec<u8>> {
+        let (titles, row) = self.row();
+        let text = match format {
             Format::Simple => format!("{}\n", row.join(", ")),
             Format::Table => go::table(titles, &[row]),
-            Format::Fields => report.fields(),
-            Format::Json => report.json(),
+            Format::Fields => self.fields(),
+            Format::Json => self.json(),
             Format::Protobuf => return Err(Failure::feature("protobuf not supported as output format")),
         };
         Ok(text.into_bytes())
     }
-}
 
-impl Report<'_> {
     fn row(&self) -> (&'static [&'static str], Vec<String>) {
         match self {
             Report::Status(status) => (
@@ -119,7 +97,7 @@ mod tests {
             hash_revision: Revision(43),
             compact_revision: Revision(25),
         };
-        let show = |format: Format, report| String::from_utf8(format.render(&report).unwrap()).unwrap();
+        let show = |format, report: Report<'_>| String::from_utf8(report.render(format).unwrap()).unwrap();
         assert_eq!(
             show(Format::Simple, Report::Status(&status)),
             "b41ff9c9, 43, 28, 74 kB, 3.7.0\n"
@@ -145,7 +123,7 @@ mod tests {
             "{\"hash\":3495323524,\"hashRevision\":43,\"compactRevision\":25}\n"
         );
         assert_eq!(
-            Format::Protobuf.render(&Report::HashKv(&hash)).unwrap_err().code,
+            Report::HashKv(&hash).render(Format::Protobuf).unwrap_err().code,
             4
         );
     }

@@ -1,10 +1,10 @@
 //! `backup list`, `backup verify` and `backup choose`
 
 use crate::backup_cli::{Choose, Source, Verify};
-use crate::print::Format;
 use crate::{Result, log, source};
 use archive::{Catalog, Location, Reader, Timeline, TimelineObjects, Usage};
 use ctl::go::{self, Array, Object as JsonObject};
+use ctl::print::Format;
 use ctl::{Failure, write_out};
 use restore::{Depth, format_time as time};
 

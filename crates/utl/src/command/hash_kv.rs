@@ -3,8 +3,9 @@
 use super::must_exist;
 use crate::cli;
 use crate::directory::{Directory, open_database};
-use crate::print::{Format, Report};
+use crate::print::Report;
 use crate::{Result, progress};
+use ctl::print::Format;
 use ctl::{Failure, write_out};
 use model::Revision;
 use std::path::Path;
@@ -19,7 +20,7 @@ pub fn run(flags: &cli::HashKv, timeout: Duration, format: Format) -> Result {
     };
     must_exist(path)?;
     let hash = hash(path, Revision(flags.rev), timeout)?;
-    write_out(&format.render(&Report::HashKv(&hash))?)
+    write_out(&Report::HashKv(&hash).render(format)?)
 }
 
 fn hash(path: &Path, revision: Revision, timeout: Duration) -> Result<mvcc::HashKv> {

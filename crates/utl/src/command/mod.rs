@@ -18,8 +18,8 @@ mod status;
 
 use crate::backup_cli::Backup;
 use crate::cli::{Cli, Command, Snapshot};
-use crate::print::Format;
 use crate::{ETCD_VERSION, Result};
+use ctl::print::Format;
 use ctl::{Failure, write_out};
 use std::path::Path;
 

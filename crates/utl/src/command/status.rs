@@ -3,8 +3,9 @@
 use super::must_exist;
 use crate::cli::Status;
 use crate::directory::open_database;
-use crate::print::{Format, Report};
+use crate::print::Report;
 use crate::{Result, progress};
+use ctl::print::Format;
 use ctl::{Failure, write_out};
 use std::time::Duration;
 
@@ -28,5 +29,5 @@ pub fn run(flags: &Status, timeout: Duration, format: impl Fn() -> Result<Format
     let database = database.with_progress(progress::bar("reading"));
     let status = database.status().map_err(Failure::error)?;
     drop(database);
-    write_out(&format.render(&Report::Status(&status))?)
+    write_out(&Report::Status(&status).render(format)?)
 }

@@ -56,24 +56,22 @@ impl ServiceManager {
 
     /// Keeps systemd's start timeout from expiring until the returned value is dropped.
     pub fn extend_start(&self) -> PeriodicNotification {
-        let manager = self.clone();
         let message = format!("EXTEND_TIMEOUT_USEC={}", EXTENSION.as_micros());
-        PeriodicNotification::spawn(self, async move {
-            loop {
-                manager.send(&message);
-                tokio::time::sleep(EXTENSION / 4).await;
-            }
-        })
+        self.repeat(message, EXTENSION / 4)
     }
 
     /// Keeps both the start timeout and the watchdog from expiring until the returned value is dropped.
     pub(crate) fn keep_alive(&self) -> PeriodicNotification {
-        let manager = self.clone();
         let message = format!("WATCHDOG=1\nEXTEND_TIMEOUT_USEC={}", EXTENSION.as_micros());
+        self.repeat(message, Duration::from_secs(1))
+    }
+
+    fn repeat(&self, message: String, interval: Duration) -> PeriodicNotification {
+        let manager = self.clone();
         PeriodicNotification::spawn(self, async move {
             loop {
                 manager.send(&message);
-                tokio::time::sleep(Duration::from_secs(1)).await;
+                tokio::time::sleep(interval).await;
             }
         })
     }

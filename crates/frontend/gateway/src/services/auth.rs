@@ -44,18 +44,25 @@ impl Auth {
     }
 }
 
+/// Proposes a request as the command `$variant`, and returns the response of the same name.
+macro_rules! respond {
+    ($service:ident, $request:ident, $variant:ident) => {
+        match $service.propose($request, Command::$variant).await? {
+            model::Response::$variant(mut response) => {
+                $service.0.fill(&mut response.header);
+                Ok(Response::new(response))
+            }
+            _ => Err(unexpected_response()),
+        }
+    };
+}
+
 macro_rules! commands {
     ($($method:ident($request:ident) -> $response:ident is $variant:ident;)*) => {
         #[async_trait]
         impl auth_server::Auth for Auth {
             $(async fn $method(&self, request: Request<pb::$request>) -> Result<Response<pb::$response>, Status> {
-                match self.propose(request, Command::$variant).await? {
-                    model::Response::$variant(mut response) => {
-                        self.0.fill(&mut response.header);
-                        Ok(Response::new(response))
-                    }
-                    _ => Err(unexpected_response()),
-                }
+                respond!(self, request, $variant)
             })*
 
             async fn authenticate(
@@ -83,13 +90,7 @@ macro_rules! commands {
                 if !user.options.is_some_and(|options| options.no_password) {
                     user.hashed_password = self.0.node.hash_password(password).await.map_err(status)?;
                 }
-                match self.propose(request, Command::AuthUserAdd).await? {
-                    model::Response::AuthUserAdd(mut response) => {
-                        self.0.fill(&mut response.header);
-                        Ok(Response::new(response))
-                    }
-                    _ => Err(unexpected_response()),
-                }
+                respond!(self, request, AuthUserAdd)
             }
 
             async fn user_change_password(
@@ -103,13 +104,7 @@ macro_rules! commands {
                 if !password.is_empty() {
                     user.hashed_password = self.0.node.hash_password(password).await.map_err(status)?;
                 }
-                match self.propose(request, Command::AuthUserChangePassword).await? {
-                    model::Response::AuthUserChangePassword(mut response) => {
-                        self.0.fill(&mut response.header);
-                        Ok(Response::new(response))
-                    }
-                    _ => Err(unexpected_response()),
-                }
+                respond!(self, request, AuthUserChangePassword)
             }
         }
     };

@@ -18,7 +18,7 @@ use membership::{Member, Version};
 use model::{LogIndex, Request, Revision};
 use raft_engine::consensus::HardState;
 use seeded_bugs::seeded_bug;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use wal::{Entry, Recovered, SnapshotMarker};
 
@@ -162,7 +162,7 @@ fn write_snapshot(
     let removed: Vec<_> = store.cluster.removed().collect();
     let v2_store = membership::v2_store(&members, &removed, &version.to_string(), source.applied.0.0);
     let (name, contents) = backup::snap_file(&source, v2_store);
-    write_file(disk, &layout.snap().join(name), &contents)?;
+    disk.replace_file(&layout.snap().join(name), &contents)?;
     Ok(database)
 }
 
@@ -194,17 +194,12 @@ fn verify(path: &Path, store: &Store, progress: Steps) -> Result<()> {
 #[seeded_bug(DataDirBug::OldSegmentsNotSynced, disk.sync_dir(dir) => Ok(()))]
 fn replace_log(disk: &Disk, dir: &Path, old: &Log, new: &Recovered) -> Result<()> {
     let (_, contents) = new.to_etcd_segment();
-    write_file(disk, &dir.join(&old.inspection.replacement_name), &contents)?;
+    disk.replace_file(&dir.join(&old.inspection.replacement_name), &contents)?;
     for name in &old.inspection.files {
         disk.remove_file(&dir.join(name))?;
     }
     // etcd reads all segments, also those before a gap.
     disk.sync_dir(dir)
-}
-
-fn write_file(disk: &Disk, path: &Path, contents: &[u8]) -> Result<()> {
-    let unfinished = disk.write_unfinished(path, |file| file.write_all(contents))?;
-    disk.rename(&unfinished, path)
 }
 
 /// Removes Quorate's files from a directory that belongs to etcd.
