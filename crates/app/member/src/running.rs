@@ -148,6 +148,7 @@ impl Running {
         let (clients, incoming) = process.into_ports().await?;
         let node = Handle::start(options)?;
         node.raft().set_leader_priority(config.leader_priority);
+        node.raft().set_one_round_trip(config.one_round_trip);
         if let Err(error) = started.directory.record_log() {
             node.halt().await;
             return Err(error.into());

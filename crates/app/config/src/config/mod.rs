@@ -74,6 +74,8 @@ pub struct Config {
     pub leader_loss_timeout: Option<Duration>,
     /// A leader hands over to a healthy member with a higher priority.
     pub leader_priority: u16,
+    /// Requests at followers may take one round trip between members instead of two.
+    pub one_round_trip: bool,
     /// Maximum streams of an HTTP/2 connection.
     pub concurrent_streams_max: u32,
     /// Idle time after which the server pings a client. Zero: never.
@@ -263,6 +265,7 @@ impl Config {
             txn_keys_max: values.max_txn_keys,
             leader_loss_timeout: derived::leader_loss_timeout(&values.leader_loss_timeout, election_timeout)?,
             leader_priority: derived::leader_priority(values.leader_priority)?,
+            one_round_trip: values.one_round_trip,
             request_bytes_max: values.max_request_bytes as usize,
             concurrent_streams_max: or(values.max_concurrent_streams.try_into().unwrap_or(0), u32::MAX),
             keepalive_interval: values.grpc_keepalive_interval,

@@ -46,6 +46,8 @@ flags! {
             "Milliseconds without heartbeats before an election";
         "leader-priority" Unsigned, "N", "100" => Full,
             "Hand leadership to a member with a higher number";
+        "one-round-trip" Bool, "", "true" => Full,
+            "Save a round trip for requests at followers";
         "pre-vote" Bool, "", "true" => Full,
             "Start an election only if it can be won";
         "initial-election-tick-advance" Bool, "", "true" => Full,

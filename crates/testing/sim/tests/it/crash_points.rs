@@ -27,6 +27,7 @@ fn busy(seed: u64, members: u64) -> SimConfig {
         loss_ppm: 0,
         duplicate_ppm: 0,
         delay_ppm: 0,
+        peer_delay: 0,
         watchers: 1,
         lease_clients: 2,
         lock_clients: 2,

@@ -158,3 +158,72 @@ impl RoundTrips {
         Some(u64::from_be_bytes(*round))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::consensus::raft_core::test_cores::single_voter;
+    use crate::consensus::{Event, RaftCore};
+
+    const MILLI: Duration = Duration::from_millis(1);
+
+    fn leader() -> RaftCore {
+        let mut core = single_voter(vec![2], 100);
+        core.handle(Event::Campaign).unwrap();
+        assert!(core.raft.is_leader());
+        core
+    }
+
+    /// Sends a heartbeat to member 2, which has the state `follower`, and returns its response after `time`.
+    fn exchange(leader: &mut RoundTrips, follower: &mut RoundTrips, time: Duration, delay: Duration) {
+        let raft = &self::leader().raft;
+        let mut message = Message {
+            msg_type: MessageType::MsgHeartbeat,
+            to: 2,
+            term: raft.term(),
+            ..Message::default()
+        };
+        leader.stamp(raft, 7, &mut message);
+        follower.read_heartbeat(&single_voter(Vec::new(), 1).raft, 1, message.reject_hint);
+        (message.msg_type, message.from, message.reject_hint) = (MessageType::MsgHeartbeatResponse, 2, 0);
+        follower.stamp(raft, 0, &mut message);
+        leader.now += time;
+        assert_eq!(leader.read_response(raft, &message, delay), Some(7));
+    }
+
+    #[test]
+    fn grants_go_to_distant_followers_that_take_part_and_sync_fast_enough() {
+        for (time, delay, both_enabled, expected) in [
+            (10 * MILLI, 20 * MILLI, (true, true), 1),
+            (10 * MILLI, 21 * MILLI, (true, true), 0),
+            (MILLI / 4, Duration::ZERO, (true, true), 0),
+            (10 * MILLI, MILLI, (false, true), 0),
+            (10 * MILLI, MILLI, (true, false), 0),
+        ] {
+            let (mut leader, mut follower) = (RoundTrips::default(), RoundTrips::default());
+            (leader.is_enabled, follower.is_enabled) = both_enabled;
+            exchange(&mut leader, &mut follower, time, delay);
+            assert_eq!(
+                leader.gaining_from_grants().count(),
+                expected,
+                "{time:?} {delay:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn both_sides_run_more_rounds_of_reads_by_the_smallest_sample() {
+        let (mut leader, mut follower) = (RoundTrips::default(), RoundTrips::default());
+        assert_eq!(leader.read_rounds_max(), READ_ROUNDS_MIN);
+        for time in [900 * MILLI, 10 * MILLI, 30 * MILLI] {
+            exchange(&mut leader, &mut follower, time, MILLI);
+        }
+        assert_eq!((leader.read_rounds_max(), follower.read_rounds_max()), (22, 22));
+        let raft = &self::leader().raft;
+        leader.tick(raft);
+        exchange(&mut leader, &mut follower, 900 * MILLI, MILLI);
+        assert_eq!(leader.read_rounds_max(), 22);
+        leader.tick(raft);
+        assert_eq!(leader.read_rounds_max(), READ_ROUNDS_MAX);
+    }
+}
