@@ -7,16 +7,12 @@ mod commits;
 mod durability;
 mod kv_model;
 mod leases;
+mod violation;
 mod watches;
 
 pub use checker::{Checker, PendingCall};
 pub use commits::CommitChecker;
 pub use durability::{DurabilityChecker, Promise};
 pub use kv_model::KvModel;
+pub use violation::{Check, Violation};
 pub use watches::WatchChecker;
-
-/// Description of a violation.
-pub type Violation = String;
-
-/// Result of a check.
-pub type Check = Result<(), Violation>;

@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Files in a circle that a reader can still keep in mind together.
 const CIRCLE_MAX: usize = 5;
-/// Larger circles that are older than the limit. They must not grow. Remove one when it is broken, and add none.
-const LARGE_CIRCLES: [(&str, usize); 1] = [("crates/testing/sim/src/", 6)];
 /// Modules of the gateway. A file imports only from its own layer, and from later ones. Modules that are not listed
 /// contain shared state, and stand between `messages` and `transport`.
 const LAYERS: [&[&str]; 8] = [
@@ -32,8 +30,7 @@ fn circles_of_files_are_small() {
     for directory in crate::source_directories() {
         let graph = graph(&sources(&directory));
         let circle = largest_circle(&graph);
-        let listed = LARGE_CIRCLES.iter().find(|(name, _)| *name == directory);
-        if circle.len() > listed.map_or(CIRCLE_MAX, |(_, files)| *files) {
+        if circle.len() > CIRCLE_MAX {
             wrong.push(format!("{directory}: {} files import each other", circle.len()));
             for name in &circle {
                 let imports = graph[&module(name, "::")].iter().map(|to| to.join("::"));
