@@ -14,7 +14,9 @@ mod load;
 mod options;
 mod outcome;
 mod pods;
+mod relay_commands;
 mod report;
+mod roles;
 mod server;
 mod stats;
 mod workloads;
@@ -22,8 +24,10 @@ mod workloads;
 use clap::{Parser, Subcommand};
 use error::{Error, Result};
 use options::Options;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 #[derive(Parser)]
 #[command(
@@ -62,6 +66,21 @@ enum Action {
         #[arg(long, value_name = "DIRECTORY")]
         charts: Option<PathBuf>,
     },
+    /// Forward TCP connections with a constant delay
+    Relay {
+        /// Delay of both directions together, in milliseconds
+        #[arg(value_parser = relay_commands::millis)]
+        round_trip: Duration,
+        /// Addresses to listen on, each with its target
+        #[arg(required = true, value_name = "LISTEN=TARGET", value_parser = relay_commands::route)]
+        routes: Vec<(SocketAddr, SocketAddr)>,
+    },
+    /// Measure the error and the bandwidth of the relay against an echo server
+    RelayCheck {
+        /// Round trips in milliseconds
+        #[arg(required = true, value_parser = relay_commands::millis)]
+        round_trips: Vec<Duration>,
+    },
 }
 
 fn main() -> ExitCode {
@@ -79,6 +98,8 @@ fn main() -> ExitCode {
             theirs,
             charts,
         } => report::report(&file, &ours, &theirs, charts.as_deref()).map(|text| print!("{text}")),
+        Action::Relay { round_trip, routes } => relay_commands::serve(round_trip, &routes),
+        Action::RelayCheck { round_trips } => round_trips.into_iter().try_for_each(relay_commands::check),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,

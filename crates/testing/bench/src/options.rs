@@ -9,6 +9,12 @@ pub struct Options {
     /// Client URLs of the servers, without TLS.
     #[arg(long, value_delimiter = ',', default_value = "http://127.0.0.1:2379")]
     pub endpoints: Vec<String>,
+    /// Send the load only to one endpoint with this role. The run fails if an election happens.
+    #[arg(long, value_enum, value_name = "ROLE")]
+    pub at: Option<Role>,
+    /// The endpoints that `at` leaves out.
+    #[arg(skip)]
+    pub other_endpoints: Vec<String>,
     /// Number of connections, distributed over the endpoints.
     #[arg(long, default_value_t = 8)]
     pub conns: usize,
@@ -90,6 +96,20 @@ pub struct Options {
     /// Label of this run in reports.
     #[arg(long, default_value = "")]
     pub label: String,
+}
+
+impl Options {
+    /// Returns the endpoints of all members, including those without load.
+    pub fn all_endpoints(&self) -> Vec<String> {
+        [&self.endpoints[..], &self.other_endpoints].concat()
+    }
+}
+
+/// Role of a member in Raft.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum Role {
+    Leader,
+    Follower,
 }
 
 /// Order in which keys are chosen.

@@ -41,7 +41,7 @@ impl Server {
     pub fn new(options: &Options) -> Server {
         Server {
             pids: options.server_pid.clone(),
-            endpoints: options.endpoints.clone(),
+            endpoints: options.all_endpoints(),
         }
     }
 
@@ -57,13 +57,13 @@ impl Server {
     /// Returns current statistics. Values that cannot be read are 0.
     pub fn stats(&self) -> ServerStats {
         let mut stats = ServerStats {
-            own_cpu: cpu("self").unwrap_or_default(),
+            own_cpu: cpu(std::process::id()).unwrap_or_default(),
             processes: !self.pids.is_empty(),
             ..ServerStats::default()
         };
         for pid in &self.pids {
+            stats.cpu += cpu(*pid).unwrap_or_default();
             let pid = pid.to_string();
-            stats.cpu += cpu(&pid).unwrap_or_default();
             stats.rss += named(&pid, "status", "VmRSS:").unwrap_or_default() * 1024;
             stats.anonymous += named(&pid, "status", "RssAnon:").unwrap_or_default() * 1024;
             stats.peak_rss += named(&pid, "status", "VmHWM:").unwrap_or_default() * 1024;
@@ -78,22 +78,22 @@ impl Server {
     }
 }
 
-/// Returns user and system time of a process in nanoseconds.
-fn cpu(pid: &str) -> Option<u64> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    parse_cpu(&stat)
-}
-
-fn parse_cpu(stat: &str) -> Option<u64> {
-    // The name in parentheses can contain any character. utime and stime are the 12th and 13th field after it.
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let ticks = fields.next()?.parse::<u64>().ok()? + fields.next()?.parse::<u64>().ok()?;
-    Some(ticks * (SECOND / TICKS))
+/// Returns user and system time of a process in nanoseconds. The ticks of /proc/PID/stat are too coarse for short runs.
+fn cpu(pid: u32) -> Option<u64> {
+    let mut clock = 0;
+    // SAFETY: a timespec has only integers. Each call writes only to the variable that it is given.
+    let time = unsafe {
+        let mut time: libc::timespec = std::mem::zeroed();
+        let is_read = libc::clock_getcpuclockid(pid.try_into().ok()?, &mut clock) == 0
+            && libc::clock_gettime(clock, &mut time) == 0;
+        is_read.then_some(time)?
+    };
+    Some(time.tv_sec as u64 * SECOND + time.tv_nsec as u64)
 }
 
 /// Returns the start time of a process, in nanoseconds since the machine booted.
 fn parse_start(stat: &str) -> Option<u64> {
-    // The 20th field after the name.
+    // The name in parentheses can contain any character. The start time is the 20th field after it.
     let ticks: u64 = stat
         .rsplit_once(')')?
         .1
@@ -137,9 +137,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn processor_time_is_found_behind_a_name_with_spaces() {
+    fn the_start_time_is_found_behind_a_name_with_spaces() {
         let stat = "7 (a ) b) S 1 7 7 0 -1 4194560 90 0 0 0 150 25 0 0 20 0 9 0 100";
-        assert_eq!(parse_cpu(stat), Some(1_750_000_000));
         assert_eq!(parse_start(stat), Some(SECOND));
     }
 
@@ -161,7 +160,7 @@ mod tests {
 
     #[test]
     fn statistics_of_this_process_can_be_read() {
-        assert!(cpu("self").is_some());
+        assert!(cpu(std::process::id()).is_some_and(|time| time > 0));
         assert!(named("self", "status", "VmRSS:").is_some_and(|size| size > 0));
     }
 }

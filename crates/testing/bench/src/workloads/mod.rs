@@ -16,11 +16,10 @@ mod txn;
 mod update;
 mod watch;
 
-use crate::Result;
-use crate::client::caller::Caller;
 use crate::load::runner::measure;
 use crate::options::Options;
 use crate::outcome::Outcome;
+use crate::{Error, Result, roles};
 
 /// A workload.
 pub struct Workload {
@@ -114,6 +113,14 @@ pub const ALL: &[Workload] = &[
             measure(options, &|_| Box::new(txn::Many::new(options)))
         },
     ),
+    workload(
+        "txn-read",
+        "read-only transactions of --limit [2] gets",
+        |options| {
+            fill::filled(options)?;
+            measure(options, &|_| Box::new(txn::Many::read_only(options)))
+        },
+    ),
     workload("mixed-90", "nine gets to one put", |options| {
         mixed::run(options, 90)
     }),
@@ -152,6 +159,11 @@ pub const ALL: &[Workload] = &[
         "watch-fan-out",
         "--watchers watchers of one key, written in a closed loop or at --rate",
         watch::fan_out::run,
+    ),
+    workload(
+        "watch-delay",
+        "one put at a time at the leader: the time from sending it to its event at one watcher",
+        watch::fan_out::delay,
     ),
     workload(
         "watch-prefixes",
@@ -202,22 +214,30 @@ pub const ALL: &[Workload] = &[
 
 /// Runs a workload, and adds the results that all workloads have.
 pub fn run(workload: &Workload, options: &Options) -> Result<Outcome> {
-    if options.prefill {
-        fill::filled(options)?;
+    let mut options = options.clone();
+    let mut term = None;
+    if let Some(role) = options.at {
+        let chosen = roles::find(&options.endpoints, role)?;
+        term = Some(roles::status(&chosen)?.raft_term);
+        (options.endpoints, options.other_endpoints) = options
+            .endpoints
+            .into_iter()
+            .partition(|endpoint| *endpoint == chosen);
     }
-    let mut outcome = (workload.run)(options)?;
+    if options.prefill {
+        fill::filled(&options)?;
+    }
+    let mut outcome = (workload.run)(&options)?;
+    let status = roles::status(&options.endpoints[0])?;
+    if term.is_some_and(|term| term != status.raft_term) {
+        let reason = "there was an election during the run, so the role of --at may have changed";
+        return Err(Error::Precondition(reason.to_owned()));
+    }
     outcome.workload = workload.name.to_owned();
-    outcome.label.clone_from(&options.label);
+    outcome.label = options.label;
     outcome.command = std::env::args().collect::<Vec<_>>().join(" ");
-    outcome.server_version = version(&options.endpoints[0])?;
+    outcome.server_version = status.version;
     Ok(outcome)
-}
-
-fn version(endpoint: &str) -> Result<String> {
-    use crate::client::grpc::method::STATUS;
-    use model::pb::etcdserverpb::{StatusRequest, StatusResponse};
-    let status: StatusResponse = Caller::connect(endpoint)?.call(STATUS, &StatusRequest {})?;
-    Ok(status.version)
 }
 
 #[cfg(test)]

@@ -93,10 +93,11 @@ impl Plan for Swap {
     }
 }
 
-/// Plan with many operations per transaction, half gets and half puts.
+/// Plan with many operations per transaction, half gets and half puts, or only gets.
 pub struct Many {
     keys: Keys,
     operations: u64,
+    is_read_only: bool,
 }
 
 impl Many {
@@ -104,6 +105,15 @@ impl Many {
         Many {
             keys: Keys::new(options),
             operations: options.limit.unwrap_or(100).min(options.keys),
+            is_read_only: false,
+        }
+    }
+
+    pub fn read_only(options: &Options) -> Many {
+        Many {
+            keys: Keys::new(options),
+            operations: options.limit.unwrap_or(2).min(options.keys),
+            is_read_only: true,
         }
     }
 }
@@ -114,12 +124,12 @@ impl Plan for Many {
         let operations = (0..self.operations).map(|at| {
             let index = (first + at) % self.keys.count();
             let key = self.keys.key(index).into();
-            let request = match at % 2 {
-                0 => Request::RequestRange(RangeRequest {
+            let request = match self.is_read_only || at % 2 == 0 {
+                true => Request::RequestRange(RangeRequest {
                     key,
                     ..RangeRequest::default()
                 }),
-                _ => Request::RequestPut(PutRequest {
+                false => Request::RequestPut(PutRequest {
                     key,
                     value: self.keys.value(index).to_vec().into(),
                     ..PutRequest::default()

@@ -31,13 +31,17 @@ pub fn run(options: &Options) -> Result<Outcome> {
         sent: vec![0; renewals.len()],
         renewals,
         tally: Tally::default(),
+        streams: Vec::new(),
         ends: clock::now() + clock::seconds(options.warmup),
         over: false,
         lost: None,
     };
     event_loop.run(&mut load, || false)?;
 
-    // The streams remain open. The second run opens new ones.
+    // The second run opens new streams. A pending response on an old one would count for a new request.
+    for at in load.streams.drain(..) {
+        event_loop.cancel(at);
+    }
     load.tally = Tally::default();
     load.over = false;
     let before = server.stats();
@@ -60,6 +64,7 @@ pub fn run(options: &Options) -> Result<Outcome> {
 struct KeepAlive {
     renewals: Vec<Vec<u8>>,
     sent: Vec<Nanos>,
+    streams: Vec<At>,
     tally: Tally,
     ends: Nanos,
     over: bool,
@@ -70,7 +75,8 @@ impl Load for KeepAlive {
     fn start(&mut self, event_loop: &mut EventLoop, now: Nanos) {
         for (client, renewal) in self.renewals.iter().enumerate() {
             let connection = client % event_loop.connections();
-            event_loop.call(connection, LEASE_KEEP_ALIVE, client as u64, renewal, false);
+            let at = event_loop.call(connection, LEASE_KEEP_ALIVE, client as u64, renewal, false);
+            self.streams.push(at);
             self.sent[client] = now;
         }
     }

@@ -7,12 +7,12 @@ use crate::client::http2::{Failure, Windows};
 use crate::clock::{self, Nanos};
 use crate::keys::Keys;
 use crate::load::pace::Pace;
-use crate::options::Options;
+use crate::options::{Options, Role};
 use crate::outcome::{Outcome, Phase};
 use crate::server::Server;
 use crate::stats::Tally;
 use crate::workloads::watch;
-use crate::{Error, Result};
+use crate::{Error, Result, roles};
 use model::pb::etcdserverpb::PutRequest;
 use prost::Message;
 use std::collections::HashMap;
@@ -44,8 +44,19 @@ pub fn slow(options: &Options) -> Result<Outcome> {
     fan_out(options, Shape::HalfSlow)
 }
 
+/// Runs one watcher. The leader gets the next put when the last one is answered and its event has arrived.
+pub fn delay(options: &Options) -> Result<Outcome> {
+    let options = Options {
+        conns: 1,
+        watchers: 1,
+        ..options.clone()
+    };
+    fan_out(&options, Shape::OneEvent)
+}
+
 #[derive(Clone, Copy, PartialEq)]
 enum Shape {
+    OneEvent,
     OneKey,
     Prefixes,
     HalfSlow,
@@ -62,7 +73,11 @@ fn fan_out(options: &Options, shape: Shape) -> Result<Outcome> {
             unread_connections += 1;
         }
     }
-    let writer = event_loop.add(&options.endpoints[0], Windows::WIDE)?;
+    let written_endpoint = match shape {
+        Shape::OneEvent => roles::find(&options.all_endpoints(), Role::Leader)?,
+        _ => options.endpoints[0].clone(),
+    };
+    let writer = event_loop.add(&written_endpoint, Windows::WIDE)?;
     let mut load = FanOut {
         keys: Keys::new(options),
         shape,
@@ -144,7 +159,7 @@ impl FanOut {
     fn groups(&self) -> usize {
         match self.shape {
             Shape::Prefixes => self.watchers.div_ceil(PER_PREFIX),
-            Shape::OneKey | Shape::HalfSlow => 1,
+            Shape::OneEvent | Shape::OneKey | Shape::HalfSlow => 1,
         }
     }
 
@@ -152,7 +167,9 @@ impl FanOut {
         let group = watcher % self.groups();
         let (key, end) = match self.shape {
             Shape::Prefixes => (format!("watched/{group:06}/"), format!("watched/{group:06}0")),
-            Shape::OneKey | Shape::HalfSlow => (format!("watched/{group:06}/key"), String::new()),
+            Shape::OneEvent | Shape::OneKey | Shape::HalfSlow => {
+                (format!("watched/{group:06}/key"), String::new())
+            }
         };
         Target {
             key: key.into_bytes(),
@@ -185,6 +202,9 @@ impl FanOut {
     fn write(&mut self, event_loop: &mut EventLoop, now: Nanos) -> Option<Nanos> {
         loop {
             let due = match &mut self.pace {
+                Pace::Closed if self.shape == Shape::OneEvent => {
+                    (self.delivered >= self.written && self.pending_puts.is_empty()).then_some(now)
+                }
                 Pace::Closed => (self.written * self.per_put()
                     < self.delivered + OUTSTANDING * self.per_put())
                 .then_some(now),
