@@ -69,7 +69,7 @@ enum Action {
     /// Forward TCP connections with a constant delay
     Relay {
         /// Delay of both directions together, in milliseconds
-        #[arg(value_parser = relay_commands::millis)]
+        #[arg(value_parser = bench::relay::parse_millis)]
         round_trip: Duration,
         /// Addresses to listen on, each with its target
         #[arg(required = true, value_name = "LISTEN=TARGET", value_parser = relay_commands::route)]
@@ -78,7 +78,7 @@ enum Action {
     /// Measure the error and the bandwidth of the relay against an echo server
     RelayCheck {
         /// Round trips in milliseconds
-        #[arg(required = true, value_parser = relay_commands::millis)]
+        #[arg(required = true, value_parser = bench::relay::parse_millis)]
         round_trips: Vec<Duration>,
     },
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 /// Options of a run.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Client URLs of the servers, without TLS.
+    /// Client URLs of the servers. Only the workload witness supports TLS.
     #[arg(long, value_delimiter = ',', default_value = "http://127.0.0.1:2379")]
     pub endpoints: Vec<String>,
     /// Send the load only to one endpoint with this role. The run fails if an election happens.
@@ -84,6 +84,9 @@ pub struct Options {
     /// Shell command that makes a member fail, for the workload failover.
     #[arg(long, value_name = "COMMAND")]
     pub fault: Option<String>,
+    /// Shell command for the workloads witness and during-command.
+    #[arg(long)]
+    pub command: Option<String>,
     /// IDs of server processes on this machine, to report their resource usage.
     #[arg(long, value_delimiter = ',')]
     pub server_pid: Vec<u32>,

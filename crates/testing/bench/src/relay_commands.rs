@@ -13,12 +13,6 @@ const PING_TIME: clock::Nanos = clock::SECOND;
 const PINGS_MIN: usize = 20;
 const STREAM_BYTES: u64 = 256 << 20;
 
-/// Parses a number of milliseconds, which may have a fraction.
-pub fn millis(text: &str) -> std::result::Result<Duration, String> {
-    let millis = text.parse::<f64>().map_err(|error| error.to_string())?;
-    Duration::try_from_secs_f64(millis / 1e3).map_err(|error| error.to_string())
-}
-
 /// Parses `LISTEN=TARGET`.
 pub fn route(text: &str) -> std::result::Result<(SocketAddr, SocketAddr), &'static str> {
     let parse = || {

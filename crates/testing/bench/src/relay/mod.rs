@@ -22,6 +22,12 @@ const LISTENER: Token = Token(usize::MAX - 1);
 
 const READ_BYTES: usize = 256 * 1024;
 
+/// Parses a number of milliseconds, which may have a fraction.
+pub fn parse_millis(text: &str) -> Result<Duration, String> {
+    let millis = text.parse::<f64>().map_err(|error| error.to_string())?;
+    Duration::try_from_secs_f64(millis / 1e3).map_err(|error| error.to_string())
+}
+
 /// A relay with its ports and connections. One thread serves all of them.
 pub struct Relay {
     poll: Poll,

@@ -1,6 +1,6 @@
 //! Puts before and during a maintenance operation.
 
-use super::{background, fill};
+use super::{background, external, fill};
 use crate::Result;
 use crate::client::caller::Caller;
 use crate::client::grpc::method::{COMPACT, DEFRAGMENT, SNAPSHOT};
@@ -44,6 +44,12 @@ pub fn snapshot(options: &Options) -> Result<Outcome> {
     })
 }
 
+/// Runs `--command`.
+pub fn during_command(options: &Options) -> Result<Outcome> {
+    fill::filled(options)?;
+    during_puts(options, |_| external::run_command(options).map(|_| 0))
+}
+
 /// Minimum duration of the phase with the operation. Puts that the operation delays can complete only after it, and
 /// must count in this phase.
 const LEAST_SECONDS: f64 = 1.0;
@@ -68,6 +74,11 @@ fn during_puts(options: &Options, act: impl FnOnce(&mut Caller) -> Result<usize>
     if let [quiet, meanwhile] = &outcome.phases[..] {
         let ratio = meanwhile.latency.p99 / quiet.latency.p99.max(f64::MIN_POSITIVE);
         outcome.figures.insert("p99 meanwhile / quiet".into(), ratio);
+        let longest = meanwhile.latency.max.max(meanwhile.longest_failure);
+        outcome.figures.insert("longest wait in ms".into(), longest);
+        outcome
+            .figures
+            .insert("failed requests".into(), meanwhile.errors as f64);
     }
     Ok(outcome)
 }

@@ -1,7 +1,7 @@
 //! The workloads.
 
 mod background;
-mod failover;
+mod external;
 mod fill;
 mod first_answer;
 mod history;
@@ -206,9 +206,19 @@ pub const ALL: &[Workload] = &[
         maintenance::snapshot,
     ),
     workload(
+        "during-command",
+        "puts before and while --command runs",
+        maintenance::during_command,
+    ),
+    workload(
+        "witness",
+        "run etcd's program benchmark as --command with --total requests, and add the servers' costs",
+        external::witness::run,
+    ),
+    workload(
         "failover",
         "puts before and after --fault stops another member: the longest wait, and the failed requests",
-        failover::run,
+        external::failover::run,
     ),
 ];
 
@@ -228,7 +238,10 @@ pub fn run(workload: &Workload, options: &Options) -> Result<Outcome> {
         fill::filled(&options)?;
     }
     let mut outcome = (workload.run)(&options)?;
-    let status = roles::status(&options.endpoints[0])?;
+    let status = match options.endpoints[0].starts_with("https://") {
+        true => Default::default(),
+        false => roles::status(&options.endpoints[0])?,
+    };
     if term.is_some_and(|term| term != status.raft_term) {
         let reason = "there was an election during the run, so the role of --at may have changed";
         return Err(Error::Precondition(reason.to_owned()));

@@ -1,10 +1,10 @@
 //! Puts while another member fails.
 
-use super::put::Put;
 use crate::client::unary::Plan;
 use crate::load::runner::{Job, LoadRunner};
 use crate::options::Options;
 use crate::outcome::Outcome;
+use crate::workloads::put::Put;
 use crate::{Error, Result};
 use std::process::Command;
 
