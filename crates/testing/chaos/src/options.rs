@@ -32,9 +32,9 @@ pub struct Options {
     /// Storage engine [default: by seed]
     #[arg(long)]
     pub engine: Option<Engine>,
-    /// Delay of all traffic between members, in each direction
-    #[arg(long, default_value = "0")]
-    pub delay_millis: u64,
+    /// Constant round trip between members, such as 0.5 [default: 0, 1, 4 or 20, by seed]
+    #[arg(long = "round-trip-millis", value_name = "MILLIS", value_parser = bench::relay::parse_millis)]
+    pub round_trip: Option<Duration>,
     /// Kinds of faults [default: a subset, by seed]
     #[arg(long, value_delimiter = ',')]
     pub faults: Vec<Fault>,

@@ -103,6 +103,8 @@ pub struct Shape {
     pub sync_millis: u64,
     /// Whether `--strict-reconfig-check` is on. Each change of the members then takes five seconds.
     pub is_strict: bool,
+    /// Delay of both directions between two members, without faults.
+    pub round_trip: Duration,
 }
 
 /// Everything that a seed decides.
@@ -119,6 +121,8 @@ impl Plan {
         let members = options.members.unwrap_or(random.pick(&[3, 3, 3, 5])).into();
         let others = 1 + random.below(members as u64 - 1) as usize;
         let engine = random.pick(&[Engine::Rocksdb, Engine::Rocksdb, Engine::Rocksdb, Engine::Fjall]);
+        // Has its own generator, so that the faults of a known seed stay the same.
+        let round_trip_millis = SplitMix64(support::mix(!seed)).pick(&[0, 0, 1, 4, 20]);
         let shape = Shape {
             members,
             others: options.other.as_ref().map_or(0, |_| others),
@@ -127,6 +131,9 @@ impl Plan {
             has_short_log: random.one_in(3),
             sync_millis: random.pick(&[0, 1, 3]),
             is_strict: random.one_in(4),
+            round_trip: options
+                .round_trip
+                .unwrap_or(Duration::from_millis(round_trip_millis)),
         };
         let at_once = random.pick(&[1, 2, 3, 3, 4]);
         let mut faults = options.faults.clone();
@@ -199,6 +206,22 @@ pub fn shuffled<T>(random: &mut SplitMix64, mut items: Vec<T>) -> Vec<T> {
 mod tests {
     use super::*;
     use clap::Parser;
+
+    #[test]
+    fn a_fixed_round_trip_changes_nothing_else_of_a_seed() {
+        let drawn = Options::parse_from([""]);
+        let fixed = Options::parse_from(["", "--round-trip-millis=0.5"]);
+        let mut round_trips = std::collections::BTreeSet::new();
+        for seed in 0..50 {
+            let (drawn, mut fixed) = (Plan::new(&drawn, seed), Plan::new(&fixed, seed));
+            round_trips.insert(drawn.shape.round_trip.as_millis());
+            assert_eq!(fixed.shape.round_trip, Duration::from_micros(500));
+            fixed.shape.round_trip = drawn.shape.round_trip;
+            let text = |plan: Plan| format!("{:?} {:?}", plan.shape, plan.steps);
+            assert_eq!(text(drawn), text(fixed));
+        }
+        assert_eq!(Vec::from_iter(round_trips), [0, 1, 4, 20]);
+    }
 
     #[test]
     fn seeds_reach_every_fault_that_is_not_left_out() {

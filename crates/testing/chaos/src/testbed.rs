@@ -5,6 +5,7 @@ use crate::history::{Check, History};
 use crate::options::Options;
 use crate::plan::{Engine, Fault, Plan};
 use anyhow::{Context, ensure};
+use bench::relay::Relay;
 use e2e_tests::{Clock, Cluster, DiskFaults, Member, Network, Setup, TcpProxy};
 use etcd_client::{Client, StatusResponse};
 use rustix::process::{Pid, Signal};
@@ -32,7 +33,7 @@ pub struct Host {
     pub data: PathBuf,
     pub disk: DiskFaults,
     pub clock: Option<Clock>,
-    /// In front of the peer port. Most runs have none, because a proxy hides that a process is gone.
+    /// In front of the peer port. Only runs with its faults have one, because a proxy hides that a process is gone.
     pub proxy: Option<TcpProxy>,
     /// Faults that keep the member down.
     pub down: Counter,
@@ -99,24 +100,26 @@ impl Testbed {
         run(Command::new("mount").args(["-t", "tmpfs", "names", "/run"]))?;
         let mut cluster = Setup::default().prepare(plan.shape.members);
         let network = Network::around(&mut cluster).map_err(anyhow::Error::msg)?;
-        let has_proxies = options.delay_millis > 0 || plan.has(&[Fault::Delay, Fault::CorruptTraffic]);
-        let mut hosts = Vec::new();
+        let (mut hosts, mut ports) = (Vec::new(), Vec::new());
         for (number, member) in cluster.members.iter_mut().enumerate() {
             let mut host = Host::new(member, &plan, network.address(number)).await?;
             host.runs_other.set(number < plan.shape.others);
-            if has_proxies {
-                let target = SocketAddr::new(host.address.ip(), member.peer_port);
-                let proxy = proxy_in(&network.namespace(number), target).await?;
-                proxy.delay(Duration::from_millis(options.delay_millis));
-                host.peer_url = format!("http://{}:{}", target.ip(), proxy.port);
+            let namespace = network.namespace(number);
+            let mut entrance = SocketAddr::new(host.address.ip(), member.peer_port);
+            if plan.has(&[Fault::Delay, Fault::CorruptTraffic]) {
+                let proxy = proxy_in(&namespace, entrance).await?;
+                entrance.set_port(proxy.port);
                 host.proxy = Some(proxy);
+            }
+            if !plan.shape.round_trip.is_zero() {
+                entrance = relay_in(&namespace, entrance, plan.shape.round_trip).await?;
+            }
+            if entrance.port() != member.peer_port {
+                host.peer_url = format!("http://{entrance}");
+                ports.push(entrance.port());
             }
             hosts.push(host);
         }
-        let ports: Vec<u16> = hosts
-            .iter()
-            .filter_map(|host| Some(host.proxy.as_ref()?.port))
-            .collect();
         cluster.route_peers_through(&ports);
         Ok(Testbed {
             history: History::new(&options.ignore),
@@ -378,4 +381,20 @@ async fn proxy_in(namespace: &str, target: SocketAddr) -> anyhow::Result<TcpProx
     started
         .await
         .context("cannot start a proxy in the namespace of a member")
+}
+
+/// Starts a relay in the same way, and returns its address. The timers of a proxy have only whole milliseconds.
+async fn relay_in(namespace: &str, target: SocketAddr, round_trip: Duration) -> anyhow::Result<SocketAddr> {
+    let namespace = std::fs::File::open(format!("/run/netns/{namespace}"))?;
+    let (sender, started) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || -> anyhow::Result<()> {
+        rustix::thread::move_into_link_name_space(namespace.as_fd(), None)?;
+        let mut relay = Relay::new(round_trip)?;
+        let _ = sender.send(relay.listen(SocketAddr::new(target.ip(), 0), target)?);
+        let Err(error) = relay.run();
+        panic!("the relay for {target} has failed: {error}")
+    });
+    started
+        .await
+        .context("cannot start a relay in the namespace of a member")
 }

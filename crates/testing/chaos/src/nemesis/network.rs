@@ -132,13 +132,12 @@ impl Nemesis<'_> {
             step.fault, step.duration
         );
         let _fault = self.begin(Scope::Cluster, text);
-        let usual = Duration::from_millis(testbed.options.delay_millis);
         match step.fault {
-            Fault::Delay => proxy.delay(usual + Duration::from_millis(step.random.pick(&[10, 100, 700]))),
+            Fault::Delay => proxy.delay(Duration::from_millis(step.random.pick(&[10, 100, 700]))),
             _ => proxy.corrupt(step.random.pick(&[5_000, 50_000])),
         }
         sleep(step.duration).await;
-        proxy.delay(usual);
+        proxy.delay(Duration::ZERO);
         proxy.corrupt(0);
         testbed.wait_serving(testbed.members()).await;
     }

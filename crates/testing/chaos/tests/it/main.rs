@@ -29,7 +29,8 @@ fn finish(run: Child) -> (bool, String) {
 #[test]
 fn random_faults_cause_no_violation() {
     // Each run has every kind of its list. They run at once, because they mostly wait.
-    let in_turn = "--at-once=1 --fault-millis=2000 --heal-seconds=25 --engine=rocksdb";
+    // Only the last one has a delay, because its relay hides that a process is gone.
+    let in_turn = "--at-once=1 --fault-millis=2000 --heal-seconds=25 --engine=rocksdb --round-trip-millis=0";
     let runs = [
         format!("--seeds=4 {in_turn} --steps=5 --faults=cut-leader-link,cut-follower-link,ring,cut-clients,reset"),
         format!("--seeds=4 {in_turn} --steps=4 --faults=isolate-all,lose-large-packets,refuse-connections,low-bandwidth"),

@@ -362,7 +362,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
         "e2e-tests",
         &["linearizability", "support", "test-process", "trace-collector"],
     ),
-    ("chaos", &["e2e-tests", "linearizability", "support"]),
+    // bench: only its relay.
+    ("chaos", &["bench", "e2e-tests", "linearizability", "support"]),
     ("compatibility", &["differential", "e2e-tests", "start-diff"]),
     // Uses only the binaries of the servers.
     ("differential", &["api", "model", "test-process"]),
