@@ -357,6 +357,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("test-process", &[]),
     ("prerequisites", &[]),
     ("linearizability", &[]),
+    // States the rules independently of the code that implements them.
+    ("raft-model", &[]),
     ("trace-collector", &["otlp"]),
     (
         "e2e-tests",
@@ -441,6 +443,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
         ],
     ),
     ("raft", &["raft-engine"]),
+    ("stateright", &["raft-model"]),
     ("rocksdb", &["storage-rocksdb"]),
     ("fjall", &["storage-fjall"]),
     ("serde_yaml", &["config"]),
