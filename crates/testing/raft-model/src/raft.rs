@@ -8,6 +8,10 @@ use crate::world::World;
 
 /// Step of one member.
 #[derive(Clone, Copy, PartialEq, Debug)]
+#[expect(
+    clippy::enum_variant_names,
+    reason = "a leader steps down in Raft's own words"
+)]
 pub enum Step {
     /// Applies the changes up to `applied_change`, and wins the next term with the votes of `voters`.
     Win {
