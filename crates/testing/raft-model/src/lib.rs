@@ -5,7 +5,7 @@
 //! ```text
 //! cargo test -p raft-model                                   # small worlds and seeded bugs
 //! cargo test -p raft-model --test bugs -- --nocapture        # prints a counterexample for each bug
-//! cargo run -p raft-model --example search                   # large worlds: a few minutes
+//! cargo run -p raft-model --example search                   # large worlds: five CPU minutes
 //! cargo run -p raft-model --example search -- large-reads    # only these worlds
 //! ```
 //!
