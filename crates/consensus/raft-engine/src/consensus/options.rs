@@ -59,7 +59,23 @@ impl RecoveredState {
         let checked = self.applied.configuration.check();
         checked.map_err(|reason| InvariantViolation(reason.to_string()))?;
         self.hard_state = self.hard_state.repaired(applied, last_index, last_term);
+        self.hard_state.commit = self.hard_state.commit.max(self.committed_change());
         Ok(self)
+    }
+
+    /// Returns the index of the last configuration change that the log itself proves to be committed, or 0.
+    ///
+    /// A leader appends a change only after it has applied the previous one. A torn write can keep the entries and lose the
+    /// commit index. The member would then campaign with voters from two changes ago, whose quorum may miss the current one.
+    fn committed_change(&self) -> u64 {
+        // A bootstrap and a forced start write several changes at once, all without an ID.
+        let is_from_leader = |entry: &Entry| {
+            entry.kind != Entry::CONF_CHANGE
+                || ConfChange::decode(entry.kind, entry.data.clone()).is_ok_and(|change| change.id != 0)
+        };
+        let newest_first = self.entries.iter().rev().filter(|entry| !entry.is_normal());
+        let mut changes = newest_first.skip_while(|entry| !is_from_leader(entry));
+        changes.nth(1).map_or(0, |entry| entry.index)
     }
 }
 
@@ -83,4 +99,36 @@ pub fn bootstrap_entries(members: &[(u64, Bytes)]) -> (Vec<Entry>, HardState) {
         commit: entries.len() as u64,
     };
     (entries, hard_state)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With the voters from before two removals, a member could win an election that the remaining voter knows nothing of.
+    #[test]
+    fn restart_commits_the_change_before_the_last_one_of_a_leader() {
+        let committed = |ids: &[u64]| {
+            let entry = |(id, index): (&u64, u64)| {
+                let (kind, data) = ConfChange::single(*id, ChangeKind::Remove, index, Bytes::new()).encode();
+                Entry {
+                    kind,
+                    index,
+                    term: 1,
+                    data: data.into(),
+                }
+            };
+            let recovered = RecoveredState {
+                entries: ids.iter().zip(1..).map(entry).collect(),
+                ..RecoveredState::default()
+            };
+            recovered.checked().unwrap().hard_state.commit
+        };
+        assert_eq!(committed(&[7]), 0);
+        assert_eq!(committed(&[7, 8]), 1);
+        assert_eq!(committed(&[0, 0, 7]), 2);
+        // The torn end of a forced start proves nothing.
+        assert_eq!(committed(&[7, 0, 0]), 0);
+        assert_eq!(committed(&[7, 8, 0, 0]), 1);
+    }
 }
