@@ -20,7 +20,7 @@ pub const COMMANDS: &[Command] = &[
     Command {
         name: "dev",
         arguments: "[--load] [--keep]",
-        words: &["--load", "--keep", "--port", "--verbose", "--help"],
+        words: &["--sample", "--load", "--keep", "--port", "--verbose", "--help"],
         help: "Run a throwaway cluster of three, with a prompt",
     },
     Command {

@@ -53,7 +53,9 @@ pub fn completion(shell: &str) -> Option<String> {
     clap_complete::generate(shell, &mut grammar, "quorate", &mut script);
     // Bash splits --flag=value into three words, and clap's script would take the second for the flag.
     let previous = "prev=\"$3\"; [[ $prev == = ]] && prev=${COMP_WORDS[COMP_CWORD-2]}";
-    Some(String::from_utf8_lossy(&script).replace("prev=\"$3\"", previous))
+    let script = String::from_utf8_lossy(&script).replace("prev=\"$3\"", previous);
+    // Only the first argument can be a command. The script would also take the value in `--name dev` for one.
+    Some(script.replace("[@]:0:COMP_CWORD}", "[@]:0:(COMP_CWORD > 2 ? 2 : COMP_CWORD)}"))
 }
 
 #[cfg(test)]
@@ -96,6 +98,8 @@ mod tests {
     fn bash_completes_commands_flags_and_values() {
         assert_eq!(offers(&["gat"]), ["gateway"]);
         assert_eq!(offers(&["--data"]), ["--data-dir"]);
+        assert_eq!(offers(&["--name", "dev", "--data"]), ["--data-dir"]);
+        assert_eq!(offers(&["dev", "--keep", "--s"]), ["--sample"]);
         assert_eq!(offers(&["--initial-cluster-state", "ex"]), ["existing"]);
         assert_eq!(offers(&["--initial-cluster-state", "=", "ex"]), ["existing"]);
         assert_eq!(
