@@ -19,6 +19,8 @@ seeded_bugs::declare! {
         GrantBeforeSync,
         /// A leader grants entries to a follower with which it is no quorum.
         GrantWithoutQuorum,
+        /// A leader grants a change of a role, and so checks requests against the old one.
+        EveryEntryGranted,
         /// A follower commits granted entries before its own sync.
         CommitBeforeOwnSync,
         /// A follower with a grant commits all that it has synced.

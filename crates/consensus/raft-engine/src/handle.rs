@@ -178,6 +178,11 @@ impl Handle {
         self.shared.committed.load(Ordering::Acquire)
     }
 
+    /// Returns the index up to which this leader has allowed followers to commit by themselves, or 0; one atomic load.
+    pub fn granted(&self) -> u64 {
+        self.shared.granted.load(Ordering::Acquire)
+    }
+
     /// Returns the current term; one atomic load.
     pub fn term(&self) -> u64 {
         self.shared.term.load(Ordering::Acquire)
@@ -200,7 +205,7 @@ impl Handle {
     }
 
     /// Sets whether requests at followers may take one round trip between members instead of two, which is the default. A
-    /// follower can then commit and apply an entry before the leader does.
+    /// follower can then commit [some entries](crate::StateMachine::early_commits) before the leader does.
     pub fn set_one_round_trip(&self, is_enabled: bool) {
         self.shared.saves_round_trips.store(is_enabled, Ordering::Relaxed);
     }

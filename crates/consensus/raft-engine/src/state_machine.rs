@@ -38,6 +38,11 @@ pub trait StateMachine: Send + 'static {
         false
     }
 
+    /// Returns the test for entries that a follower may commit and apply before the leader does, which saves it a round trip.
+    fn early_commits(&self) -> fn(&wal::Entry) -> bool {
+        |_| false
+    }
+
     /// Announces that the next group is not durable in this member's log. Readers must see it, but neither it nor a later
     /// write may reach the disk before it is released: a state that is ahead of its log cannot restart.
     fn hold_writes(&mut self, _group: EntryRange) {}

@@ -272,6 +272,10 @@ impl StateMachine for NodeStateMachine {
         true
     }
 
+    fn early_commits(&self) -> fn(&wal::Entry) -> bool {
+        super::early_commits::is_allowed
+    }
+
     fn hold_writes(&mut self, group: EntryRange) {
         self.node.store.held.hold(group);
     }

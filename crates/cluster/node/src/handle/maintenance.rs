@@ -94,11 +94,21 @@ impl Handle {
         })
     }
 
+    /// Waits until a leader has applied what its followers may have acknowledged, which takes up to one round trip. Gives up
+    /// after two heartbeat intervals, because its callers must also work without a quorum.
+    pub async fn wait_for_early_commits(&self) {
+        let (index, limit) = (self.node.engine.granted(), 2 * self.node.options.heartbeat);
+        if index > self.applied().0 {
+            let _ = tokio::time::timeout(limit, self.node.wait_applied(index)).await;
+        }
+    }
+
     /// Returns the hash of the keys up to a revision, 0 for the current one. Reads all keys, on a blocking thread. The
     /// hash of a revision stays the same after the history is compacted up to it.
     pub async fn hash_kv(&self, revision: Revision, caller: &Caller) -> Result<pb::HashKvResponse> {
         self.node.require_voter()?;
         self.authorize_root(caller)?;
+        self.wait_for_early_commits().await;
         self.compute_hash(move |store| store.hash_kv_cached(revision))
             .await
     }
@@ -133,6 +143,7 @@ impl Handle {
     pub async fn hash(&self, caller: &Caller) -> Result<pb::HashResponse> {
         self.node.require_voter()?;
         self.authorize_root(caller)?;
+        self.wait_for_early_commits().await;
         let store = self.node.state.store.clone();
         let timer = self.node.metrics.hash.start_timer();
         let (hash, revision) = self
@@ -164,11 +175,7 @@ impl Handle {
     /// Returns a consistent snapshot of the whole state. Also works on a learner.
     pub async fn snapshot(&self, caller: &Caller) -> Result<SnapshotSource> {
         self.authorize_root(caller)?;
-        // Operators expect the leader to have every acknowledged write, but a follower can be ahead of it. A snapshot must
-        // also succeed without a quorum.
-        if self.node.leads() {
-            let _ = tokio::time::timeout(self.node.options.election_timeout, self.node.read_barrier()).await;
-        }
+        self.wait_for_early_commits().await;
         self.snapshot_unchecked()
     }
 

@@ -3,7 +3,8 @@
 //! A faster member may have confirmed such a revocation, so the leader must not renew that lease. With this list, the
 //! renewals of all other leases need not wait for the state machine, which can take longer than their TTL.
 
-use model::{Command, LeaseId, Request, RequestKind};
+use crate::engine::early_commits::is_write;
+use model::{Command, LeaseId, Request};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -71,12 +72,4 @@ fn revoked_by(entry: &wal::Entry) -> Option<LeaseId> {
         Request::LeaseRevoke(request) => Some(LeaseId(request.id)),
         _ => None,
     }
-}
-
-/// Returns whether an entry begins with the field of a put, a deletion or a transaction. Those need not be decoded twice.
-fn is_write(entry: &[u8]) -> bool {
-    let kinds = [RequestKind::Put, RequestKind::DeleteRange, RequestKind::Txn];
-    entry
-        .first()
-        .is_some_and(|key| kinds.iter().any(|kind| u32::from(*key >> 3) == *kind as u32))
 }

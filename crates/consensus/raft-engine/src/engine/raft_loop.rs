@@ -370,6 +370,7 @@ impl RaftLoop {
             observer.handed_out(&effects.committed);
         }
         self.core.take_granted().for_each(|entry| observer.granted(entry));
+        shared.granted.store(self.core.granted(), Ordering::Release);
         let committed = self.core.committed();
         if shared.committed.swap(committed, Ordering::AcqRel) != committed {
             observer.committed(committed);

@@ -29,6 +29,7 @@ pub(crate) struct Shared {
     pub term: AtomicU64,
     pub leader: AtomicU64,
     pub committed: AtomicU64,
+    pub granted: AtomicU64,
     pub applied: AtomicU64,
     /// Ticks for which the oldest committed entry has waited for the state machine, as of the last tick.
     pub apply_delay: AtomicU64,
@@ -63,6 +64,7 @@ impl Shared {
             term: AtomicU64::new(status.term),
             leader: AtomicU64::new(0),
             committed: AtomicU64::new(status.committed),
+            granted: AtomicU64::new(0),
             applied: AtomicU64::new(status.applied),
             apply_delay: AtomicU64::new(0),
             log_time: Stopwatch::default(),

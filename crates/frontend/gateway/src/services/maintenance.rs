@@ -38,6 +38,7 @@ impl maintenance_server::Maintenance for Maintenance {
         request: Request<pb::StatusRequest>,
     ) -> Result<Response<pb::StatusResponse>, Status> {
         let caller = self.0.caller_of(Method::Status, &request).await?;
+        self.0.node.wait_for_early_commits().await;
         let mut response = self.0.node.status(&caller).map_err(status)?;
         self.0.fill(&mut response.header);
         let mut response = Response::new(response);

@@ -44,6 +44,7 @@ fn bugs_of_reads_and_grants_are_found() {
         EarlierRoundConfirms | ResponseWithoutQuorum | TermResponseOfLaterTerm | ConditionIgnored => {
             Scenario::DeposedLeaderWithFollower.config(seed)
         }
+        EveryEntryGranted => Scenario::OneRoundTrip(3).config(seed),
         RenewalAtCommitIndex => Scenario::RevocationAheadOfLeader.config(seed),
     };
     let mut missed = Vec::new();

@@ -139,6 +139,16 @@ impl RaftCore {
         (self.round_trips.now, self.round_trips.is_enabled) = (now, saves_round_trips);
     }
 
+    /// Sets the test for entries that followers may commit before the leader.
+    pub(crate) fn allow_early_commits(&mut self, is_allowed: fn(&Entry) -> bool) {
+        self.grants.is_allowed = Some(is_allowed);
+    }
+
+    /// Returns the highest grant of this leader in its term, or 0.
+    pub(crate) fn granted(&self) -> u64 {
+        self.grants.highest_sent()
+    }
+
     /// Returns the uncommitted entries that followers have been allowed to commit since the last call.
     pub(crate) fn take_granted(&mut self) -> impl Iterator<Item = &Entry> {
         let indexes = self.grants.take_granted(&self.raft);

@@ -15,6 +15,7 @@ use std::ops::RangeInclusive;
 use raft::eraftpb::{Message, MessageType};
 use raft::{Progress, ProgressState};
 use seeded_bugs::seeded_bug;
+use wal::Entry;
 
 use super::round_trips::RoundTrips;
 use crate::RoundTripBug;
@@ -26,6 +27,10 @@ const IS_GRANT: u64 = 1 << 1;
 /// Sent and received grants are apart. A leader that steps down within its term would otherwise count its own disk twice.
 #[derive(Default)]
 pub struct Grants {
+    /// The state machine's test for entries that may be granted.
+    pub is_allowed: Option<fn(&Entry) -> bool>,
+    /// Last entry up to which all uncommitted ones have passed it in this term.
+    allowed: u64,
     /// The highest grant for each follower in this term as leader.
     sent: BTreeMap<u64, u64>,
     /// The highest of them. It never falls within the term: a follower that restarts forgets what it has committed.
@@ -39,9 +44,14 @@ pub struct Grants {
 impl Grants {
     pub fn role_changed(&mut self) {
         *self = Self {
+            is_allowed: self.is_allowed,
             received: self.received,
             ..Self::default()
         };
+    }
+
+    pub fn highest_sent(&self) -> u64 {
+        self.highest_sent
     }
 
     /// Returns an index that no member has committed beyond, as long as this leader has no successor.
@@ -68,7 +78,7 @@ impl Grants {
         }
     }
 
-    #[seeded_bug(RoundTripBug::GrantBeforeSync, raft.persisted() => raft.last_index())]
+    #[seeded_bug(RoundTripBug::GrantBeforeSync, raft.persisted() => raft.log().last())]
     #[seeded_bug(RoundTripBug::GrantWithoutQuorum, raft.is_partner(to) => true)]
     fn send(&mut self, raft: &mut RaftNode, round_trips: &RoundTrips) {
         let durable = raft.persisted();
@@ -81,7 +91,7 @@ impl Grants {
             let Some(peer) = raft.peer(to).filter(|it| it.state == ProgressState::Replicate) else {
                 continue;
             };
-            let index = durable.min(peer.next_idx - 1);
+            let index = self.allowed_up_to(raft, durable).min(peer.next_idx - 1);
             if index > raft.committed().max(self.sent_to(to)) && raft.is_partner(to) {
                 self.sent.insert(to, index);
                 self.highest_sent = self.highest_sent.max(index);
@@ -98,6 +108,19 @@ impl Grants {
                 raft.outbox().push(grant);
             }
         }
+    }
+
+    /// Returns the index before the first uncommitted entry that may not be granted, and at most `end`.
+    #[seeded_bug(RoundTripBug::EveryEntryGranted, return end)]
+    fn allowed_up_to(&mut self, raft: &RaftNode, end: u64) -> u64 {
+        self.allowed = self.allowed.max(raft.committed());
+        while self.allowed < end
+            && let Some((is_allowed, entry)) = self.is_allowed.zip(raft.log().get(self.allowed + 1))
+            && is_allowed(entry)
+        {
+            self.allowed += 1;
+        }
+        self.allowed
     }
 
     fn sent_to(&self, id: u64) -> u64 {

@@ -4,8 +4,8 @@ use super::Part;
 use crate::oracle::Violation;
 use crate::simulation::Simulation;
 use crate::world::time::{MILLI, Nanos, SECOND};
-use model::LeaseId;
 use model::pb::etcdserverpb as pb;
+use model::{LeaseId, Request};
 use node::Handle;
 use tokio::sync::oneshot::Receiver;
 
@@ -14,6 +14,12 @@ type Pending = Receiver<node::Result<()>>;
 async fn write(node: Handle) -> node::Result<()> {
     let grant = pb::LeaseGrantRequest { ttl: 1, id: 0 };
     node.lease_grant(grant, &node.root()).await.map(drop)
+}
+
+async fn add_role(node: Handle) -> node::Result<()> {
+    let name = format!("role{}", node.applied().0);
+    let request = Request::AuthRoleAdd(pb::AuthRoleAddRequest { name });
+    node.propose(request, &node.root()).await.map(drop)
 }
 
 async fn read(node: Handle) -> node::Result<()> {
@@ -43,6 +49,20 @@ impl Simulation {
 
     pub(super) fn play_one_round_trip(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
         let round_trip = 2 * self.config.peer_delay;
+        if self.median(|it| it.send(follower, add_role))? < 2 * round_trip {
+            return Err("a follower acknowledges a new role before the leader has it".to_owned());
+        }
+        self.median(|it| it.send(follower, write))?;
+        let acknowledged = self.node(follower)?.applied();
+        let waited = self.send(leader, async |node| {
+            node.wait_for_early_commits().await;
+            Ok(node.applied())
+        })?;
+        if self.config.members == 3
+            && self.receive("the wait for early commits", waited, SECOND)? < acknowledged
+        {
+            return Err("the leader does not wait for what a follower has acknowledged".to_owned());
+        }
         let with_partner = if self.config.members == 3 { 1 } else { 2 };
         for (is_enabled, expected) in [(true, (1, with_partner)), (false, (2, 2))] {
             self.node(leader)?.raft().set_one_round_trip(is_enabled);
