@@ -17,7 +17,7 @@ seeded_bugs::declare! {
     pub enum RoundTripBug {
         /// A leader grants entries before its own sync.
         GrantBeforeSync,
-        /// A leader grants entries to a follower with which it is no quorum.
+        /// A leader grants entries to a follower that is not its partner.
         GrantWithoutQuorum,
         /// A leader grants a change of a role, and so checks requests against the old one.
         EveryEntryGranted,
@@ -33,7 +33,7 @@ seeded_bugs::declare! {
         ResponseBeforeCommit,
         /// A round of heartbeats confirms a request that has arrived after it began.
         EarlierRoundConfirms,
-        /// A leader responds at once to a follower with which it is no quorum.
+        /// A leader responds at once to a follower that is not its partner.
         ResponseWithoutQuorum,
         /// A response to a term query counts although its sender is in a later term.
         TermResponseOfLaterTerm,

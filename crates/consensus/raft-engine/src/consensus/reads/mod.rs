@@ -4,9 +4,9 @@
 //! later leader had been elected then. The request of a follower proves that for the follower itself. So there are three
 //! ways, of which only the leader chooses, since a follower's view of the voters can be stale:
 //!
-//! | the reader and the leader are | the other members' terms come from | round trips at a follower |
+//! | the reader and the leader are | terms of the other members | round trips at a follower |
 //! | --- | --- | --- |
-//! | a quorum | nobody | one |
+//! | a quorum | not needed | one |
 //! | part of a quorum, and far apart | the reader's term queries, sent with its request | one |
 //! | anything else, and for the leader's own reads | a round of heartbeats (`confirmations`) | two |
 
