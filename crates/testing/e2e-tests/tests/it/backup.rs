@@ -93,6 +93,8 @@ async fn a_lost_cluster_is_restored_to_any_point() {
     wait_uploaded(destination.path(), before).await;
     let time = now();
     let mistake = put(&old, "account", "0").await;
+    // A hash has no read barrier, and this member may be behind the one that has responded.
+    old.client_of(0).await.get("account", None).await.unwrap();
     let hash_before = old.client_of(0).await.hash_kv(before).await.unwrap().hash();
     let hash = old.client_of(0).await.hash_kv(mistake).await.unwrap().hash();
     wait_uploaded(destination.path(), mistake).await;

@@ -32,6 +32,13 @@ fn run(workload: &str, endpoint: &str, label: &str, file: &Path) -> serde_json::
         &file_name,
     ];
     args.extend(small.split_whitespace());
+    // Stands in for etcd's program, whose summary `witness` reads.
+    let summary = "sleep 0.2; echo 'Total: 0.2 secs.'; echo 'Requests/sec: 50'; echo '50% in 0.01 secs.'";
+    match workload {
+        "during-command" => args.extend(["--command", "sleep 0.2"]),
+        "witness" => args.extend(["--command", summary, "--total", "10"]),
+        _ => {}
+    }
     bench(&args);
     let text = std::fs::read_to_string(file).expect("the result was written");
     serde_json::from_str(&text).expect("the result is JSON")

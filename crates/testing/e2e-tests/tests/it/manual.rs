@@ -182,7 +182,7 @@ fn the_page_on_tls_works() {
             ("ETCDCTL_ENDPOINTS=", "fails env {}"),
             ("journalctl", "{}…"),
             // A second build of the programs, from the internet.
-            ("cargo install", "true"),
+            ("ROCKSDB_LIB_DIR=auto cargo install", "true"),
         ],
     );
 }
