@@ -22,6 +22,9 @@ const TAKES_PART: u64 = 1 << 5;
 /// Round trip below which the additional messages cost about as much time as they save.
 const FAR: Duration = Duration::from_micros(500);
 
+/// Samples before which a follower counts as near. The first ones are from an election or a start, when members are busy.
+const SAMPLES_MIN: u8 = 15;
+
 /// Ticks after which the samples before the last such period are forgotten.
 const PERIOD_TICKS: u64 = 600;
 
@@ -33,6 +36,7 @@ pub const READ_ROUNDS_MAX: usize = 128;
 struct Follower {
     /// The smallest sample of this period and of the previous one.
     samples: [Duration; 2],
+    count: u8,
     takes_part: bool,
     /// Expected duration of its syncs and applies.
     delay: Duration,
@@ -40,7 +44,10 @@ struct Follower {
 
 impl Follower {
     fn round_trip(&self) -> Duration {
-        self.samples[0].min(self.samples[1])
+        match self.count >= SAMPLES_MIN {
+            true => self.samples[0].min(self.samples[1]),
+            false => Duration::ZERO,
+        }
     }
 }
 
@@ -78,7 +85,7 @@ impl RoundTrips {
             for follower in self.followers.values_mut() {
                 follower.samples = [Duration::MAX, follower.samples[0]];
             }
-            self.followers.retain(|_, it| it.round_trip() < Duration::MAX);
+            self.followers.retain(|_, it| it.samples[1] < Duration::MAX);
         }
     }
 
@@ -151,6 +158,7 @@ impl RoundTrips {
         let [current, previous] = before.map_or([Duration::MAX; 2], |it| it.samples);
         let follower = Follower {
             samples: [current.min(sample), previous],
+            count: before.map_or(0, |it| it.count).saturating_add(1),
             takes_part: response.reject_hint & TAKES_PART != 0,
             delay,
         };
@@ -202,7 +210,10 @@ mod tests {
         ] {
             let (mut leader, mut follower) = (RoundTrips::default(), RoundTrips::default());
             (leader.is_enabled, follower.is_enabled) = both_enabled;
-            exchange(&mut leader, &mut follower, time, delay);
+            for _ in 0..SAMPLES_MIN {
+                assert_eq!(leader.gaining_from_grants().count(), 0);
+                exchange(&mut leader, &mut follower, time, delay);
+            }
             assert_eq!(
                 leader.gaining_from_grants().count(),
                 expected,
@@ -215,7 +226,7 @@ mod tests {
     fn both_sides_run_more_rounds_of_reads_by_the_smallest_sample() {
         let (mut leader, mut follower) = (RoundTrips::default(), RoundTrips::default());
         assert_eq!(leader.read_rounds_max(), READ_ROUNDS_MIN);
-        for time in [900 * MILLI, 10 * MILLI, 30 * MILLI] {
+        for time in [900 * MILLI, 10 * MILLI, 30 * MILLI].repeat(SAMPLES_MIN.into()) {
             exchange(&mut leader, &mut follower, time, MILLI);
         }
         assert_eq!((leader.read_rounds_max(), follower.read_rounds_max()), (22, 22));
