@@ -88,7 +88,7 @@ async fn report_finds_no_difference_on_the_same_server() {
     assert!(report.contains("In 1 of 1 workloads"), "{report}");
 }
 
-/// Catches a fill that goes on although the server rejects each of its transactions.
+/// Catches a fill that continues although the server rejects each of its transactions.
 #[tokio::test(flavor = "multi_thread")]
 async fn fill_fails_at_once_if_its_transactions_are_too_large() {
     let cluster = Cluster::start(1).await;
