@@ -170,6 +170,14 @@ impl Engine {
         Ok(value.map_err(runtime_error)?.unwrap_or(0))
     }
 
+    /// Reads all rows of a column family, so that RocksDB compares their checksums.
+    fn read_all(&self, family: ColumnFamily) -> Result<()> {
+        let snapshot = OwnedSnapshot::new(self.db.clone());
+        let mut cursor = RangeCursor::new(&snapshot, family, (Bound::Unbounded, Bound::Unbounded));
+        while cursor.next()?.is_some() {}
+        Ok(())
+    }
+
     /// Fails if a flush or a compaction has failed since their number was `before`, or if one has stopped the database.
     fn check_background(&self, before: u64) -> Result<()> {
         if let Some(damage) = self.db.log.damage.get() {
@@ -263,11 +271,16 @@ impl Backend for Engine {
         // Also compact the last level, where most deleted rows are, but not the files that this call has written.
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         let errors = self.property(BACKGROUND_ERRORS.as_c_str())?;
-        for family in self.db.families() {
+        self.flush()?;
+        for family in ColumnFamily::ALL {
+            if family == ColumnFamily::Log && !tables::may_have_garbage(&self.db, family)? {
+                // It has most of the data. A rewrite would free nothing, but would find damage, as this does.
+                self.read_all(family)?;
+                continue;
+            }
+            let (handle, all) = (self.db.family(family), None::<&[u8]>);
             // The C interface discards the status.
-            self.db
-                .rocks()
-                .compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
+            self.db.rocks().compact_range_cf_opt(handle, all, all, &options);
             self.check_background(errors)?;
         }
         Ok(())

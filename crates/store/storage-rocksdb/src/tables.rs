@@ -10,6 +10,7 @@ use librocksdb_sys as ffi;
 use parking_lot::Mutex;
 use rocksdb::compaction_filter::CompactionFilter;
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
+use rocksdb::properties::AGGREGATED_TABLE_PROPERTIES;
 use rocksdb::{AsColumnFamilyRef, AsRawPtr, CompactionDecision, LiveFile};
 use std::ffi::{CStr, CString, c_char};
 use std::ops::RangeInclusive;
@@ -125,6 +126,23 @@ fn rewrite_overlapping(db: &Db, keys: &RangeInclusive<Bytes>) -> Result<bool> {
         std::thread::sleep(RETRY_PAUSE);
     }
     Ok(false)
+}
+
+/// Returns false if the files of a column family have no deletions and do not overlap, so that a compaction would only copy them.
+pub fn may_have_garbage(db: &Db, family: ColumnFamily) -> Result<bool> {
+    let mut keys: Vec<RangeInclusive<Bytes>> = files(db, family)?.iter().map(keys_of).collect();
+    keys.sort_unstable_by(|one, other| one.start().cmp(other.start()));
+    if keys.windows(2).any(|pair| pair[0].end() >= pair[1].start()) {
+        return Ok(true);
+    }
+    // Unlike the list of files, this reads the properties of those that were not opened yet.
+    let totals = db
+        .rocks()
+        .property_value_cf(db.family(family), AGGREGATED_TABLE_PROPERTIES)
+        .map_err(|error| db.error(error))?
+        .unwrap_or_default();
+    let has = |total: &str| totals.split("; ").any(|found| found == total);
+    Ok(!(has("# deletions=0") && has("# range deletions=0")))
 }
 
 /// Merges one run of small files in each column family.

@@ -55,6 +55,34 @@ fn a_purge_removes_only_the_rows_that_it_names() {
     assert_eq!(keys(&*store, Current).len(), 300);
 }
 
+#[test]
+fn a_defragmentation_rewrites_the_log_only_if_that_frees_space() {
+    let changes: [fn(&mut Batch); 3] = [
+        |batch| batch.put(Log, key(150), "other"),
+        |batch| batch.delete(Log, key(999)),
+        |batch| batch.delete_range(Log, key(998), key(999)),
+    ];
+    for change in changes {
+        let scratch = tempfile::tempdir().unwrap();
+        write_files(&*open(scratch.path(), Options::default()).unwrap(), 3);
+        let store = open(scratch.path(), Options::default()).unwrap();
+        store.defragment().unwrap();
+        assert_eq!(store.extents(Log).unwrap().unwrap().len(), 3);
+
+        let mut batch = Batch::new();
+        change(&mut batch);
+        store.write(batch).unwrap();
+        store.defragment().unwrap();
+        let rows = store
+            .extents(Log)
+            .unwrap()
+            .unwrap()
+            .into_iter()
+            .map(|file| file.rows);
+        assert_eq!(rows.collect::<Vec<_>>(), [Some(300)]);
+    }
+}
+
 /// Catches a member that gains a file with each flush, for ever.
 #[test]
 #[expect(
