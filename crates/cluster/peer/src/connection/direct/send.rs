@@ -15,8 +15,9 @@ use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncReadExt, AsyncWrite, ReadHalf, WriteHalf};
 use tokio::time::MissedTickBehavior;
 
-/// Largest batch that the raft loop writes itself. Copying and encrypting more would delay it longer than a wake-up.
-const INLINE_BYTES_MAX: usize = 2 << 10;
+/// Largest batch that the raft loop writes itself: one TLS record, which holds a typical object of Kubernetes. Copying and
+/// encrypting more would delay the loop longer than a wake-up.
+const INLINE_BYTES_MAX: usize = 16 << 10;
 
 /// The socket of a direct stream, while there is one. Messages leave the outbox only under this lock, so they stay in
 /// order.
