@@ -6,6 +6,7 @@
 //! reports `done`. Snapshots use separate connections, so that raft messages do not queue behind them.
 
 pub(crate) mod fetch;
+mod file_sync;
 pub(crate) mod receive;
 pub(crate) mod send;
 

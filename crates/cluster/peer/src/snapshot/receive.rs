@@ -1,5 +1,6 @@
 //! Receiving a snapshot.
 
+use super::file_sync::FileSync;
 use super::{check_files, file_path};
 use crate::identity::Sender;
 use crate::shared::Shared;
@@ -304,6 +305,7 @@ pub(super) struct Partial {
     offset: u64,
     crc: u32,
     handle: Option<File>,
+    sync: FileSync,
 }
 
 impl Partial {
@@ -315,6 +317,7 @@ impl Partial {
             offset: 0,
             crc: 0,
             handle: None,
+            sync: FileSync::default(),
         }
     }
 
@@ -365,17 +368,20 @@ impl Partial {
                 )));
             }
             failpoint::point!("snapshotBeforeFileSync");
-            handle.sync_all().map_err(PartError::Io)?;
-            (self.file, self.offset, self.crc, self.handle) = (self.file + 1, 0, 0, None);
+            if let Some(complete) = self.handle.take() {
+                self.sync.begin(complete).map_err(PartError::Io)?;
+            }
+            (self.file, self.offset, self.crc) = (self.file + 1, 0, 0);
         }
         Ok(())
     }
 
-    /// Syncs the directories (the files are durable already) and returns the snapshot's message and directory.
+    /// Makes the last file and the directories durable, and returns the snapshot's message and directory.
     pub(super) fn finish(mut self) -> io::Result<(Bytes, PathBuf)> {
         let Some(dir) = self.dir.0.clone() else {
             return Err(io::ErrorKind::NotFound.into());
         };
+        self.sync.wait()?;
         fs::create_dir_all(&dir)?;
         sync_dirs(&dir)?;
         sync_parent(&dir)?;
@@ -419,5 +425,22 @@ impl Drop for TempDirGuard {
         {
             tracing::warn!(dir = %dir.display(), %error, "failed to remove incomplete snapshot");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::file_sync::tests::unsyncable;
+    use super::*;
+
+    #[test]
+    fn a_snapshot_whose_last_file_is_not_durable_is_discarded() {
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path().join("snapshot");
+        fs::create_dir(&dir).unwrap();
+        let mut partial = Partial::new(SnapshotBegin::default(), dir.clone());
+        partial.sync.begin(unsyncable()).unwrap();
+        partial.finish().unwrap_err();
+        assert!(!dir.exists());
     }
 }
