@@ -19,10 +19,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// Size of a blob: etcd's, below any client's message limit.
-const BLOB_BYTES: usize = 32 * 1024;
+/// Size of a blob: whole pages, in a message of at most 32 KiB. For each larger message, as with etcd's blobs of 32 KiB,
+/// grpc-go takes a buffer of 1 MiB and fills it with zeros, which is most of the work of `etcdctl snapshot save`.
+const BLOB_BYTES: usize = 28 * 1024;
 /// Number of blobs per batch, which share the cost of waking the other thread.
-const BATCH_BLOBS: usize = 8;
+const BATCH_BLOBS: usize = 16;
 /// Number of batches that can be buffered for the client.
 const BATCHES_AHEAD: usize = 2;
 /// Maximum number of concurrent snapshots. Each holds a thread, and a view of the store or a file, until its client has read it.
