@@ -277,14 +277,14 @@ host-whitelist: "*"
 enable-discovery-service: true
 # Serve the console: search, history and decoded values for web pages and quoratectl.
 enable-console: true
-# A FileDescriptorSet with the types of Kubernetes objects. Without it, the console shows numbers instead of most of their
-# field names.
+# A FileDescriptorSet with the types of Kubernetes objects. Without it, the console shows numbers for the fields that it
+# does not know.
 console-descriptors: ""
 
 # --- Tracing ----------------------------------------------------------------------------------------------------------
 # Send spans of requests to an OpenTelemetry collector.
 enable-distributed-tracing: false
-# Host and port of the collector, which must accept OTLP over gRPC without TLS.
+# Host and port of the collector, which must accept OTLP over gRPC. OTEL_* variables turn TLS on: see docs/tracing.md.
 distributed-tracing-address: localhost:4317
 # Requests to trace, per million. Requests whose clients decide themselves are not affected.
 distributed-tracing-sampling-rate: 0
