@@ -161,7 +161,10 @@ fn the_quick_start_works() {
                 "sleep 11",
                 "gone() { [ -z \"$(quoratectl get services/web-1)\" ]; }; eventually gone >/dev/null; {}",
             ),
-            ("sleep 2", "eventually quoratectl put ready yes >/dev/null; {}"),
+            (
+                "quoratectl put greeting \"still",
+                "eventually quoratectl put ready yes >/dev/null; {}",
+            ),
             ("quoratectl endpoint health", "fails {}"),
         ],
     );
