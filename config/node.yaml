@@ -251,7 +251,7 @@ log-level: info
 log-format: json
 # stderr, stdout or file names. `default` is stderr.
 log-outputs: [default]
-# Rotate the log file: sizes in megabytes, ages in days. 0 means no limit, except for maxsize, where it means 100.
+# Rename a full log file to NAME-TIME.log: sizes in megabytes, ages in days. 0 means no limit, but 100 for maxsize.
 enable-log-rotation: false
 log-rotation-config-json: '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'
 # Log a warning if applying a request, or a whole request, takes longer.
