@@ -1,5 +1,6 @@
-# Builds, signs and publishes a release when a tag such as v0.1.0 is pushed. The release stays a draft until somebody has
-# looked at it and published it.
+# Builds and tests a release when a tag such as v0.2.0 is pushed, and creates its draft. Nothing is signed, pushed or
+# published until all tests have passed and a reviewer has approved the run. The repository's environment `release` must
+# name the reviewers.
 #
 # docs/install.md says how to verify the signatures. They need no keys: they prove that this workflow made the files.
 name: Release
@@ -33,6 +34,12 @@ jobs:
             exit 1
           fi
           echo "version=$version" >>"$GITHUB_OUTPUT"
+
+  tests:
+    needs: version
+    permissions:
+      contents: read
+    uses: ./.github/workflows/ci.yml
 
   packages:
     needs: version
@@ -72,26 +79,76 @@ jobs:
     timeout-minutes: 90
     permissions:
       contents: read
-      packages: write
-    env:
-      TAG: ${{ needs.version.outputs.version }}-${{ matrix.arch }}
     steps:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
           persist-credentials: false
-      - run: scripts/image --tag "$IMAGE:$TAG"
-      - name: Push the image
-        env:
-          TOKEN: ${{ github.token }}
-        run: |
-          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-          docker push "$IMAGE:$TAG"
+      - run: scripts/image
+      - run: scripts/test-image
+      - run: docker save --output image-${{ matrix.arch }}.tar quorate:local
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: image-${{ matrix.arch }}
+          path: image-${{ matrix.arch }}.tar
+          if-no-files-found: error
 
-  publish:
-    needs: [version, packages, image]
+  chart:
+    needs: packages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          path: dist
+          pattern: packages-x86_64
+          merge-multiple: true
+      # Without these tools, scripts/test-chart would skip its checks.
+      - name: Install the tools
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes --no-install-recommends prometheus shellcheck
+          promtool --version
+          helm version
+      # The script needs a user namespace, which Ubuntu restricts by default.
+      - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
+      - name: Test the chart with the binaries of the release
+        run: |
+          mkdir "$RUNNER_TEMP/binaries"
+          tar --extract --file dist/quorate-*-linux-amd64.tar.gz --strip-components 1 --directory "$RUNNER_TEMP/binaries"
+          scripts/test-chart "$RUNNER_TEMP/binaries"
+
+  draft:
+    needs: [version, tests, packages, image, chart]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          path: dist
+          pattern: packages-*
+          merge-multiple: true
+      - name: Create the draft of the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+          VERSION: ${{ needs.version.outputs.version }}
+        run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "Quorate $VERSION" --generate-notes
+
+  publish:
+    needs: [version, draft]
+    environment: release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      # The approvals of this run.
+      actions: read
       # The release, the image, and their signatures.
       contents: write
       packages: write
@@ -99,11 +156,27 @@ jobs:
       attestations: write
     env:
       VERSION: ${{ needs.version.outputs.version }}
+      GH_REPO: ${{ github.repository }}
     steps:
+      # GitHub creates a missing environment without reviewers, and then starts the job at once.
+      - name: Check that a reviewer has approved this run
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          approved=$(gh api "repos/$GH_REPO/actions/runs/$GITHUB_RUN_ID/approvals" --jq 'any(.state == "approved")')
+          if [ "$approved" != true ]; then
+            echo "::error::the run has no approval: add required reviewers to the environment release, and run this job again"
+            exit 1
+          fi
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           path: dist
           pattern: packages-*
+          merge-multiple: true
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          path: images
+          pattern: image-*
           merge-multiple: true
       - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
       - name: Sign the checksums of all files
@@ -114,16 +187,22 @@ jobs:
       - uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
         with:
           subject-path: dist/quorate*
-      - name: Join the images of both architectures and sign the result
+      - name: Push the tested images, join them and sign the result
         env:
           TOKEN: ${{ github.token }}
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          for arch in amd64 arm64; do
+            docker load --input "images/image-$arch.tar"
+            docker tag quorate:local "$IMAGE:$VERSION-$arch"
+            docker push "$IMAGE:$VERSION-$arch"
+          done
           docker buildx imagetools create --tag "$IMAGE:$VERSION" "$IMAGE:$VERSION-amd64" "$IMAGE:$VERSION-arm64"
           digest=$(docker buildx imagetools inspect --format '{{json .Manifest.Digest}}' "$IMAGE:$VERSION" | tr -d '"')
           cosign sign --yes "$IMAGE@$digest"
-      - name: Create the draft of the release
+      - name: Publish the release with the signed files
         env:
           GH_TOKEN: ${{ github.token }}
-          GH_REPO: ${{ github.repository }}
-        run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --title "Quorate $VERSION" --generate-notes
+        run: |
+          gh release upload "$GITHUB_REF_NAME" dist/* --clobber
+          gh release edit "$GITHUB_REF_NAME" --draft=false
