@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
 
@@ -26,6 +27,11 @@ const ATTEMPTS_MAX: u32 = 5;
 
 /// Pause after the first of these attempts; grows linearly.
 const PAUSE: Duration = Duration::from_millis(200);
+
+/// Limits of the pause after the receiver could not save the files. Between them, it is four times as long as the transfer.
+/// Raft would send all files again at once, and a full disk rarely gains space that fast.
+const UNSAVED_PAUSE_MIN: Duration = Duration::from_secs(5);
+const UNSAVED_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// Timeout for the receiver to accept a part. Longer stalls do not resolve by waiting.
 const STALL: Duration = Duration::from_secs(30);
@@ -43,12 +49,12 @@ pub(crate) async fn send(
     checkpoint: Checkpoint,
 ) {
     let id = peer.id;
-    let Ok(_permit) = shared.sending.acquire().await else {
+    let Ok(permit) = shared.sending.acquire().await else {
         return;
     };
     tracing::info!(peer = %id, index = checkpoint.index(), "sending database snapshot");
     failpoint::point!("snapshotBeforeSend");
-    let metrics = shared.metrics.sending(id);
+    let (metrics, began) = (shared.metrics.sending(id), Instant::now());
     match transfer(&shared, &peer, message, checkpoint.path()).await {
         Ok(bytes) => {
             metrics.done();
@@ -56,19 +62,36 @@ pub(crate) async fn send(
             failpoint::point!("snapshotAfterSend");
             shared.report_snapshot(id, true);
         }
-        Err(reason) => {
+        Err(Failure { reason, is_unsaved }) => {
             tracing::warn!(peer = %id, index = checkpoint.index(), reason, "failed to send database snapshot");
+            drop((metrics, permit));
+            if is_unsaved {
+                tokio::time::sleep((4 * began.elapsed()).clamp(UNSAVED_PAUSE_MIN, UNSAVED_PAUSE_MAX)).await;
+            }
             shared.report_snapshot(id, false);
         }
     }
     // Dropping the last clone of `checkpoint`, here, deletes the files.
 }
 
-async fn transfer(shared: &Shared, peer: &PeerConnection, message: Bytes, dir: &Path) -> Result<u64, String> {
+/// Error of a whole transfer.
+struct Failure {
+    reason: String,
+    /// Whether the receiver could not save the files.
+    is_unsaved: bool,
+}
+
+async fn transfer(
+    shared: &Shared,
+    peer: &PeerConnection,
+    message: Bytes,
+    dir: &Path,
+) -> Result<u64, Failure> {
+    let failure = |reason: String, is_unsaved: bool| Failure { reason, is_unsaved };
     let listed = dir.to_owned();
     let files = blocking(move || list(&listed))
         .await
-        .map_err(|error| format!("cannot list the files: {error}"))?;
+        .map_err(|error| failure(format!("cannot list the files: {error}"), false))?;
     let bytes = files.iter().map(|file| file.bytes).sum();
     // Random, so that no other sender uses the same ID, nor this one after a restart.
     let id = RandomState::new().hash_one(shared.identity.member.0);
@@ -84,7 +107,8 @@ async fn transfer(shared: &Shared, peer: &PeerConnection, message: Bytes, dir: &
     loop {
         let reason = match attempt(shared, peer, &begin, dir).await {
             Ok(()) => return Ok(bytes),
-            Err(AttemptError::Permanent(reason)) => return Err(reason),
+            Err(AttemptError::Permanent(reason)) => return Err(failure(reason, false)),
+            Err(AttemptError::Unsaved(reason)) => return Err(failure(reason, true)),
             Err(AttemptError::Interrupted { received, reason }) => {
                 if received > progressed {
                     progressed = received;
@@ -95,7 +119,7 @@ async fn transfer(shared: &Shared, peer: &PeerConnection, message: Bytes, dir: &
         };
         attempts += 1;
         if attempts == ATTEMPTS_MAX {
-            return Err(reason);
+            return Err(failure(reason, false));
         }
         tracing::debug!(peer = %peer.id, reason, "database snapshot transfer interrupted; retrying");
         tokio::time::sleep(PAUSE * attempts).await;
@@ -110,15 +134,16 @@ enum AttemptError {
         reason: String,
     },
     Permanent(String),
+    /// The receiver could not save the files.
+    Unsaved(String),
 }
 
 impl AttemptError {
     fn from_status(received: (u32, u64), status: &Status) -> Self {
         let reason = chain(status);
         match status.code() {
-            Code::FailedPrecondition | Code::InvalidArgument | Code::ResourceExhausted | Code::DataLoss => {
-                Self::Permanent(reason)
-            }
+            Code::ResourceExhausted => Self::Unsaved(reason),
+            Code::FailedPrecondition | Code::InvalidArgument | Code::DataLoss => Self::Permanent(reason),
             _ => Self::Interrupted { received, reason },
         }
     }

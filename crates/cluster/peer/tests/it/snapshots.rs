@@ -131,6 +131,26 @@ async fn a_snapshot_to_an_unreachable_member_fails() {
         .await;
 }
 
+/// Fault: raft learns of the failure at once, and fills the receiver's disk again and again.
+#[tokio::test]
+async fn a_receiver_that_cannot_save_gets_a_pause_in_which_others_are_served() {
+    let (a, b, c) = (Node::start(1).await, Node::start(2).await, Node::start(3).await);
+    a.add_peer(&b);
+    a.add_peer(&c);
+    let incoming = b.dir.path().join("incoming");
+    fs::remove_dir(&incoming).expect("remove");
+    fs::write(incoming, "not a directory").expect("write");
+    for (to, files) in [(b.id, Files::from([("x".to_owned(), vec![1])])), (c.id, files())] {
+        let sent = checkpoint(&a.dir.path().join(to.to_string()), &files);
+        a.peers.send_snapshot(to.0, message(a.id, "snapshot"), sent);
+    }
+    let received = a
+        .raft
+        .until("both reports", |received| received.reports.len() == 2)
+        .await;
+    assert_eq!(received.reports, [(c.id, true), (b.id, false)]);
+}
+
 fn begin(id: u64, files: &[(&str, u64)]) -> SnapshotBegin {
     let message = message(model::MemberId(9), "s");
     let mut parts = vec![id.to_le_bytes().to_vec(), message.to_vec()];
