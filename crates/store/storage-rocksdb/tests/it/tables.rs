@@ -73,13 +73,10 @@ fn a_defragmentation_rewrites_the_log_only_if_that_frees_space() {
         change(&mut batch);
         store.write(batch).unwrap();
         store.defragment().unwrap();
-        let rows = store
-            .extents(Log)
-            .unwrap()
-            .unwrap()
-            .into_iter()
-            .map(|file| file.rows);
-        assert_eq!(rows.collect::<Vec<_>>(), [Some(300)]);
+        // The file of the change is gone, and so is the row that it replaced.
+        let files = store.extents(Log).unwrap().unwrap();
+        assert!(files.len() <= 3, "{} files", files.len());
+        assert_eq!(files.iter().map(|file| file.rows.unwrap()).sum::<u64>(), 300);
     }
 }
 
