@@ -51,6 +51,8 @@ heartbeat-interval: 100
 election-timeout: 1000
 # A leader hands over to a healthy member with a higher priority, from 0 to 65535. Lower it on a small or distant member.
 leader-priority: 100
+# Join the cluster as a learner that serves all requests. See docs/replicas.md.
+replica: false
 # Let a follower complete reads and writes after one round trip to the leader instead of two.
 one-round-trip: true
 # Check that an election can be won before starting it. A member that was disconnected then does not disturb the leader.

@@ -127,3 +127,17 @@ tests:
             exp_annotations:
               summary: "the store of m1 has not been verified in time"
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#filesnotverified
+  - interval: 15s
+    input_series:
+      - series: quorate_replica_lag_seconds{instance="r1"}
+        values: 0.06x8 5x20
+      - series: quorate_replica_lag_seconds{instance="r2"}
+        values: 0.06x19 5 0.06x10
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: ReplicaLags
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: r1}
+            exp_annotations:
+              summary: "the replica r1 lags by 5s"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#replicalags

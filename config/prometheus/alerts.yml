@@ -211,3 +211,9 @@ groups:
         annotations:
           summary: "the storage engine of {{ $labels.instance }} delays writes"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#storewritesstalled
+      - alert: ReplicaLags
+        expr: min_over_time(quorate_replica_lag_seconds[1m]) > 1
+        labels: {severity: warning}
+        annotations:
+          summary: "the replica {{ $labels.instance }} lags by {{ $value | humanizeDuration }}"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#replicalags

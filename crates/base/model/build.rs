@@ -23,7 +23,10 @@ const RAW: &[(&str, &str)] = &[
 ];
 
 /// Fields that are newer than the release of their message, as (message, field).
-const LATER: &[(&str, &str)] = &[("OverviewResponse", "member_samples")];
+const LATER: &[(&str, &str)] = &[
+    ("OverviewResponse", "member_samples"),
+    ("OverviewResponse", "replicas"),
+];
 
 const FILES: &[&str] = &[
     "kv.proto",
@@ -51,6 +54,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .message_attribute("OverviewExtension", "#[non_exhaustive]")
         .message_attribute("MemberSample", "#[non_exhaustive]")
         .message_attribute("RoundTrip", "#[non_exhaustive]")
+        .message_attribute("ReplicaStatus", "#[non_exhaustive]")
         .include_file("pb.rs")
         .compile_fds(set)?;
     Ok(())

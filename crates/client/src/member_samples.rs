@@ -2,7 +2,7 @@
 
 use crate::{Client, Result, Retry};
 use http::uri::PathAndQuery;
-use model::pb::quorate::console::v1::{OverviewExtension, OverviewRequest};
+use model::pb::quorate::console::v1::{OverviewExtension, OverviewRequest, ReplicaStatus};
 use tonic::Status;
 use tonic::client::Grpc;
 use tonic_prost::ProstCodec;
@@ -16,6 +16,18 @@ impl Client {
             with_timeline: true,
             samples_after_ms: after_ms,
         };
+        self.overview_extension(request).await
+    }
+
+    /// Returns the lags of the replicas that respond to the endpoint.
+    pub async fn replicas(&self) -> Result<Vec<ReplicaStatus>> {
+        Ok(self
+            .overview_extension(OverviewRequest::default())
+            .await?
+            .replicas)
+    }
+
+    async fn overview_extension(&self, request: OverviewRequest) -> Result<OverviewExtension> {
         let (client, bytes_max) = (self.for_status(), self.options().response_bytes_max);
         client
             .unary(Retry::Idempotent, request, move |channel, request| async move {

@@ -2,7 +2,7 @@
 
 use crate::cluster::peer_urls::Resolved;
 use crate::cluster::replacement::ask_leader;
-use crate::cluster::{discover, mixed_cluster};
+use crate::cluster::{discover, mixed_cluster, replica};
 use crate::process::notify::{PeriodicNotification, ServiceManager};
 use crate::sockets::listeners::{self, Listeners};
 use anyhow::{Context, bail};
@@ -18,7 +18,9 @@ use node::StoreOpener;
 use peer::{Connector, FetchError, IncomingConnection, JoinRequest, Prober, StoreRequest};
 use startup::data_dir::{KnownMembers, NewMember, Staging};
 use startup::founding::Stage;
-use startup::{Activity, Environment, Fetched, Initial, Lobby, Network, Restored, engines};
+use startup::{
+    Activity, Addition, Environment, Fetched, Initial, Lobby, Network, NewReplica, Restored, engines,
+};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -173,6 +175,13 @@ impl Environment for Process<'_> {
         };
         let (member, leader) = ask_leader(&*self.connector, urls, &request).await?;
         Ok((member, leader.to_owned()))
+    }
+
+    async fn add_replica(&mut self, new: &NewReplica) -> Addition {
+        match self.check_version(&new.url).await {
+            Ok(()) => replica::add(self.config, new).await,
+            Err(reason) => Addition::Retry(reason),
+        }
     }
 
     async fn backup_members(&mut self) -> Result<Vec<Member>, String> {

@@ -31,6 +31,8 @@ pub fn start_settings(config: &Config) -> startup::Settings {
     settings.force_new_cluster = config.force_new_cluster;
     settings.restore_on_start = config.restore_on_start && config.backup.is_some();
     settings.target_voters = config.replacement.map(|policy| policy.target_voters);
+    settings.is_replica = config.replica;
+    settings.learners_max = config.learners_max;
     settings.auto_repair = config.auto_repair;
     settings.campaigns_early = config.election_tick_advance;
     settings.has_random_ports = config

@@ -149,6 +149,9 @@ impl Running {
         let node = Handle::start(options)?;
         node.raft().set_leader_priority(config.leader_priority);
         node.raft().set_one_round_trip(config.one_round_trip);
+        if config.replica {
+            node.serve_as_replica();
+        }
         if let Err(error) = started.directory.record_log() {
             node.halt().await;
             return Err(error.into());
@@ -218,6 +221,11 @@ impl Running {
         self.is_open.send_replace(true);
         if self.gateway.is_none() {
             self.start_gateway(config, host.stops_abruptly);
+        }
+        if config.replica && !node.is_learner() {
+            info!(
+                "this member has --replica, but votes because the cluster has added or promoted it as a voter"
+            );
         }
         info!("ready to serve client requests");
         log_listeners(config);

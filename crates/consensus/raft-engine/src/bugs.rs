@@ -13,6 +13,16 @@ seeded_bugs::declare! {
 }
 
 seeded_bugs::declare! {
+    /// Bugs in the treatment of learners that the simulator must find.
+    pub enum LearnerBug {
+        /// A learner that is cut off keeps naming its leader.
+        KeepsLeader,
+        /// The leader holds appends for a learner until further ones follow.
+        BatchNeverSent,
+    }
+}
+
+seeded_bugs::declare! {
     /// Bugs in reads and grants that the simulator must find.
     pub enum RoundTripBug {
         /// A leader grants entries before its own sync.

@@ -136,6 +136,11 @@ export function hasNoService() {
   return Boolean(overview.data) && !overview.data.members?.some(({ status }) => status?.uptime_us);
 }
 
+/** Returns the state of a member as a replica, or `undefined` if it is not known to be one. */
+export function replicaOf(member, data = overview.data) {
+  return data?.replicas?.find((replica) => replica.member === member.id);
+}
+
 /** Returns the member that served this page. */
 export function ownMember() {
   const id = overview.data?.header?.member_id;
@@ -144,7 +149,7 @@ export function ownMember() {
 
 function record(response) {
   const own = response.members?.find((member) => member.id === response.header?.member_id);
-  api.setLocal(!Number(response.leader) || Boolean(own?.is_learner));
+  api.setLocal(!Number(response.leader) || Boolean(own?.is_learner && !replicaOf(own, response)));
   const next = new Map();
   const time = Number(response.time_ms ?? Date.now());
   const sample = { time, reads: 0, writes: 0, errors: 0, store: 0, memory: 0 };

@@ -21,7 +21,10 @@ export function membersCard(members) {
   const columns = [
     { title: 'Member', cell: (member) => h('strong', {}, member.name || 'not started') },
     { title: 'ID', cell: (member) => h('span', { class: 'mono' }, hex(member.id)) },
-    { title: 'Role', cell: (member) => badge(member.is_learner ? 'Learner' : 'Voter') },
+    {
+      title: 'Role',
+      cell: (member) => badge(cluster.replicaOf(member) ? 'Replica' : member.is_learner ? 'Learner' : 'Voter'),
+    },
     {
       title: 'Change',
       cell: (member) =>

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 const PREFIX: &str = "#";
 const FSYNC: &str = "#fsync";
 const ROUND_TRIP: &str = "#round-trip/";
+const REPLICA_LAG: &str = "#replica-lag";
 
 /// Measurements of one latency since the start of a member.
 #[derive(Clone, PartialEq, Debug)]
@@ -24,6 +25,17 @@ impl Latency {
     /// Returns the round trips to another member.
     pub fn round_trip(to: u64, count: u64, sum_seconds: f64) -> Latency {
         Latency::new(format!("{ROUND_TRIP}{to}"), count, sum_seconds, &[])
+    }
+
+    /// Returns the present lag of a replica.
+    pub fn replica_lag(seconds: f64) -> Latency {
+        Latency::new(REPLICA_LAG.to_owned(), 0, seconds, &[])
+    }
+
+    /// Returns the lag in microseconds if a status is that of a replica.
+    pub fn replica_lag_us(status: &MemberStatus) -> Option<i64> {
+        let lag = status.calls.iter().find(|calls| calls.method == REPLICA_LAG)?;
+        lag.latencies.get(1).copied()
     }
 
     fn new(method: String, count: u64, sum_seconds: f64, buckets: &[u64]) -> Latency {

@@ -50,6 +50,31 @@ pub enum Fetched {
     Failed(String),
 }
 
+/// The request with which a replica adds itself.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NewReplica {
+    /// A peer URL at which the cluster has responded.
+    pub url: String,
+    /// The client URLs of the voters.
+    pub client_urls: Vec<String>,
+    /// The learner at this address that has lost its data, and must be removed first.
+    pub predecessor: Option<MemberId>,
+}
+
+/// Result of that request.
+#[derive(Debug)]
+pub enum Addition {
+    /// The cluster lists a member at this address.
+    Done,
+    /// The voters allow no further learner.
+    TooManyLearners,
+    /// A later attempt may succeed.
+    Retry(String),
+    /// The operator must act.
+    Refused(String),
+}
+
 /// Result of a restore on start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Restored {
@@ -114,6 +139,9 @@ pub trait Environment {
     /// reason to wait.
     async fn admit(&mut self, urls: &[String], nonce: u64) -> Result<(MemberId, String), String>;
 
+    /// Adds this process as a learner through the client API.
+    async fn add_replica(&mut self, replica: &NewReplica) -> Addition;
+
     /// Returns the members that the newest state of the backup has. Backups of earlier versions name none.
     async fn backup_members(&mut self) -> Result<Vec<Member>, String>;
 
@@ -136,7 +164,7 @@ pub trait Environment {
 /// The applied state of a running member.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct ReplicaView {
+pub struct NodeView {
     /// The members.
     pub cluster: Arc<Cluster>,
     /// The applied log, without the founding.
@@ -151,10 +179,10 @@ pub struct ReplicaView {
     pub has_leader: bool,
 }
 
-impl ReplicaView {
+impl NodeView {
     /// Returns the view of a member that has applied nothing.
-    pub fn new(cluster: Arc<Cluster>) -> ReplicaView {
-        ReplicaView {
+    pub fn new(cluster: Arc<Cluster>) -> NodeView {
+        NodeView {
             cluster,
             lineage: Lineage::default(),
             term: 0,
@@ -167,9 +195,9 @@ impl ReplicaView {
 
 /// The node of a running member.
 #[async_trait]
-pub trait Replica: Send + Sync + 'static {
+pub trait Node: Send + Sync + 'static {
     /// Returns its state, unless it is gone.
-    fn view(&self) -> Option<ReplicaView>;
+    fn view(&self) -> Option<NodeView>;
 
     /// Waits until the entries that were committed before the start are applied. Returns whether it still runs.
     async fn replayed(&self) -> bool;

@@ -12,7 +12,7 @@
 //! [`start`] is the only way in. It collects facts, asks the pure function `plan::next_step`, and carries the step out.
 //! Its result has the identity of the member, and a [`Supervisor`] for the time in which it runs. The supervisor compares
 //! the member's history with that of each peer, admits only those that share it, and stops the member if another history
-//! has a better claim. Neither uses sockets, so the simulator runs both ([`Environment`], [`Network`], [`Replica`]).
+//! has a better claim. Neither uses sockets, so the simulator runs both ([`Environment`], [`Network`], [`Node`]).
 //!
 //! | module | job |
 //! | --- | --- |
@@ -41,7 +41,9 @@ mod start;
 mod supervisor;
 
 pub use bugs::StartBug;
-pub use environment::{Activity, Answer, Environment, Fetched, Network, Replica, ReplicaView, Restored};
+pub use environment::{
+    Activity, Addition, Answer, Environment, Fetched, Network, NewReplica, Node, NodeView, Restored,
+};
 pub use error::Error;
 pub use history::Profile;
 pub use lobby::{Caller, Lobby};

@@ -29,6 +29,10 @@ pub struct Settings {
     pub restore_on_start: bool,
     /// `--target-voters`.
     pub target_voters: Option<usize>,
+    /// `--replica`.
+    pub is_replica: bool,
+    /// `--max-learners`.
+    pub learners_max: usize,
     /// `--auto-repair`.
     pub auto_repair: bool,
     /// `--initial-election-tick-advance`.
@@ -40,6 +44,11 @@ pub struct Settings {
 impl Settings {
     pub(crate) fn layout(&self) -> Layout {
         Layout::new(&self.data_dir, self.wal_dir.as_deref())
+    }
+
+    /// Returns whether a member without data may enter a cluster that does not list it.
+    pub(crate) fn joins_by_itself(&self) -> bool {
+        self.is_replica || self.target_voters.is_some()
     }
 
     /// Returns the members of `--initial-cluster`, if it is valid.

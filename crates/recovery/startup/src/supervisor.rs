@@ -6,7 +6,7 @@ use crate::founding::{self, Quorum, Record, Stage, Status};
 use crate::history::{Conflict, Gate, Guard, History, Profile, Superseded, Target};
 use crate::lobby::CALLERS_MAX;
 use crate::plan::HELD_BACK;
-use crate::{Answer, Error, Network, Replica, Settings};
+use crate::{Answer, Error, Network, Node, Settings};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use membership::Member;
@@ -42,7 +42,7 @@ pub struct Supervisor {
     gate: Arc<Gate>,
     stage: (watch::Sender<Stage>, watch::Receiver<Stage>),
     may_serve: watch::Sender<bool>,
-    replica: OnceLock<Arc<dyn Replica>>,
+    node: OnceLock<Arc<dyn Node>>,
     /// `None` until the log is replayed, and after a failure.
     state: Mutex<Option<State>>,
     /// Members whose requests were rejected since the last event.
@@ -89,7 +89,7 @@ impl Supervisor {
             random,
             listened,
             gate: Arc::default(),
-            replica: OnceLock::new(),
+            node: OnceLock::new(),
             state: Mutex::default(),
             rejected: parking_lot::Mutex::default(),
             changed: Notify::new(),
@@ -98,17 +98,17 @@ impl Supervisor {
     }
 
     /// Exchanges profiles with the other members until the node stops. Must be called once, within a tokio runtime.
-    pub fn spawn(self: &Arc<Self>, replica: Arc<dyn Replica>) {
-        let _ = self.replica.set(replica.clone());
+    pub fn spawn(self: &Arc<Self>, node: Arc<dyn Node>) {
+        let _ = self.node.set(node.clone());
         if let Some(id) = self.stage().borrow().id() {
-            replica.set_founding(id.0);
+            node.set_founding(id.0);
         }
         let this = self.clone();
         tokio::spawn(async move {
             tokio::select! {
                 biased;
-                () = replica.stopped() => {}
-                () = this.run(&*replica) => {}
+                () = node.stopped() => {}
+                () = this.run(&*node) => {}
             }
         });
     }
@@ -169,13 +169,13 @@ impl Supervisor {
     }
 
     /// Creates the guard after the replay. Before that, members that have started would seem not to have.
-    async fn begin(&self, replica: &dyn Replica) -> Option<()> {
+    async fn begin(&self, node: &dyn Node) -> Option<()> {
         let (mut own, mut history) = self.initial.clone();
         let began = Instant::now().checked_sub(self.listened)?;
-        replica.replayed().await.then_some(())?;
-        let has_peers = replica.view()?.cluster.members().len() > 1;
+        node.replayed().await.then_some(())?;
+        let has_peers = node.view()?.cluster.members().len() > 1;
         if own.record().stage == Stage::New && history.lineage.base.is_none() && has_peers {
-            match replica.digest().await {
+            match node.digest().await {
                 Ok(digest) => history.lineage.base = Some(digest),
                 Err(error) => {
                     return self.fail(Error::Failed(format!("cannot read the restored data: {error}")));
@@ -186,7 +186,7 @@ impl Supervisor {
         let guard = Guard::new(
             own,
             history,
-            &replica.view()?,
+            &node.view()?,
             self.quorum,
             self.random,
             self.gate.clone(),
@@ -202,8 +202,8 @@ impl Supervisor {
         Some(())
     }
 
-    async fn run(&self, replica: &dyn Replica) {
-        if self.begin(replica).await.is_none() {
+    async fn run(&self, node: &dyn Node) {
+        if self.begin(node).await.is_none() {
             return;
         }
         let mut polls = BTreeMap::<MemberId, Poll>::new();
@@ -213,7 +213,7 @@ impl Supervisor {
             polls.retain(|id, _| targets.iter().any(|target| target.id == *id));
             for target in targets {
                 let is_connected =
-                    replica.is_connected(target.id) && !target.has_moved && !self.gate.denies(target.id.0);
+                    node.is_connected(target.id) && !target.has_moved && !self.gate.denies(target.id.0);
                 let is_due = |poll: &Poll| poll.is_due(&target, &own, version, is_connected);
                 if polls.get(&target.id).is_none_or(is_due) {
                     let (sent, delivered, is_running) = (Instant::now(), None, true);
@@ -243,7 +243,7 @@ impl Supervisor {
                     .await;
                 }
                 () = self.changed.notified() => {}
-                () = replica.ready(), if !own.status.is_ready => {}
+                () = node.ready(), if !own.status.is_ready => {}
                 () = sleep(if is_starting { TICK } else { POLL_INTERVAL }) => {}
             }
         }
@@ -274,11 +274,11 @@ impl Supervisor {
 
     /// Passes an event to the guard, and makes its state durable. Returns the profile, its version, and the members to ask.
     async fn update(&self, event: impl FnOnce(&mut Guard, Duration)) -> Option<(Profile, u64, Vec<Target>)> {
-        let replica = self.replica.get()?;
+        let node = self.node.get()?;
         let mut locked = self.state.lock().await;
         let state = locked.as_mut()?;
         let (before, was_held_back) = (state.guard.profile().record().stage, state.guard.is_held_back());
-        state.guard.set_view(&replica.view()?);
+        state.guard.set_view(&node.view()?);
         for member in std::mem::take(&mut *self.rejected.lock()) {
             state.guard.on_rejected_request(member);
         }
@@ -298,13 +298,13 @@ impl Supervisor {
             warn!(reason = HELD_BACK, "not founding a new cluster");
         }
         if guard.profile().record().stage != before {
-            self.enter_stage(replica, guard.profile().record(), before);
+            self.enter_stage(node, guard.profile().record(), before);
         }
         if guard.history().has_served {
             self.may_serve
                 .send_if_modified(|may| !std::mem::replace(may, true));
         }
-        state.report_foreign(&**replica);
+        state.report_foreign(&**node);
         Some((
             state.guard.profile().clone(),
             state.version,
@@ -340,18 +340,18 @@ impl Supervisor {
         None
     }
 
-    fn enter_stage(&self, replica: &Arc<dyn Replica>, record: &Record, before: Stage) {
+    fn enter_stage(&self, node: &Arc<dyn Node>, record: &Record, before: Stage) {
         if let Some(id) = record.stage.id() {
             info!(founding = %id, "the cluster has a founding ID");
-            replica.set_founding(id.0);
+            node.set_founding(id.0);
         }
         self.stage.0.send_replace(record.stage);
         // The first election has failed while the members were waiting. One of them repeats it once all are connected.
         if before == Stage::New && self.campaigns_early && record.promised.directory == record.directory {
-            let replica = replica.clone();
+            let node = node.clone();
             tokio::spawn(async move {
                 sleep(2 * TICK).await;
-                replica.campaign();
+                node.campaign();
             });
         }
     }
@@ -390,7 +390,7 @@ fn announced(guard: &Guard) -> (Status, Vec<Member>, bool, bool, u64) {
 }
 
 impl State {
-    fn report_foreign(&mut self, replica: &dyn Replica) {
+    fn report_foreign(&mut self, node: &dyn Node) {
         let foreign = self.guard.foreign_urls();
         if foreign == self.foreign {
             return;
@@ -402,7 +402,7 @@ impl State {
             );
         }
         let problem = || format!("the members at {} have another history", foreign.join(", "));
-        replica.set_problem((!foreign.is_empty()).then(problem));
+        node.set_problem((!foreign.is_empty()).then(problem));
         self.foreign = foreign;
     }
 }

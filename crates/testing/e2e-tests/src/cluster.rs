@@ -244,6 +244,24 @@ impl Cluster {
         self.members.len() - 1
     }
 
+    /// Prepares a member that adds itself as a replica of the first members. Returns its index.
+    pub fn prepare_replica(&mut self) -> usize {
+        let seeds = initial_cluster(&self.members[..self.members.len().min(3)]);
+        let replica = self.prepare_member(|_| seeds);
+        self.members[replica].replace_flag("initial-cluster-state", &["--replica=true".to_owned()]);
+        replica
+    }
+
+    /// Starts such a member, and waits until it serves. Returns its index.
+    pub async fn start_replica(&mut self) -> usize {
+        let replica = self.prepare_replica();
+        self.members[replica].start();
+        self.members[replica]
+            .wait_for_log("ready to serve client requests")
+            .await;
+        replica
+    }
+
     /// Adds a member to the cluster without starting it. Returns its index.
     pub async fn add_member(&mut self, learner: bool) -> usize {
         let name = self.unused_name();

@@ -18,6 +18,8 @@ pub(crate) const STARTED_BY: Nanos = 500 * MILLI;
 pub struct SimConfig {
     /// Number of initial members.
     pub members: u64,
+    /// Number of replicas that are added to them.
+    pub replicas: u64,
     /// Heartbeat interval.
     pub heartbeat: Nanos,
     /// Election timeout.
@@ -166,6 +168,7 @@ impl SimConfig {
         };
         let mut config = SimConfig {
             members,
+            replicas: 0,
             heartbeat,
             election,
             pre_vote,
@@ -213,6 +216,19 @@ impl SimConfig {
         match rng.percent(15) {
             true => config.with_one_faulty_member(),
             false => config,
+        }
+    }
+
+    /// Returns a configuration with replicas, which are then the only new members.
+    pub fn with_replicas(self, replicas: u64) -> SimConfig {
+        SimConfig {
+            replicas,
+            faults: FaultKinds {
+                members: false,
+                flip: false,
+                ..self.faults
+            },
+            ..self
         }
     }
 

@@ -50,6 +50,12 @@ pub enum Scenario {
     GrantsToStalledFollowers,
     /// Two of five members still follow a deposed leader. They confirm no read.
     DeposedLeaderWithFollower,
+    /// A replica is cut off from the other members, and ends its watches within five seconds.
+    CutOffReplica,
+    /// The same for a replica that still hears its leader, but cannot send.
+    MuteReplica,
+    /// The replicas stall, and no write waits for them.
+    StalledReplicas(Part),
 }
 
 impl Scenario {
@@ -65,6 +71,10 @@ impl Scenario {
             Scenario::OneRoundTrip(members) => distant(members),
             Scenario::RevocationAheadOfLeader | Scenario::GrantsToStalledFollowers => distant(3),
             Scenario::DeposedLeaderWithFollower => distant(5),
+            Scenario::CutOffReplica | Scenario::MuteReplica | Scenario::StalledReplicas(_) => SimConfig {
+                watchers: 10,
+                ..self.nearby(seed).with_replicas(2)
+            },
             _ => self.nearby(seed),
         }
     }

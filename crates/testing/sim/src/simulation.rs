@@ -84,8 +84,14 @@ impl Simulation {
     pub fn new(seed: u64, config: Option<SimConfig>) -> std::io::Result<Simulation> {
         let mut rng = Rng::new(seed);
         let chosen = SimConfig::choose(&mut rng);
-        let config = config.unwrap_or(chosen);
+        let config = config.unwrap_or_else(|| match seed % 4 == 3 && chosen.faulty_member.is_none() {
+            true => chosen.with_replicas(1 + seed / 4 % 3),
+            false => chosen,
+        });
         let outbox = Outbox::default();
+        outbox
+            .has_replicas
+            .store(config.replicas > 0, std::sync::atomic::Ordering::Relaxed);
         let shared = Arc::new(Mutex::new(SharedState::new(outbox.clone())));
         let mut simulation = Simulation {
             now: 0,

@@ -90,6 +90,8 @@ pub struct Config {
     pub keep_cluster_version: bool,
     /// Maximum number of learners at the same time.
     pub learners_max: usize,
+    /// Join as a learner, and serve the whole API as one.
+    pub replica: bool,
     /// Automatic member replacement, if it is on.
     pub replacement: Option<membership::ReplacementPolicy>,
     /// Compaction that the leader starts by itself.
@@ -275,6 +277,7 @@ impl Config {
             strict_reconfig_check: values.strict_reconfig_check,
             keep_cluster_version: values.keep_cluster_version,
             learners_max: values.max_learners.max(0) as usize,
+            replica: values.replica,
             replacement: crate::sections::replacement::policy(&values)?,
             auto_compaction: derived::auto_compaction(&values, &mut warnings)?,
             compaction_batch: or(values.compaction_batch_limit.max(0) as usize, 1000),

@@ -34,6 +34,8 @@ flags! {
             "Reject member changes that risk the quorum";
         "max-learners" Signed, "N", "1" => Full,
             "Most learners at the same time";
+        "replica" Bool, "", "false" => Full,
+            "Join as a learner that serves all requests";
         "target-voters" Unsigned, "N", "0" => Full,
             "Replace lost members to keep N voters; 0: never";
         "replace-after" Duration, "TIME", "5m" => Full,

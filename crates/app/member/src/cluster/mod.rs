@@ -6,3 +6,4 @@ pub(crate) mod mixed_cluster;
 pub(crate) mod peer_bridge;
 pub(crate) mod peer_urls;
 pub(crate) mod replacement;
+pub(crate) mod replica;

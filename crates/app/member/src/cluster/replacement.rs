@@ -22,10 +22,13 @@ pub struct JoinHandler {
 }
 
 impl JoinHandler {
-    /// Starts automatic replacement if it is configured. A learner also begins to ask for its promotion.
+    /// Starts automatic replacement if it is configured. A learner also begins to ask for its promotion, unless it is
+    /// a replica.
     pub fn start(config: &Config, node: &Handle, connector: Arc<dyn Connector>) -> Option<JoinHandler> {
         let replacer = MemberReplacer::start(node, config.replacement?);
-        tokio::spawn(request_promotion(node.weak(), connector.clone()));
+        if !config.replica {
+            tokio::spawn(request_promotion(node.weak(), connector.clone()));
+        }
         Some(JoinHandler {
             replacer,
             recovered_index: node.raft().status().last_index,
@@ -87,8 +90,9 @@ async fn request_promotion(node: WeakHandle, connector: Arc<dyn Connector>) {
     let mut retry = Retry::default();
     while let Some(handle) = node.upgrade() {
         let (id, leader, cluster) = (handle.member_id(), handle.leader(), handle.cluster());
+        let is_replica = handle.is_replica();
         drop(handle);
-        if cluster.voters().any(|voter| voter.id == id) {
+        if is_replica || cluster.voters().any(|voter| voter.id == id) {
             return;
         }
         let leader = leader.and_then(|leader| cluster.member(leader));

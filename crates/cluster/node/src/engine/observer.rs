@@ -128,10 +128,7 @@ impl Observer for RaftObserver {
     }
 
     fn lagging(&self, is_lagging: bool) {
-        self.with(|node| {
-            node.metrics.lagging.set(i64::from(is_lagging));
-            node.leadership.lagging.send_replace(is_lagging);
-        });
+        self.with(|node| node.set_disks_lag(is_lagging));
     }
 
     fn heartbeat_late(&self, by: Duration) {

@@ -24,7 +24,7 @@ impl Handle {
         request: pb::AuthenticateRequest,
         client: Option<IpAddr>,
     ) -> Result<pb::AuthenticateResponse> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         for _ in 0..ATTEMPTS_MAX {
             self.node.read_barrier().await?;
             let revision = self.check_password(&request, client).await?;
@@ -48,7 +48,7 @@ impl Handle {
         for _ in 0..ATTEMPTS_MAX {
             let mut is_current = false;
             if self.leader().is_some() {
-                self.node.require_voter()?;
+                self.node.require_voter_or_replica()?;
                 let barrier = tokio::time::timeout(QUORUM_PATIENCE, self.node.read_barrier());
                 is_current = matches!(barrier.await, Ok(Ok(())));
             }

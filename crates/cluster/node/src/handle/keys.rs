@@ -152,7 +152,7 @@ impl Handle {
     /// Read all chunks from this view, so that they have the same revision.
     pub async fn range_view(&self, request: &pb::RangeRequest, caller: &Caller) -> Result<Arc<View>> {
         if !request.serializable {
-            self.node.require_voter()?;
+            self.node.require_voter_or_replica()?;
             self.node.read_barrier().await?;
         }
         self.authorized_view(request, caller)
@@ -169,7 +169,7 @@ impl Handle {
     /// Executes a transaction. One that only reads does not go through raft.
     pub async fn txn(&self, request: pb::TxnRequest, caller: &Caller) -> Result<pb::TxnResponse> {
         RequestStats::describe_txn(&request, caller);
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         let request = self.limit_txn(request, caller).await?;
         if !txn::is_read_only(&request) {
             return match self.node.propose(Request::Txn(request), caller).await? {

@@ -54,7 +54,7 @@ impl Handle {
     /// Renews leases in order, through the leader. Returns the TTLs of the first ones, at least of one; call again for
     /// the others. Fails only if the first lease cannot be renewed.
     pub async fn keep_alives(&self, ids: &[LeaseId], caller: &Caller) -> Result<Vec<i64>> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         let leases = LeaseKeys(&self.node.state.lessor);
         let auth = self.auth();
         let mut allowed = 0;
@@ -84,7 +84,7 @@ impl Handle {
         request: pb::LeaseTimeToLiveRequest,
         caller: &Caller,
     ) -> Result<pb::LeaseTimeToLiveResponse> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_user(caller)?;
         let (id, with_keys) = (LeaseId(request.id), request.keys);
         let response = self
@@ -108,7 +108,7 @@ impl Handle {
     /// Returns the ids of all leases, ordered by remaining time if this member is leader. The caller must be allowed to
     /// read every key of every lease.
     pub fn leases(&self, caller: &Caller) -> Result<Vec<LeaseId>> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_user(caller)?;
         let now = self.node.clock.now();
         let leases = self.node.state.lessor.lock().leases(now);

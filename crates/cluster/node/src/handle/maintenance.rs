@@ -2,6 +2,7 @@
 
 use super::Handle;
 use super::keys::unexpected;
+use super::sites::replica::REPLICA;
 use crate::jobs::defragment::defragment;
 use crate::{Caller, Error, Result};
 use membership::{Downgrade, Member, validate_downgrade};
@@ -106,7 +107,7 @@ impl Handle {
     /// Returns the hash of the keys up to a revision, 0 for the current one. Reads all keys, on a blocking thread. The
     /// hash of a revision stays the same after the history is compacted up to it.
     pub async fn hash_kv(&self, revision: Revision, caller: &Caller) -> Result<pb::HashKvResponse> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         self.wait_for_early_commits().await;
         self.compute_hash(move |store| store.hash_kv_cached(revision))
@@ -141,7 +142,7 @@ impl Handle {
 
     /// Returns the hash of the whole replicated state.
     pub async fn hash(&self, caller: &Caller) -> Result<pb::HashResponse> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         self.wait_for_early_commits().await;
         let store = self.node.state.store.clone();
@@ -163,7 +164,7 @@ impl Handle {
 
     /// Defragments the store. Only the caller waits: other requests continue.
     pub async fn defragment(&self, caller: &Caller) -> Result<()> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         let node = self.node.clone();
         self.node
@@ -190,7 +191,9 @@ impl Handle {
 
     /// Returns the names of the capabilities that this member reports to the others.
     pub fn capabilities(&self) -> Vec<String> {
-        crate::capabilities::of_store_format(self.accepted_store_format())
+        let mut names = crate::capabilities::of_store_format(self.accepted_store_format());
+        names.extend(self.is_replica().then(|| REPLICA.to_owned()));
+        names
     }
 
     /// Starts to time a snapshot for a client. The time is recorded when the result is dropped.
@@ -224,7 +227,7 @@ impl Handle {
 
     /// Transfers leadership to a voter and returns when it is leader.
     pub async fn move_leader(&self, target: MemberId, caller: &Caller) -> Result<()> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         if !self.is_leader() {
             return Err(Rejection::NotLeader.into());
@@ -252,7 +255,7 @@ impl Handle {
         request: pb::DowngradeRequest,
         caller: &Caller,
     ) -> Result<pb::DowngradeResponse> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         let action = DowngradeAction::try_from(request.action).map_err(|_| Rejection::UnknownMethod)?;
         self.node.read_barrier().await?;

@@ -20,7 +20,7 @@ pub struct MemberChange {
 impl Handle {
     /// Returns the members by id, after a read barrier if `linearizable`. Any known user may list them.
     pub async fn members(&self, linearizable: bool, caller: &Caller) -> Result<Vec<pb::Member>> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         if linearizable {
             self.node.read_barrier().await?;
         }
@@ -41,7 +41,7 @@ impl Handle {
         learner: bool,
         caller: &Caller,
     ) -> Result<MemberChange> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         let now = self.node.clock.time_of_day().as_secs() as i64;
         let member = new_member(&peer_urls, now, learner)?;
         self.authorize_root(caller)?;
@@ -53,7 +53,7 @@ impl Handle {
 
     /// Removes a member.
     pub async fn member_remove(&self, id: MemberId, caller: &Caller) -> Result<MemberChange> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         if self.node.options.strict_reconfig_check {
             self.check_quorum(|quorum| self.cluster().may_remove(id, quorum))?;
@@ -68,7 +68,7 @@ impl Handle {
         peer_urls: Vec<String>,
         caller: &Caller,
     ) -> Result<MemberChange> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         self.change(Change::Update(id, peer_urls)).await
     }
@@ -80,7 +80,7 @@ impl Handle {
         caller: &Caller,
         token: Option<String>,
     ) -> Result<MemberChange> {
-        self.node.require_voter()?;
+        self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
         let result = self
             .forward_to_leader(

@@ -8,8 +8,9 @@ pub(crate) mod members;
 pub(crate) mod pending_calls;
 pub(crate) mod proposal;
 pub(crate) mod replacement;
-mod replica;
+pub(crate) mod sites;
 mod stages;
+mod supervised;
 mod txn_limit;
 
 use crate::state::inner::NodeInner;
@@ -157,7 +158,7 @@ impl Handle {
         self.node.leads()
     }
 
-    /// Returns whether this member is a learner: it serves only serializable ranges, status and snapshots.
+    /// Returns whether this member is a learner, which does not vote. A [replica](Self::is_replica) is one too.
     pub fn is_learner(&self) -> bool {
         self.node.is_learner()
     }

@@ -228,7 +228,7 @@ impl<P, R> PendingCalls<P, R> {
         };
         let outcome = self
             .node
-            .require_voter()
+            .require_voter_or_replica()
             .and_then(|()| self.node.end_read_barrier(barrier.started, Some(result)));
         results.extend(barrier.reads.drain(..).map(|Call { state, started, .. }| {
             let permit = outcome.map(|()| ReadPermit { started });

@@ -2,15 +2,18 @@
 //! [`membership::Replacement`] decides.
 
 use super::members::new_member;
+use super::sites::replica::REPLICA;
 use super::{Handle, WeakHandle};
-use crate::Result;
+use crate::{Result, SiteBug};
 use membership::{
-    Change, HEALTH_INTERVAL, Health, Replacement, ReplacementPolicy, ReplacementStep, WaitReason,
+    Change, Cluster, HEALTH_INTERVAL, Health, Member, Replacement, ReplacementPolicy, ReplacementStep,
+    WaitReason,
 };
 use model::{MemberId, Rejection};
 use parking_lot::Mutex;
 use raft_engine::{PeerStatus, Replication};
-use std::collections::BTreeMap;
+use seeded_bugs::seeded_bug;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::{info, warn};
@@ -18,11 +21,16 @@ use tracing::{info, warn};
 /// Interval between observations. A member keeps up if it has all entries that were committed this long ago.
 const INTERVAL: Duration = Duration::from_millis(500);
 
+/// Interval at which the learners are asked whether they are replicas, and the time limit of each request.
+const REPLICA_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Changes the members for processes that ask to join or to vote.
 pub struct MemberReplacer {
     node: WeakHandle,
     policy: ReplacementPolicy,
     observed: Mutex<Observations>,
+    /// The learners that have last responded as replicas. Followers ask too, because an absent one cannot respond later.
+    replicas: Mutex<BTreeSet<MemberId>>,
     /// Held from a decision until its change is applied.
     deciding: tokio::sync::Mutex<()>,
 }
@@ -45,7 +53,16 @@ impl MemberReplacer {
             node: handle.weak(),
             policy,
             observed: Mutex::default(),
+            replicas: Mutex::default(),
             deciding: tokio::sync::Mutex::default(),
+        });
+        let (observer, node) = (replacer.clone(), handle.clone());
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = node.node.stopping() => {}
+                () = observer.find_replicas(&node) => {}
+            }
         });
         let (observer, handle) = (replacer.clone(), handle.clone());
         tokio::spawn(async move {
@@ -82,7 +99,7 @@ impl MemberReplacer {
         let _deciding = self.deciding.try_lock().map_err(|_| Rejection::TooManyRequests)?;
         loop {
             handle.confirm_leader_and_applied().await?;
-            match self.next_step(&handle, &decide)? {
+            match self.next_step(&handle, peer_urls, &decide)? {
                 ReplacementStep::Done(id) => return Ok(Ok(id)),
                 ReplacementStep::Wait(reason) => return Ok(Err(reason)),
                 ReplacementStep::Remove(member, reason) => {
@@ -105,9 +122,48 @@ impl MemberReplacer {
         }
     }
 
+    async fn find_replicas(&self, handle: &Handle) {
+        loop {
+            tokio::time::sleep(REPLICA_INTERVAL).await;
+            let cluster = handle.cluster();
+            self.replicas.lock().retain(|id| cluster.member(*id).is_some());
+            for learner in cluster.learners().filter(|_| !handle.is_learner()) {
+                let names = handle.node.options.peers.capabilities(learner.id);
+                if let Ok(Some(names)) = tokio::time::timeout(REPLICA_INTERVAL, names).await {
+                    match names.iter().any(|name| name == REPLICA) {
+                        true => self.replicas.lock().insert(learner.id),
+                        false => self.replicas.lock().remove(&learner.id),
+                    };
+                }
+            }
+        }
+    }
+
+    /// Returns the members without the replicas, and the room that those leave for learners. A replica stays if the
+    /// requesting process has its address.
+    #[seeded_bug(SiteBug::ReplicaIsReplaced, replicas.contains(..) => false)]
+    fn without_replicas(&self, cluster: &Cluster, peer_urls: &[String]) -> (Cluster, ReplacementPolicy) {
+        let replicas = self.replicas.lock();
+        let is_replica = |it: &&Member| {
+            it.is_learner
+                && replicas.contains(&it.id)
+                && !it.peer_urls.iter().any(|url| peer_urls.contains(url))
+        };
+        let (left_out, others): (Vec<&Member>, Vec<&Member>) = cluster.members().partition(is_replica);
+        let policy = ReplacementPolicy {
+            learners_max: self.policy.learners_max.saturating_sub(left_out.len()),
+            ..self.policy
+        };
+        (
+            Cluster::from_members(cluster.id(), others.into_iter().cloned().collect()),
+            policy,
+        )
+    }
+
     fn next_step(
         &self,
         handle: &Handle,
+        peer_urls: &[String],
         decide: impl Fn(&Replacement<'_>) -> ReplacementStep,
     ) -> Result<ReplacementStep> {
         let status = handle.raft().status();
@@ -116,9 +172,10 @@ impl MemberReplacer {
             return Err(Rejection::LeaderChanged.into());
         }
         let peer = |id: MemberId| status.peers.iter().find(|peer| peer.id == id.0);
+        let (cluster, policy) = self.without_replicas(&handle.cluster(), peer_urls);
         Ok(decide(&Replacement {
-            policy: self.policy,
-            cluster: &handle.cluster(),
+            policy,
+            cluster: &cluster,
             health: &|id| peer(id).map_or(Health::CatchingUp, |peer| observed.health(handle, peer)),
             has_entries: &|id| peer(id).is_some_and(|peer| peer.matched > 0),
         }))

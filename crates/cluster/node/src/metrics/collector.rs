@@ -5,9 +5,9 @@ use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::AlarmType;
 use model::{KeyRange, MemberId};
 use mvcc::Read;
-use prometheus::IntGauge;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
+use prometheus::{Gauge, IntGauge};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
@@ -67,6 +67,7 @@ pub(crate) struct NodeCollector {
     node: Weak<NodeInner>,
     gauges: Gauges,
     seconds_until_full: IntGauge,
+    replica_lag: Gauge,
     quotas: QuotaGauges,
 }
 
@@ -121,6 +122,10 @@ impl NodeCollector {
             seconds_until_full: IntGauge::new(
                 "quorate_store_full_seconds",
                 "Seconds until the store reaches its quota if it grows as in the last hour. Missing if it does not grow.",
+            )?,
+            replica_lag: Gauge::new(
+                "quorate_replica_lag_seconds",
+                "Time that this replica needs to catch up with the leader. Missing on other members.",
             )?,
             quotas: QuotaGauges::new()?,
         })
@@ -192,6 +197,7 @@ impl Collector for NodeCollector {
         [
             self.gauges.desc(),
             self.seconds_until_full.desc(),
+            self.replica_lag.desc(),
             self.quotas.desc(),
         ]
         .concat()
@@ -207,6 +213,10 @@ impl Collector for NodeCollector {
         if seconds >= 0 {
             self.seconds_until_full.set(seconds);
             all.extend(self.seconds_until_full.collect());
+        }
+        if let Some(lag) = node.replica_lag() {
+            self.replica_lag.set(lag.as_secs_f64());
+            all.extend(self.replica_lag.collect());
         }
         if !node.options.space.quotas.is_empty() {
             self.quotas.sample(&node);

@@ -5,7 +5,7 @@ use super::waiter::{ReadIndexResult, Waiter};
 use crate::error::to_rejection;
 use crate::space::recovery::announces_compaction;
 use crate::state::inner::NodeInner;
-use crate::{Caller, Error, Quota, RequestStats, Result};
+use crate::{Caller, Error, Quota, RequestStats, Result, SiteBug};
 use apply::quota;
 use auth::Principal;
 use bytes::Bytes;
@@ -28,7 +28,7 @@ impl NodeInner {
 
     /// Runs the checks that precede the proposal of a client's request.
     pub fn check_request(&self, request: &Request, principal: Principal<'_>) -> Result<()> {
-        self.require_voter()?;
+        self.require_voter_or_replica()?;
         let compacts = announces_compaction(request) && self.state.auth().require_root(principal).is_ok();
         if compacts {
             self.compactor.announce();
@@ -187,6 +187,7 @@ impl NodeInner {
 
     /// Waits until everything committed before the call is applied on this member.
     #[seeded_bug(SeededBug::ReadWithoutBarrier, return Ok(()))]
+    #[seeded_bug(SiteBug::ReadWithoutBarrier, if self.is_replica() { return Ok(()) })]
     pub async fn read_barrier(&self) -> Result<(), Rejection> {
         let started = self.clock.now();
         let (sender, receiver) = oneshot::channel();

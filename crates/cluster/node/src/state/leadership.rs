@@ -16,6 +16,8 @@ pub(crate) struct LeadershipState {
     changed: Notify,
     /// Whether this member is far behind the leader.
     pub lagging: watch::Sender<bool>,
+    /// The reasons for that: slow disks, and the overdue barrier of a replica.
+    pub lag_causes: Mutex<(bool, bool)>,
 }
 
 #[derive(Clone, Copy)]
@@ -44,6 +46,7 @@ impl LeadershipState {
             leader: watch::Sender::new(None),
             changed: Notify::new(),
             lagging: watch::Sender::new(false),
+            lag_causes: Mutex::default(),
         }
     }
 

@@ -2,6 +2,7 @@
 //! and observer use it.
 
 use super::leadership::LeadershipState;
+use crate::handle::sites::replica::ReplicaState;
 use crate::integrity::state::Integrity;
 use crate::jobs::job::Wakeups;
 use crate::metrics::Metrics;
@@ -40,6 +41,7 @@ pub(crate) struct Shared {
     pub entry_traces: Option<Arc<EntryTraces>>,
     pub applied_index: AppliedIndexWaiters,
     pub leadership: LeadershipState,
+    pub replica: ReplicaState,
     pub metrics: Metrics,
     pub integrity: Integrity,
     pub revocations: crate::leases::revocations::Revocations,
@@ -87,6 +89,7 @@ impl Shared {
             metrics: Metrics::register(&options, member)?,
             integrity: Integrity::new(&options.registry)?,
             leadership: LeadershipState::new(clock.clone()),
+            replica: ReplicaState::default(),
             requests: PendingRequests::new(member, clock.time_of_day()),
             apply_times: ApplyTimes::new(),
             entry_traces: options
@@ -125,12 +128,24 @@ impl Shared {
             .is_some_and(|member| member.is_learner)
     }
 
-    /// Rejects a request that a learner does not serve.
-    pub fn require_voter(&self) -> Result<(), Rejection> {
-        if self.is_learner() {
-            return Err(Rejection::NotSupportedForLearner);
-        }
-        Ok(())
+    /// Records whether the log or the store is far behind the leader.
+    pub fn set_disks_lag(&self, lags: bool) {
+        self.change_lag(|causes| causes.0 = lags);
+    }
+
+    /// Records whether a replica does not catch up with the leader that it knows.
+    pub fn set_behind_leader(&self, is_behind: bool) {
+        self.change_lag(|causes| causes.1 = is_behind);
+    }
+
+    fn change_lag(&self, change: impl FnOnce(&mut (bool, bool))) {
+        let mut causes = self.leadership.lag_causes.lock();
+        change(&mut causes);
+        let is_lagging = causes.0 || causes.1;
+        self.metrics.lagging.set(i64::from(is_lagging));
+        self.leadership
+            .lagging
+            .send_if_modified(|known| std::mem::replace(known, is_lagging) != is_lagging);
     }
 
     /// Waits until `index` is applied on this member.

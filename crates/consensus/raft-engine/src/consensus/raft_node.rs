@@ -167,6 +167,10 @@ impl RaftNode {
         self.raw.raft.prs().conf().voters().contains(id)
     }
 
+    pub fn has_learners(&self) -> bool {
+        !self.raw.raft.prs().conf().learners().is_empty()
+    }
+
     pub fn has_single_voter(&self) -> bool {
         self.raw.raft.prs().is_singleton()
     }

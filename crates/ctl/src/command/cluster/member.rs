@@ -115,8 +115,10 @@ pub async fn run(context: &Context, command: Command) -> Result {
             let request = MemberListRequest {
                 linearizable: !is_serializable(&consistency)?,
             };
-            let response = context.status_client().await?.member_list(request).await?;
-            context.print(Report::MemberList(&response))
+            let client = context.status_client().await?;
+            let response = client.member_list(request).await?;
+            context.print(Report::MemberList(&response))?;
+            super::replica_lags::print(context, &client, &response.members).await
         }
         Command::Promote { args } => {
             let id = member_id(single(&args, NO_ID)?)?;

@@ -7,5 +7,6 @@ pub mod endpoint;
 pub mod events;
 pub mod member;
 pub mod move_leader;
+mod replica_lags;
 pub mod snapshot;
 pub mod top;

@@ -157,7 +157,7 @@ function columns(data) {
         h('strong', {}, member.name || 'not started'),
         ' ',
         member.id === data.leader && badge('Leader', 'accent'),
-        member.is_learner && badge('Learner'),
+        member.is_learner && badge(cluster.replicaOf(member, data) ? 'Replica' : 'Learner'),
         member.status && member.error && badge('Fault', 'critical'),
         !member.status && (member.runs_etcd ? badge('Runs etcd') : badge('No response', 'critical')),
       ],
@@ -170,7 +170,15 @@ function columns(data) {
       ],
     },
     { title: 'Version', cell: known((status) => status.quorate_version || `API ${status.version}`) },
-    { title: 'Lag', isNumber: true, cell: known((status) => count(status.lag)) },
+    {
+      title: 'Lag',
+      isNumber: true,
+      cell: (member) => {
+        const replica = cluster.replicaOf(member, data);
+        const time = replica && h('div', { class: 'muted' }, `${count(Math.ceil((replica.lag_us ?? 0) / 1000))} ms`);
+        return [known((status) => count(status.lag))(member), time];
+      },
+    },
     {
       title: 'Store',
       isNumber: true,

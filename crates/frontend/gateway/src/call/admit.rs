@@ -60,7 +60,8 @@ pub(super) fn admit(
 ) -> Result<Admitted, Status> {
     let (rpc_thread, method) = (&*connection.rpc_thread, call.method);
     let node = &rpc_thread.shared.node;
-    if node.is_learner() && method.rules().learners == Learners::Refused && !headers.is_status_login {
+    if !node.is_voter_or_replica() && method.rules().learners == Learners::Refused && !headers.is_status_login
+    {
         return Err(rejected(Rejection::NotSupportedForLearner));
     }
     connection.version.count(rpc_thread, method, headers.version)?;

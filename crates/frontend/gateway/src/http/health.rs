@@ -106,7 +106,9 @@ impl Check {
                 Err(Rejection::NoLeader.message().into())
             }
             Check::LinearizableRead => read(shared, false).await,
-            Check::NonLearner if shared.node.is_learner() => Err("not supported for learner".into()),
+            Check::NonLearner if !shared.node.is_voter_or_replica() => {
+                Err("not supported for learner".into())
+            }
             Check::NonLearner => Ok(()),
         }
     }

@@ -179,7 +179,7 @@ impl Kv {
 impl Shared {
     /// Runs the checks of a range that need no caller.
     pub fn check_range(&self, request: &pb::RangeRequest) -> Result<(), Status> {
-        if !request.serializable && self.node.is_learner() {
+        if !request.serializable && !self.node.is_voter_or_replica() {
             return Err(rejected(Rejection::NotSupportedForLearner));
         }
         validate::range(request).map_err(rejected)?;

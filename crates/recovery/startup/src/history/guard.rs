@@ -4,7 +4,7 @@ use super::conflict::{Conflict, judge};
 use super::file::History;
 use super::gate::Gate;
 use super::profile::{Origin, Profile, overlap};
-use crate::ReplicaView;
+use crate::NodeView;
 use crate::founding::{Founder, LISTEN_TIME, Quorum, Stage, View};
 use crate::lobby::CALLERS_MAX;
 use membership::Member;
@@ -54,7 +54,7 @@ impl Guard {
     pub fn new(
         own: Profile,
         history: History,
-        view: &ReplicaView,
+        view: &NodeView,
         quorum: Quorum,
         random: u128,
         gate: Arc<Gate>,
@@ -93,7 +93,7 @@ impl Guard {
     }
 
     /// Takes note of the applied state.
-    pub fn set_view(&mut self, view: &ReplicaView) {
+    pub fn set_view(&mut self, view: &NodeView) {
         self.founder.set_view(founder_view(view));
         // A member that joins passes through earlier lists, which lack itself and perhaps all present members.
         let id = MemberId(self.own.record().member);
@@ -294,7 +294,7 @@ impl Guard {
     }
 }
 
-fn founder_view(view: &ReplicaView) -> View {
+fn founder_view(view: &NodeView) -> View {
     let (members, voters) = (view.cluster.members(), view.cluster.voters());
     View {
         members: members.map(|it| (it.id.0, !it.client_urls.is_empty())).collect(),
@@ -336,7 +336,7 @@ mod tests {
     #[test]
     fn a_call_from_another_address_is_noted() {
         let ((own, history), (mut other, _)) = (member(1, 3, 7), member(2, 3, 7));
-        let view = ReplicaView::new(Arc::new(Cluster::from_members(
+        let view = NodeView::new(Arc::new(Cluster::from_members(
             ClusterId(9),
             history.members.clone(),
         )));
@@ -355,7 +355,7 @@ mod tests {
         let ((own, history), (rival, _)) = (member(1, 3, 7), member(3, 4, 8));
         let view = |size: usize| {
             let cluster = Cluster::from_members(ClusterId(9), history.members[..size].to_vec());
-            ReplicaView::new(Arc::new(cluster))
+            NodeView::new(Arc::new(cluster))
         };
         let mut guard = Guard::new(
             own,

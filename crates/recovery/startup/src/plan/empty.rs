@@ -1,6 +1,6 @@
 //! The start of a member without data. It never founds or restores while a member with data calls it or can be reached.
 
-use super::{Empty, Facts, HELD_BACK, Step, found, join};
+use super::{Empty, Facts, HELD_BACK, Step, found, join, replica};
 use crate::founding::{LISTEN_TIME, Stage};
 use crate::{Answer, Initial, Restored, Settings, StartBug};
 use seeded_bugs::seeded_bug;
@@ -15,7 +15,7 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, empty: &Empty) -> Step 
     let Some(initial) = &facts.initial else {
         return Step::Discover;
     };
-    if let (Err(reason), None) = (&initial.founders, settings.target_voters) {
+    if let (Err(reason), false) = (&initial.founders, settings.joins_by_itself()) {
         return Step::Stop(reason.clone());
     }
     let own = own_urls(settings, initial, facts);
@@ -40,6 +40,12 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, empty: &Empty) -> Step 
         .any(|(_, other)| other.record().stage != Stage::New)
     {
         return join::decide(settings, facts, empty, initial, &own);
+    }
+    if settings.is_replica {
+        return match facts.elapsed < LISTEN_TIME {
+            true => Step::Listen,
+            false => Step::Wait(replica::NO_CLUSTER.to_owned()),
+        };
     }
     // Other founders may have restored the same backup, and wait for this one.
     let may_restore = settings.restore_on_start && empty.is_blank;

@@ -1,7 +1,7 @@
 //! The start of a member without data beside a running cluster. It never takes an ID that may have been in use, because the
 //! other members rely on the votes and the entries that it has forgotten.
 
-use super::{Empty, Entry, Facts, HELD_BACK, Step};
+use super::{Empty, Entry, Facts, HELD_BACK, Step, replica};
 use crate::data_dir::NewMember;
 use crate::founding::{Candidate, EMPTY_REVISION, Seeds, Stage};
 use crate::history::{Origin, Profile, overlap};
@@ -48,7 +48,26 @@ pub(super) fn decide(
         profiles.all(|other| !other.has_removed(id.0) && (is_resumed(id) || !has_met(other, id)))
     };
     let unused = listed.iter().find(|(member, _)| is_unused(member.id));
-    // A learner never starts an election, so it keeps naming a leader that is gone.
+    if settings.is_replica {
+        let step = match (unused, listed.first()) {
+            (Some((member, (_, running))), _) if member.is_learner => {
+                replica::check_limit(settings, Some(member), running)
+            }
+            (None, Some((member, _))) if member.is_learner => {
+                Some(replica::add(settings, Some(member), cluster.0[0]))
+            }
+            // The operator may have added it under another spelling of its address.
+            (_, None) if settings.is_existing && facts.aliases.is_none() => {
+                Some(Step::Resolve(Box::new(cluster.0[0].1.clone())))
+            }
+            (_, None) => Some(replica::add(settings, None, cluster.0[0])),
+            _ => None,
+        };
+        if let Some(step) = step {
+            return step;
+        }
+    }
+    // A learner of etcd or an earlier version keeps naming a leader that is gone.
     let is_led = |other: &Profile| other.has_leader() && other.own_entry().is_none_or(|it| !it.is_learner);
     let has_no_quorum = cluster
         .0
@@ -138,11 +157,11 @@ fn choose<'a, 'b>(
             |it: &Member| overlap(&it.peer_urls, own) && (it.name == settings.name || it.name.is_empty());
         empty.hints.contains(*url) || other.former().iter().any(is_own)
     };
-    let is_meant = |cluster: &&Responders<'a>| match settings.target_voters {
-        None => entry(cluster).is_some(),
-        Some(_) if clusters.iter().any(is_seeded) && !is_seeded(cluster) => false,
+    let is_meant = |cluster: &&Responders<'a>| match settings.joins_by_itself() {
+        false => entry(cluster).is_some(),
+        true if clusters.iter().any(is_seeded) && !is_seeded(cluster) => false,
         // Any cluster would take this member, so one wrong URL or one inherited address must not suffice.
-        Some(_) => {
+        true => {
             entry(cluster).is_some_and(|member| member.name == settings.name || member.name.is_empty())
                 || cluster.0.iter().any(has_listed)
                 || (is_seeded(cluster) && cluster.is_confirmed(settings, initial))
@@ -171,16 +190,16 @@ fn not_listed(settings: &Settings, clusters: &[Responders<'_>]) -> Step {
     let urls: Vec<&str> = clusters.iter().map(|cluster| cluster.0[0].0.as_str()).collect();
     let (urls, name, own) = (urls.join(", "), &settings.name, settings.peer_urls.join(","));
     let add = format!("add it with `quoratectl member add {name} --learner --peer-urls {own}`");
-    match (settings.target_voters, settings.is_existing) {
-        (Some(_), _) => Step::Wait(format!(
+    match (settings.joins_by_itself(), settings.is_existing) {
+        (true, _) => Step::Wait(format!(
             "the initial members do not match the cluster at {urls}; correct the URL, or list two of its current members \
              with their names"
         )),
-        (None, true) => Step::Stop(format!(
+        (false, true) => Step::Stop(format!(
             "error validating peerURLs of the cluster at {urls}: member count is unequal or a member is unmatched, because \
              the running cluster does not contain this member; {add}"
         )),
-        (None, false) => Step::Wait(format!(
+        (false, false) => Step::Wait(format!(
             "the cluster at {urls} has data, and does not list this member; {add}. To found a new cluster, correct the \
              URL or stop that cluster, and restart this member"
         )),

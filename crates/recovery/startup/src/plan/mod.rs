@@ -4,6 +4,7 @@ mod empty;
 mod facts;
 mod found;
 mod join;
+pub(crate) mod replica;
 mod step;
 mod stored;
 #[cfg(test)]

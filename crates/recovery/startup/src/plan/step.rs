@@ -1,5 +1,6 @@
 //! The result of a decision.
 
+use crate::NewReplica;
 use crate::data_dir::NewMember;
 use crate::history::{Conflict, Origin, Profile};
 use model::MemberId;
@@ -28,6 +29,8 @@ pub(crate) enum Step {
     Install,
     /// Ask the leader among these URLs for a new ID.
     Admit(Vec<String>),
+    /// Add this member to the cluster as a learner.
+    AddReplica(NewReplica),
     /// Stay open for calls a little longer.
     Listen,
     /// Pause for this reason, and then ask again.

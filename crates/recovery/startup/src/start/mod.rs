@@ -9,9 +9,13 @@ use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging};
 use crate::files::Disk;
 use crate::files::blocking::blocking;
 use crate::history::{Origin, Profile, overlap, store_hints};
+use crate::plan::replica::RAISE_LIMIT;
 use crate::plan::{Directory, Entry, Facts, Step, next_step};
 use crate::supervisor::yield_to;
-use crate::{Activity, Answer, Environment, Error, Lobby, Network, Restored, Settings, Supervisor};
+use crate::{
+    Activity, Addition, Answer, Environment, Error, Lobby, Network, NewReplica, Restored, Settings,
+    Supervisor,
+};
 use futures::future::join_all;
 use membership::Member;
 use std::collections::BTreeSet;
@@ -86,6 +90,7 @@ pub async fn start(
             Step::Restore(founder) => run.restore(founder).await?,
             Step::Install => run.install().await?,
             Step::Admit(urls) => run.admit(&urls).await,
+            Step::AddReplica(replica) => run.add_replica(&replica).await?,
             Step::Listen => run.pause(LISTEN_STEP).await,
             Step::Wait(reason) => run.wait(reason).await,
             Step::Run(entry) => return run.finish(entry).await,
@@ -268,6 +273,42 @@ impl Run<'_> {
             }
             Err(reason) => self.wait(reason).await,
         }
+    }
+
+    async fn add_replica(&mut self, replica: &NewReplica) -> Result<(), Error> {
+        let addition = match replica.predecessor {
+            // A process with a copy of the settings must not remove a replica that runs, or only restarts.
+            Some(id) if !self.serves_own_urls().await => Addition::Retry(format!(
+                "the learner {id} has this member's --initial-advertise-peer-urls, and they do not lead to this process"
+            )),
+            _ => self.environment.add_replica(replica).await,
+        };
+        match addition {
+            Addition::Done => {
+                let replaced = replica.predecessor.map(|id| id.to_string());
+                info!(replaced, "added this replica to the cluster");
+                self.pause(LISTEN_STEP).await;
+            }
+            Addition::Retry(reason) => self.wait(reason).await,
+            Addition::Refused(reason) => return Err(Error::Failed(reason)),
+            Addition::TooManyLearners => {
+                return Err(Error::Failed(format!(
+                    "the cluster has as many learners as the --max-learners of its voters allows. {RAISE_LIMIT}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    async fn serves_own_urls(&self) -> bool {
+        let probes = self
+            .settings
+            .peer_urls
+            .iter()
+            .map(|url| timeout(EMPTY_TIMEOUT, self.network.probe(url, None)));
+        let is_own =
+            |answer: &_| matches!(answer, Ok(Answer::Empty { nonce, .. }) if *nonce == Some(self.nonce));
+        join_all(probes).await.iter().all(is_own)
     }
 
     async fn wait(&mut self, reason: String) {

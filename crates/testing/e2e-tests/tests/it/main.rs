@@ -52,6 +52,7 @@ mod quotas;
 mod recovery;
 mod repair;
 mod replacement;
+mod replicas;
 mod restore;
 mod revert;
 mod service;

@@ -7,6 +7,7 @@ mod client;
 mod leases;
 mod locks;
 mod shared;
+mod sites;
 mod traffic;
 mod watchers;
 
@@ -90,6 +91,9 @@ impl Clients {
         }
         if config.faults.members || config.faults.transfer {
             runtime.spawn(admin::run(client("a"), config.clone()));
+        }
+        if config.replicas > 0 && config.scenario.is_none() {
+            runtime.spawn(sites::run(client("s"), config.clone()));
         }
         Ok(Clients {
             runtime,

@@ -1,5 +1,7 @@
 //! The operator's actions, right and wrong, and the faults between them.
 
+mod standby;
+
 use super::crashes::Crash;
 use super::error::text;
 use super::host::backup::Backup;
@@ -14,7 +16,7 @@ use std::fs;
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 35] = [
+const ACTIONS: [(&str, Action); 37] = [
     ("restart", Site::restart),
     ("stop", |site, host| {
         site.stop(host);
@@ -62,6 +64,8 @@ const ACTIONS: [(&str, Action); 35] = [
     ("change the destination", Site::change_destination),
     ("interrupt the destination", Site::interrupt_destination),
     ("try a restore", |site, host| site.check_restore(host).map(drop)),
+    ("add replicas", Site::add_and_wipe_replicas),
+    ("lose a replica and a voter", Site::lose_replica_and_voter),
 ];
 
 pub fn initial_cluster(hosts: impl IntoIterator<Item = usize>) -> String {

@@ -4,9 +4,9 @@ use super::damage::Delivery;
 use super::host::environment::Request;
 use super::site::{HOSTS, Site};
 use crate::world::transport::{Endpoint, Envelope, Message};
-use model::MemberId;
+use model::{MemberId, Rejection};
 use startup::founding::Stage;
-use startup::{Answer, Caller, Fetched, Profile};
+use startup::{Addition, Answer, Caller, Fetched, Profile};
 use std::collections::BTreeMap;
 
 impl Site {
@@ -148,6 +148,13 @@ impl Site {
                     )));
                 });
             }
+            Request::AddReplica(predecessor, response) => {
+                let (node, urls) = (host.serving().cloned(), vec![self.hosts[from].url.clone()]);
+                process.spawn(async move {
+                    let result = add_replica(node, predecessor, urls).await;
+                    drop(response.send(result.filter(|_| !loses_response)));
+                });
+            }
             Request::Fetch((cluster, id, stage), request, response) => {
                 let stage: Option<Stage> = stage;
                 let engine = self.hosts[from].outbox.peer_engine();
@@ -197,6 +204,7 @@ impl Site {
                 drop(response.send(None));
             }
             Request::Admit(_, response) => drop(response.send(None)),
+            Request::AddReplica(_, response) => drop(response.send(None)),
             Request::Fetch(.., response) => drop(response.send(Fetched::Failed("refused".to_owned()))),
         }
     }
@@ -210,7 +218,9 @@ impl Site {
             .filter(|(_, host)| host.flags.replaces)
         {
             let request = || {
-                let node = host.node().filter(|node| node.is_learner())?;
+                let node = host
+                    .node()
+                    .filter(|node| node.is_learner() && !node.is_replica())?;
                 let (id, leader) = (node.member_id(), &self.hosts[self.route(from, node.leader()?)?]);
                 let replacer = leader.member.as_ref()?.replacer.clone()?;
                 leader
@@ -221,4 +231,22 @@ impl Site {
             request();
         }
     }
+}
+
+/// Does the work of the requests with which a replica adds itself.
+async fn add_replica(
+    node: Option<node::Handle>,
+    predecessor: Option<MemberId>,
+    urls: Vec<String>,
+) -> Option<Addition> {
+    let node = node?;
+    if let Some(id) = predecessor {
+        // If this fails, so does the addition.
+        let _ = node.member_remove(id, &node.root()).await;
+    }
+    Some(match node.member_add(urls, true, &node.root()).await {
+        Ok(_) => Addition::Done,
+        Err(node::Error::Rejected(Rejection::TooManyLearners)) => Addition::TooManyLearners,
+        Err(error) => Addition::Retry(error.to_string()),
+    })
 }

@@ -59,6 +59,7 @@ impl Site {
         if added.is_some() {
             let flags = &mut self.hosts[new].flags;
             (flags.name, flags.force, flags.is_existing) = (format!("h{new}"), false, true);
+            flags.is_replica = false;
             let listed: Vec<usize> = cluster
                 .members()
                 .filter_map(|it| self.host_at(&it.peer_urls))
@@ -205,6 +206,7 @@ impl Site {
         };
         for (position, other) in others.iter().copied().enumerate() {
             self.wipe(other)?;
+            self.hosts[other].flags.is_replica = false;
             // With automatic replacement, a machine that is used again needs no command.
             if !is_automatic || position >= missing {
                 self.repeat("member remove", |site| {

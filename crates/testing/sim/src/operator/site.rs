@@ -251,7 +251,8 @@ impl Site {
 
     fn on_failure(&mut self, number: usize, error: &Error) -> Result<(), Violation> {
         /// The outcomes that a member may report, by a part of their message.
-        const EXPECTED: [(&str, &str); 19] = [
+        const EXPECTED: [(&str, &str); 20] = [
+            ("Raise --max-learners", "stops: too many learners"),
             ("was forced or restored without", "stops: replaced"),
             ("permanently removed", "stops: removed"),
             ("has a history of its own", "stops: usurper"),

@@ -2,6 +2,7 @@
 
 mod requests;
 mod round_trips;
+mod sites;
 
 use crate::oracle::Violation;
 use crate::scenario::{Part, Scenario};
@@ -84,6 +85,9 @@ impl Simulation {
             Scenario::RevocationAheadOfLeader => self.play_early_revocation(leader, follower),
             Scenario::GrantsToStalledFollowers => self.play_grants_to_stalled_followers(leader, follower),
             Scenario::DeposedLeaderWithFollower => self.play_deposed_leader(leader, follower),
+            Scenario::CutOffReplica => self.play_cut_off_replica(leader, true),
+            Scenario::MuteReplica => self.play_cut_off_replica(leader, false),
+            Scenario::StalledReplicas(part) => self.play_stalled_replicas(leader, part),
             Scenario::IsolatedLeader => {
                 for other in (1..=self.config.members).filter(|other| *other != leader) {
                     self.net.cut(leader, other);

@@ -171,6 +171,7 @@ impl Machine {
                 ..watch::Options::default()
             },
             lease_checkpoints: config.lease_checkpoints,
+            learners_max: config.replicas.max(1) as usize,
             version: VERSION.to_owned(),
             wal: wal::Options {
                 segment_bytes: config.segment_bytes,
@@ -188,6 +189,9 @@ impl Machine {
         };
         let (node, parts) = started?;
         node.raft().set_leader_priority(self.priority);
+        if config.replicas > 0 && self.id > config.members {
+            node.serve_as_replica();
+        }
         let is_older = config.older_members && self.id.is_multiple_of(2);
         node.raft().set_one_round_trip(!is_older);
         if config.corruption_checks {
@@ -378,9 +382,15 @@ impl Process {
     fn watch(&mut self, id: u64, number: u64, request: &pb::WatchCreateRequest, delay: u64, outbox: Outbox) {
         let (control, mut responses) = self.node.watch_hub().open(watch::StreamOptions::default());
         control.create(request);
+        let node = self.node.clone();
         let task = self.runtime.spawn(async move {
+            let mut refusal = pin!(replica_refuses(node));
             loop {
-                let next = std::future::poll_fn(|cx| responses.poll_next(cx)).await;
+                let next = tokio::select! {
+                    biased;
+                    () = &mut refusal => None,
+                    next = std::future::poll_fn(|cx| responses.poll_next(cx)) => next,
+                };
                 let ended = next.is_none();
                 outbox.put(
                     Endpoint::Member(id),
@@ -434,6 +444,21 @@ impl Process {
     /// Returns the applied index.
     pub fn applied(&self) -> LogIndex {
         self.node.applied()
+    }
+}
+
+/// Completes when the gateway would end the streams of a replica, with its default settings.
+async fn replica_refuses(node: Handle) {
+    const STEP: Duration = Duration::from_millis(100);
+    if !node.is_replica() {
+        return std::future::pending().await;
+    }
+    let mut led_at = tokio::time::Instant::now();
+    while led_at.elapsed() < 3 * node.election_timeout() && !*node.lag_watch().borrow() {
+        tokio::time::sleep(STEP).await;
+        if node.leader().is_some() {
+            led_at = tokio::time::Instant::now();
+        }
     }
 }
 

@@ -100,6 +100,8 @@ pub enum PeerRequest {
     Version,
     /// Returns the hash of the keys.
     HashKv(Revision),
+    /// Returns the capabilities.
+    Capabilities,
 }
 
 /// Responses between members.
@@ -117,6 +119,8 @@ pub enum PeerResponse {
     Version(String),
     /// Hash.
     HashKv(pb::HashKvResponse),
+    /// Their names.
+    Capabilities(Vec<String>),
 }
 
 /// Version of all simulated members.
@@ -134,6 +138,7 @@ pub async fn serve_peer(node: &Handle, request: PeerRequest) -> Result<PeerRespo
             PeerResponse::Promoted(node.member_promote_as_leader(learner).await?.members)
         }
         PeerRequest::Version => PeerResponse::Version(VERSION.to_owned()),
+        PeerRequest::Capabilities => PeerResponse::Capabilities(node.capabilities()),
         PeerRequest::HashKv(revision) => PeerResponse::HashKv(node.hash_kv_unchecked(revision).await?),
     })
 }
@@ -146,6 +151,8 @@ pub struct Outbox {
     pub healed: Arc<AtomicBool>,
     /// Other members report another storage engine.
     pub(crate) engines_differ: Arc<AtomicBool>,
+    /// The run has replicas. Otherwise members report no capabilities, like earlier versions.
+    pub(crate) has_replicas: Arc<AtomicBool>,
 }
 
 impl Outbox {
@@ -297,6 +304,17 @@ impl Peers for SimTransport {
             match response.await? {
                 PeerResponse::Promoted(members) => Ok(members),
                 _ => wrong_type(),
+            }
+        })
+    }
+
+    fn capabilities(&self, member: MemberId) -> BoxFuture<Option<Vec<String>>> {
+        let has_replicas = self.outbox.has_replicas.load(Ordering::Relaxed);
+        let response = has_replicas.then(|| self.request(member, PeerRequest::Capabilities));
+        Box::pin(async move {
+            match response?.await {
+                Ok(PeerResponse::Capabilities(names)) => Some(names),
+                _ => None,
             }
         })
     }

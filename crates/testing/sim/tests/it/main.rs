@@ -9,4 +9,5 @@ mod round_trips;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;
 mod seeds;
+mod sites;
 mod slow_disks;

@@ -11,9 +11,10 @@
 use std::cmp::Reverse;
 
 use raft::eraftpb::Message;
+use seeded_bugs::seeded_bug;
 
-use crate::Role;
 use crate::consensus::raft_node::RaftNode;
+use crate::{LearnerBug, Role};
 
 /// Ticks for which worse candidates are ignored. The best one may be unable to reach a majority.
 const ORDERED_TICKS: u64 = 5;
@@ -52,10 +53,14 @@ impl Suspicion {
         }
     }
 
-    /// Forgets the leader if it is member `id`, and prepares an election.
+    /// Forgets the leader if it is member `id`. A voter also prepares an election.
+    #[seeded_bug(LearnerBug::KeepsLeader, if !raft.is_promotable() { return })]
     pub fn suspect(&mut self, raft: &mut RaftNode, id: u64) {
         let follows_it = raft.role() == Role::Follower && raft.leader() == id && id != 0;
-        if follows_it && raft.is_promotable() && self.has_pre_vote {
+        if follows_it && !raft.is_promotable() {
+            // Raft lets only voters time out, so a learner that is cut off would name its leader for ever.
+            raft.forget_leader();
+        } else if follows_it && self.has_pre_vote {
             raft.forget_leader();
             self.current = Some(Attempt {
                 term: raft.term(),

@@ -23,6 +23,13 @@ impl RaftCore {
         }
         self.effects.rejected_snapshot_files.extend(files);
         let raft = &mut self.raft;
+        if matches!(
+            message.get_msg_type(),
+            MessageType::MsgPropose | MessageType::MsgReadIndex
+        ) {
+            self.learner_batches
+                .requested(raft, message.from, self.round_trips.now);
+        }
         match message.get_msg_type() {
             // A snapshot message without files cannot be installed.
             MessageType::MsgSnapshot => {}

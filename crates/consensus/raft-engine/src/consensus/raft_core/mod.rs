@@ -27,6 +27,7 @@ use super::raft_node::RaftNode;
 use super::reads::Reads;
 use super::replication::acknowledgements::Acknowledgements;
 use super::replication::grants::Grants;
+use super::replication::learner_batches::LearnerBatches;
 use super::replication::rejections::Rejections;
 use super::replication::round_trips::RoundTrips;
 use super::violation::InvariantViolation;
@@ -42,6 +43,7 @@ pub struct RaftCore {
     proposer: Proposer,
     reads: Reads,
     grants: Grants,
+    learner_batches: LearnerBatches,
     round_trips: RoundTrips,
     role: RoleTracker,
     suspicion: Suspicion,
@@ -66,6 +68,7 @@ impl RaftCore {
             proposer: Proposer::new(&options),
             reads: Reads::new(&options),
             grants: Grants::default(),
+            learner_batches: LearnerBatches::default(),
             round_trips: RoundTrips::default(),
             role: RoleTracker::new(&options, &mut raft),
             suspicion: Suspicion::new(options.pre_vote),
@@ -168,6 +171,7 @@ impl RaftCore {
         self.reads
             .advance(&mut self.raft, &self.grants, &self.round_trips);
         self.update_role();
+        self.learner_batches.advance(&mut self.raft, self.round_trips.now);
         let had_ready = self.process_ready();
         self.advance_applied();
         self.apply_ahead();
@@ -224,6 +228,7 @@ impl RaftCore {
             self.proposer.queue.drop_term_bound();
             self.health.role_changed();
             self.grants.role_changed();
+            self.learner_batches.role_changed();
         }
         if (now.term, now.leader) != (before.term, before.leader) {
             self.reads.leader_changed();

@@ -3,5 +3,6 @@
 pub mod acknowledgements;
 pub mod catch_up;
 pub mod grants;
+pub mod learner_batches;
 pub mod rejections;
 pub mod round_trips;

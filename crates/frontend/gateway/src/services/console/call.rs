@@ -130,7 +130,7 @@ impl Call {
     ) -> Result<(Query<R>, Step<R>), Status> {
         let query = query.map_err(failure)?;
         if !query.is_serializable() {
-            if self.shared.node.is_learner() {
+            if !self.shared.node.is_voter_or_replica() {
                 return Err(rejected(Rejection::NotSupportedForLearner));
             }
             self.shared.node.read_barrier().await.map_err(status)?;

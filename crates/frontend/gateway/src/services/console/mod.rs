@@ -38,10 +38,9 @@ impl Console {
         let respond = async {
             let (request, _charge) = unary::read::<pb::OverviewRequest>(request)?;
             let message = *request.get_ref();
-            let overview = console_server::Console::overview(&*self, request)
-                .await?
-                .into_inner();
             let mut extension = pb::OverviewExtension::default();
+            let overview;
+            (overview, extension.replicas) = self.overview_and_replicas(&request).await?;
             if message.with_timeline {
                 extension.member_samples = self.0.recorder.member_samples(message.samples_after_ms);
             }
@@ -54,6 +53,17 @@ impl Console {
         };
         respond.await.unwrap_or_else(unary::error_response)
     }
+
+    async fn overview_and_replicas(
+        &self,
+        request: &Request<pb::OverviewRequest>,
+    ) -> Result<(pb::OverviewResponse, Vec<pb::ReplicaStatus>), Status> {
+        let caller = self
+            .0
+            .caller_of(api::methods::Method::ConsoleOverview, request)
+            .await?;
+        status::overview(&self.0, &caller, request.get_ref()).await
+    }
 }
 
 #[async_trait]
@@ -62,12 +72,7 @@ impl console_server::Console for Console {
         &self,
         request: Request<pb::OverviewRequest>,
     ) -> Result<Response<pb::OverviewResponse>, Status> {
-        let caller = self
-            .0
-            .caller_of(api::methods::Method::ConsoleOverview, &request)
-            .await?;
-        let overview = status::overview(&self.0, &caller, request.get_ref()).await?;
-        Ok(Response::new(overview))
+        Ok(Response::new(self.overview_and_replicas(&request).await?.0))
     }
 
     async fn tree(&self, request: Request<pb::TreeRequest>) -> Result<Response<pb::TreeResponse>, Status> {

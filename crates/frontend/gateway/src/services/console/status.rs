@@ -4,7 +4,7 @@ use super::faults;
 use crate::options::StatusExchange;
 use crate::shared::{Shared, recorded};
 use crate::status::status as to_status;
-use console::pb::{MemberOverview, MemberStatus, OverviewRequest, OverviewResponse};
+use console::pb::{MemberOverview, MemberStatus, OverviewRequest, OverviewResponse, ReplicaStatus};
 use futures::future::join_all;
 use model::pb::etcdserverpb::Member;
 use model::{KeyRange, MemberId};
@@ -21,16 +21,17 @@ const CURRENT_LAG_MAX: u64 = 1000;
 /// Ends the error for the status of a member that runs etcd.
 const RUNS_ETCD: &str = "members that run etcd do not report their state";
 
-/// Returns the state of the cluster.
+/// Returns the state of the cluster, and that of its replicas.
 pub(super) async fn overview(
     shared: &Shared,
     caller: &Caller,
     request: &OverviewRequest,
-) -> Result<OverviewResponse, Status> {
+) -> Result<(OverviewResponse, Vec<ReplicaStatus>), Status> {
     let node = &shared.node;
     node.authorize_user(caller).map_err(to_status)?;
     let cluster = node.cluster();
     let mut members = members(shared, request.local).await;
+    let replicas = members.iter().filter_map(replica_status).collect();
     let is_root = node.authorize_root(caller).is_ok();
     for status in members.iter_mut().filter_map(|member| member.status.as_mut()) {
         status.recent_events.clear();
@@ -66,7 +67,14 @@ pub(super) async fn overview(
             .recorder
             .add_to_overview(&mut overview, request.samples_after_ms);
     }
-    Ok(overview)
+    Ok((overview, replicas))
+}
+
+fn replica_status(member: &MemberOverview) -> Option<ReplicaStatus> {
+    let (status, mut replica) = (member.status.as_ref()?, ReplicaStatus::default());
+    replica.lag_us = timeline::Latency::replica_lag_us(status)?;
+    (replica.member, replica.lag_entries) = (member.id, status.lag);
+    Some(replica)
 }
 
 /// Returns all members with their status, or with `local` only this one.
@@ -162,6 +170,9 @@ pub(crate) fn member_status(shared: &Shared) -> MemberStatus {
         ..Default::default()
     };
     shared.recorder.add_to_status(node.member_id().0, &mut member);
+    if let Some(lag) = node.replica_lag() {
+        timeline::Latency::replica_lag(lag.as_secs_f64()).add_to(&mut member);
+    }
     faults::add(
         &[faults::of_speed(node), status.errors.clone()].concat(),
         recorded::time_ms(),

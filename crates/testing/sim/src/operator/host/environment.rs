@@ -11,7 +11,10 @@ use node::Environment as _;
 use parking_lot::Mutex;
 use startup::data_dir::{Disk, KnownMembers, NewMember, Staging, StoreOpener};
 use startup::founding::Stage;
-use startup::{Answer, Caller, Environment, Fetched, Initial, Lobby, Network, Profile, Restored, repair};
+use startup::{
+    Addition, Answer, Caller, Environment, Fetched, Initial, Lobby, Network, NewReplica, Profile, Restored,
+    repair,
+};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::oneshot::{self, Sender};
@@ -21,6 +24,8 @@ pub enum Request {
     Probe(Option<Caller>, Sender<Answer>),
     Exchange(Box<Profile>, Sender<Option<Profile>>),
     Admit(u64, Sender<Option<Result<MemberId, String>>>),
+    /// A request to the client port of the same host.
+    AddReplica(Option<MemberId>, Sender<Option<Addition>>),
     Fetch(
         (ClusterId, MemberId, Option<Stage>),
         repair::Request,
@@ -140,6 +145,16 @@ impl Environment for Surroundings {
             }
         }
         Err("no leader is reachable".to_owned())
+    }
+
+    async fn add_replica(&mut self, replica: &NewReplica) -> Addition {
+        for url in replica.client_urls.iter().map(|url| url.replace("2379", "2380")) {
+            let request = |it| Request::AddReplica(replica.predecessor, it);
+            if let Some(Some(result)) = self.requests.send_with_timeout(&url, request).await {
+                return result;
+            }
+        }
+        Addition::Retry("no voter is reachable".to_owned())
     }
 
     async fn backup_members(&mut self) -> Result<Vec<Member>, String> {

@@ -13,6 +13,7 @@ pub struct Flags {
     pub is_existing: bool,
     pub force: bool,
     pub replaces: bool,
+    pub is_replica: bool,
     /// Whether the program is etcd or a version without foundings, which has no supervisor.
     pub is_earlier: bool,
     pub backup: Option<Backup>,

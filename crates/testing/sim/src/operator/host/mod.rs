@@ -29,6 +29,8 @@ use tokio::runtime::{Builder, Runtime};
 
 /// The `--target-voters` of runs with automatic replacement, and the size that the operator maintains.
 pub const VOTERS: usize = 3;
+/// The `--max-learners` of all members.
+const LEARNERS_MAX: usize = 2;
 
 pub struct Host {
     pub url: String,
@@ -129,6 +131,7 @@ impl Host {
         settings.force_new_cluster = self.flags.force;
         settings.restore_on_start = self.flags.backup.as_ref().is_some_and(|it| it.restore_on_start);
         settings.target_voters = self.flags.replaces.then_some(VOTERS);
+        (settings.is_replica, settings.learners_max) = (self.flags.is_replica, LEARNERS_MAX);
         (settings.auto_repair, settings.campaigns_early) = (true, true);
         settings
     }
@@ -194,7 +197,7 @@ impl Host {
             options.name.clone_from(&self.flags.name);
             options.client_urls = vec![self.url.replace("2380", "2379")];
             options.force_new_cluster = started.is_forced;
-            options.learners_max = 2;
+            options.learners_max = LEARNERS_MAX;
             archive = self
                 .flags
                 .backup
@@ -207,10 +210,13 @@ impl Host {
         let Some(process) = &machine.process else {
             return Ok(());
         };
+        if self.flags.is_replica {
+            process.node.serve_as_replica();
+        }
         let policy = ReplacementPolicy {
             target_voters: VOTERS,
             replace_after: Duration::from_secs(6),
-            learners_max: 2,
+            learners_max: LEARNERS_MAX,
         };
         let replacer = process.within(|| {
             if !self.flags.is_earlier {

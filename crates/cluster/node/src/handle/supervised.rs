@@ -5,17 +5,17 @@ use crate::Error;
 use async_trait::async_trait;
 use model::{LogIndex, MemberId};
 use mvcc::Read;
-use startup::{Replica, ReplicaView};
+use startup::{Node, NodeView};
 use std::ops::Bound;
 use std::pin::pin;
 use std::task::{Context, Waker};
 use storage::ColumnFamily;
 
 #[async_trait]
-impl Replica for WeakHandle {
-    fn view(&self) -> Option<ReplicaView> {
+impl Node for WeakHandle {
+    fn view(&self) -> Option<NodeView> {
         let handle = self.upgrade()?;
-        let mut view = ReplicaView::new(handle.cluster());
+        let mut view = NodeView::new(handle.cluster());
         (view.lineage, view.term) = handle.node.state.lineage(handle.applied());
         view.revision = handle.header().revision;
         view.is_ready = pin!(handle.ready())

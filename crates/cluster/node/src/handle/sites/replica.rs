@@ -1,0 +1,66 @@
+//! The setting that makes a learner a replica.
+//!
+//! Neither the log nor the store has it, so the voters may run etcd or an earlier version.
+
+use super::lag::Lag;
+use crate::Handle;
+use crate::state::shared::Shared;
+use model::Rejection;
+use parking_lot::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// The name that a replica reports among its capabilities.
+pub(crate) const REPLICA: &str = "replica";
+
+#[derive(Default)]
+pub(crate) struct ReplicaState {
+    is_enabled: AtomicBool,
+    pub lag: Mutex<Lag>,
+}
+
+impl Shared {
+    /// Returns whether this member serves the whole API even if it does not vote.
+    pub fn serves_as_learner(&self) -> bool {
+        self.replica.is_enabled.load(Ordering::Relaxed)
+    }
+
+    pub fn is_replica(&self) -> bool {
+        self.serves_as_learner() && self.is_learner()
+    }
+
+    /// Rejects a request that an ordinary learner does not serve.
+    pub fn require_voter_or_replica(&self) -> Result<(), Rejection> {
+        match self.is_learner() && !self.serves_as_learner() {
+            true => Err(Rejection::NotSupportedForLearner),
+            false => Ok(()),
+        }
+    }
+
+    pub fn replica_lag(&self) -> Option<Duration> {
+        self.is_replica()
+            .then(|| self.replica.lag.lock().at(self.clock.now()))
+    }
+}
+
+impl Handle {
+    /// Lets this member serve the whole API while it is a learner. Call before it serves clients and other members.
+    pub fn serve_as_replica(&self) {
+        self.node.replica.is_enabled.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether this member is a learner that serves the whole API.
+    pub fn is_replica(&self) -> bool {
+        self.node.is_replica()
+    }
+
+    /// Returns whether this member serves the whole API. Any other serves only serializable ranges, status and snapshots.
+    pub fn is_voter_or_replica(&self) -> bool {
+        self.node.require_voter_or_replica().is_ok()
+    }
+
+    /// Returns the time that a replica needs to catch up with the leader. It grows while the replica is cut off.
+    pub fn replica_lag(&self) -> Option<Duration> {
+        self.node.replica_lag()
+    }
+}

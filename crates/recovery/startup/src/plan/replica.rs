@@ -1,0 +1,45 @@
+//! The start of a replica without data. It founds no cluster, and adds itself to the running one.
+
+use super::Step;
+use crate::history::Profile;
+use crate::{NewReplica, Settings};
+use membership::Member;
+
+/// The reason why it waits while no member responds.
+pub(super) const NO_CLUSTER: &str = "a replica founds no cluster, and no member of --initial-cluster responds; start the voters, or correct their URLs";
+
+/// Returns the step that adds this member. `predecessor` is the learner that has run at its address.
+pub(super) fn add(
+    settings: &Settings,
+    predecessor: Option<&Member>,
+    (url, running): (&String, &Profile),
+) -> Step {
+    if let Some(stop) = check_limit(settings, predecessor, running) {
+        return stop;
+    }
+    let client_urls: Vec<String> = running.voters().flat_map(|it| it.client_urls.clone()).collect();
+    match client_urls.is_empty() {
+        true => Step::Wait(format!("no voter of the cluster at {url} serves clients yet")),
+        false => Step::AddReplica(NewReplica {
+            url: url.clone(),
+            client_urls,
+            predecessor: predecessor.map(|it| it.id),
+        }),
+    }
+}
+
+/// Stops a replica whose own limit leaves no room for it: it would reject its own addition when it applies the log.
+pub(super) fn check_limit(settings: &Settings, own: Option<&Member>, running: &Profile) -> Option<Step> {
+    let is_other = |it: &&Member| it.is_learner && own.is_none_or(|own| own.id != it.id);
+    let needed = running.members.iter().filter(is_other).count() + 1;
+    (needed > settings.learners_max).then(|| {
+        Step::Stop(format!(
+            "this replica would be learner number {needed}, but its --max-learners is {}. {RAISE_LIMIT}",
+            settings.learners_max
+        ))
+    })
+}
+
+/// The next step if `--max-learners` is in the way.
+pub(crate) const RAISE_LIMIT: &str = "Raise --max-learners to the same value on all members, restart them one at a time, \
+    and then start this replica again. Or remove a learner";

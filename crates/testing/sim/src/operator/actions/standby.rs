@@ -1,0 +1,100 @@
+//! Replicas on the spare machines, which are a standby site.
+
+use super::initial_cluster;
+use crate::operator::host::VOTERS;
+use crate::operator::site::{HOSTS, Site};
+use crate::oracle::Violation;
+use crate::world::time::SECOND;
+use std::ops::Range;
+use std::sync::atomic::Ordering;
+
+pub(super) const STANDBY: Range<usize> = VOTERS..HOSTS;
+
+impl Site {
+    /// Returns whether the first machines are the only members, and nothing keeps them from working.
+    fn is_undisturbed(&self) -> bool {
+        let size = self.hosts[0].node().map(|node| node.cluster().members().len());
+        (self.cut == 0 && size == Some(VOTERS) && self.checks.volume_changes == 0)
+            && (0..VOTERS).all(|host| self.is_working_voter(0, host) && !self.hosts[host].flags.force)
+    }
+
+    pub(super) fn serves_as_replica(&self, host: usize) -> bool {
+        let node = self.hosts[host].serving();
+        node.is_some_and(|node| node.is_replica() && node.leader().is_some())
+    }
+
+    /// Starts a machine without data as a replica of the members at `seeds`.
+    pub(super) fn start_replica(&mut self, host: usize, seeds: Range<usize>) -> Result<(), Violation> {
+        self.record(&format!("h{host} starts as a replica"));
+        self.wipe(host)?;
+        let flags = &mut self.hosts[host].flags;
+        (flags.name, flags.initial_cluster) = (format!("h{host}"), initial_cluster(seeds));
+        (flags.is_replica, flags.is_existing, flags.force) = (true, false, false);
+        self.start(host);
+        Ok(())
+    }
+
+    /// Starts the replicas, unless they run. Returns whether they serve. In an undisturbed cluster, they must.
+    pub(super) fn add_replicas(&mut self) -> Result<bool, Violation> {
+        for host in &self.hosts {
+            host.outbox.has_replicas.store(true, Ordering::Relaxed);
+        }
+        let must_serve = self.is_undisturbed();
+        for host in STANDBY {
+            if !self.hosts[host].flags.is_replica {
+                self.start_replica(host, 0..2)?;
+            }
+        }
+        let do_serve = self.run_until(15 * SECOND, |site| {
+            STANDBY.into_iter().all(|it| site.serves_as_replica(it))
+        })?;
+        match do_serve {
+            true => self.count("replicas that have added themselves"),
+            false if must_serve => return Err("the replicas do not add themselves".to_owned()),
+            false => {}
+        }
+        Ok(do_serve)
+    }
+
+    /// A replica loses its disk, and must return under another ID without a command.
+    pub(super) fn add_and_wipe_replicas(&mut self, host: usize) -> Result<(), Violation> {
+        let (must_return, replica) = (self.is_undisturbed(), STANDBY.start + host % STANDBY.len());
+        if !self.add_replicas()? {
+            return Ok(());
+        }
+        let id = |site: &Site| site.hosts[replica].node().map(node::Handle::member_id);
+        let before = id(self);
+        self.run_for(SECOND)?;
+        self.wipe(replica)?;
+        self.start(replica);
+        let has_returned = self.run_until(15 * SECOND, |site| site.serves_as_replica(replica))?;
+        match must_return && (!has_returned || id(self) == before) {
+            true => Err(format!("h{replica} does not return under a new ID")),
+            false => Ok(()),
+        }
+    }
+
+    /// Automatic replacement must neither promote a replica, nor remove one to make room.
+    pub(super) fn lose_replica_and_voter(&mut self, host: usize) -> Result<(), Violation> {
+        let is_undisturbed = self.is_undisturbed();
+        if !self.add_replicas()? {
+            return Ok(());
+        }
+        let (lost, other) = (host % VOTERS, (host + 1) % VOTERS);
+        self.run_for(3 * SECOND)?;
+        let since = self.now;
+        self.stop(STANDBY.start);
+        self.wipe(lost)?;
+        self.start(lost);
+        self.run_for(10 * SECOND)?;
+        // A voter that has restarted does not know that the absent learner is a replica.
+        let knows = (0..VOTERS).all(|it| it == lost || self.hosts[it].started_at + 3 * SECOND < since);
+        let is_changed = |it: &usize| self.listed(other, *it).is_none_or(|it| !it.is_learner);
+        match STANDBY.into_iter().find(is_changed) {
+            Some(replica) if is_undisturbed && knows && self.hosts[other].serving().is_some() => Err(
+                format!("automatic replacement has changed the replica h{replica}"),
+            ),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Scenarios with replicas.
+
+use super::Part;
+use crate::config::CLUSTER;
+use crate::oracle::Violation;
+use crate::simulation::{Event, Simulation};
+use crate::world::time::{MILLI, SECOND};
+use model::MemberId;
+use model::pb::etcdserverpb as pb;
+use node::{Bootstrap, Handle};
+
+async fn write(node: Handle) -> node::Result<()> {
+    let grant = pb::LeaseGrantRequest { ttl: 1, id: 0 };
+    node.lease_grant(grant, &node.root()).await.map(drop)
+}
+
+impl Simulation {
+    /// Adds the replicas of the run, and sends clients to each once it runs.
+    fn add_replicas(&mut self, leader: u64) -> Result<Vec<u64>, Violation> {
+        // Changes need connections that have lasted five seconds.
+        self.run_until(6 * SECOND)?;
+        let mut replicas = Vec::new();
+        for number in 0..self.config.replicas {
+            let urls = vec![format!("http://replica{number}:2380")];
+            let add = async |node: Handle| node.member_add(urls, true, &node.root()).await;
+            let added = self.receive("member add", self.send(leader, add)?, SECOND / 2)?;
+            let id = added.member.ok_or("member add has returned no member")?.id;
+            let (member, cluster, members) = (MemberId(id), CLUSTER, added.members);
+            self.add_machine(
+                id,
+                Bootstrap::Join {
+                    member,
+                    cluster,
+                    members,
+                },
+            );
+            self.schedule(self.now, Event::Start(id));
+            self.run_until(self.now + 3 * SECOND / 2)?;
+            self.shared.lock().endpoints.push(id);
+            replicas.push(id);
+        }
+        for replica in &replicas {
+            self.receive("a write at a replica", self.send(*replica, write)?, SECOND / 2)?;
+        }
+        Ok(replicas)
+    }
+
+    fn watches_at(&self, member: u64) -> Vec<u64> {
+        let shared = self.shared.lock();
+        let numbers = shared.watches.keys().copied();
+        numbers.filter(|it| shared.serving(*it) == Some(member)).collect()
+    }
+
+    pub(super) fn play_cut_off_replica(&mut self, leader: u64, is_both_ways: bool) -> Result<(), Violation> {
+        let replica = *self.add_replicas(leader)?.last().ok_or("there is no replica")?;
+        while self.watches_at(replica).is_empty() {
+            self.run_until(self.now + SECOND)?;
+        }
+        self.expect_failures_at(replica);
+        self.record(&format!("m{replica:x} is cut off"));
+        for other in self.machines.keys().filter(|other| **other != replica) {
+            self.net.cut(replica, *other);
+            if is_both_ways {
+                self.net.cut(*other, replica);
+            }
+        }
+        let before = self.watches_at(replica);
+        self.run_until(self.now + 5 * SECOND)?;
+        if let Some(watch) = self.watches_at(replica).iter().find(|it| before.contains(it)) {
+            return Err(format!(
+                "the watch {watch} at m{replica:x} has been silent for five seconds"
+            ));
+        }
+        let node = self.node(replica)?;
+        if is_both_ways && node.leader().is_some() {
+            return Err(format!(
+                "m{replica:x} names a leader that it has not heard for five seconds"
+            ));
+        }
+        if node.replica_lag().is_none_or(|lag| lag.as_secs() < 4) {
+            return Err(format!("m{replica:x} reports the lag {:?}", node.replica_lag()));
+        }
+        self.heal();
+        self.run_until(self.now + 3 * SECOND)?;
+        match *node.lag_watch().borrow() {
+            true => Err(format!("m{replica:x} keeps sending its clients away")),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) fn play_stalled_replicas(&mut self, leader: u64, part: Part) -> Result<(), Violation> {
+        let (replicas, term) = (self.add_replicas(leader)?, self.node(leader)?.term().0);
+        self.shared.lock().faulty_member = None;
+        let until = self.now + super::FOR_EVER;
+        for replica in replicas {
+            self.change(replica, |machine| match part {
+                Part::Log => machine.stalled_until = until,
+                Part::Store => machine.store_stalled_until = until,
+            });
+        }
+        for _ in 0..20 {
+            self.receive(
+                "a write beside stalled replicas",
+                self.send(leader, write)?,
+                400 * MILLI,
+            )?;
+        }
+        self.expect_leader(leader, term, 0)
+    }
+}
