@@ -38,6 +38,7 @@ const FILES: &[&str] = &[
     "v3lock.proto",
     "v3election.proto",
     "console.proto",
+    "sites.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -55,6 +56,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .message_attribute("MemberSample", "#[non_exhaustive]")
         .message_attribute("RoundTrip", "#[non_exhaustive]")
         .message_attribute("ReplicaStatus", "#[non_exhaustive]")
+        .message_attribute(".quorate.sites.v1", "#[non_exhaustive]")
+        .enum_attribute(".quorate.sites.v1", "#[non_exhaustive]")
         .include_file("pb.rs")
         .compile_fds(set)?;
     Ok(())

@@ -26,13 +26,16 @@ seeded_bugs::declare! {
 #[derive(Clone, Copy)]
 pub(crate) enum Capability {
     StoreFormat3,
+    /// The entries of [`membership::SiteChange`].
+    SiteChanges,
 }
 
 impl Capability {
     /// Returns the name in the peer protocol, which never changes.
-    fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Capability::StoreFormat3 => "store-format-3",
+            Capability::SiteChanges => "site-changes",
         }
     }
 }
@@ -42,17 +45,29 @@ pub(crate) fn of_store_format(format: u8) -> Vec<String> {
     Vec::from_iter((format >= 3).then(|| Capability::StoreFormat3.name().to_owned()))
 }
 
-/// Asks all other members, because any of them may have been rolled back since its last response. A member that does not
-/// respond supports nothing. Call only after this member is ready: until then, it may not know all others.
-#[seeded_bug(CapabilityBug::LearnersIgnored, member.id != own => _ && !member.is_learner)]
-#[seeded_bug(CapabilityBug::SilenceAccepted, names.unwrap_or_default() => names.unwrap_or(of_store_format(u8::MAX)))]
-#[seeded_bug(CapabilityBug::NameNotCompared, name == capability.name() => true)]
+/// Returns whether [`first_without`] finds no member.
 pub(crate) async fn all_support(
     peers: &dyn Peers,
     cluster: &Cluster,
     own: MemberId,
     capability: Capability,
 ) -> bool {
+    first_without(peers, cluster, own, capability).await.is_none()
+}
+
+/// Returns a member that lacks a capability.
+///
+/// Asks all other members, because any of them may have been rolled back since its last response. A member that does not
+/// respond supports nothing. Call only after this member is ready: until then, it may not know all others.
+#[seeded_bug(CapabilityBug::LearnersIgnored, member.id != own => _ && !member.is_learner)]
+#[seeded_bug(CapabilityBug::SilenceAccepted, names.unwrap_or_default() => names.unwrap_or(of_store_format(u8::MAX)))]
+#[seeded_bug(CapabilityBug::NameNotCompared, name == capability.name() => true)]
+pub(crate) async fn first_without(
+    peers: &dyn Peers,
+    cluster: &Cluster,
+    own: MemberId,
+    capability: Capability,
+) -> Option<MemberId> {
     for member in cluster.members().filter(|member| member.id != own) {
         let response = tokio::time::timeout(PEER_TIMEOUT, of_member(peers, member.id)).await;
         let names = response.ok().flatten();
@@ -61,10 +76,10 @@ pub(crate) async fn all_support(
             .iter()
             .any(|name| name == capability.name())
         {
-            return false;
+            return Some(member.id);
         }
     }
-    true
+    None
 }
 
 #[seeded_bug(CapabilityBug::ReportIgnored, peers.capabilities(member).await => None)]

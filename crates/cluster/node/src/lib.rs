@@ -89,7 +89,7 @@ pub use handle::members::MemberChange;
 pub use handle::pending_calls::{CallResult, PendingCalls, ReadPermit};
 pub use handle::proposal::{EncodedRequest, Proposal};
 pub use handle::replacement::MemberReplacer;
-pub use handle::sites::SiteBug;
+pub use handle::sites::{SiteBug, SiteError};
 pub use handle::{Handle, WeakHandle};
 pub use integrity::hash_checks::CorruptionChecks;
 pub use integrity::{IntegrityBug, OverlapBug};

@@ -210,6 +210,11 @@ impl Handle {
         self.shared.saves_round_trips.store(is_enabled, Ordering::Relaxed);
     }
 
+    /// Releases the beginning of the log, so that each new member gets a snapshot instead of the entries applied so far.
+    pub fn join_by_snapshot(&self) {
+        self.shared.joins_by_snapshot.store(true, Ordering::Relaxed);
+    }
+
     /// Returns how long the oldest committed entry has waited for the state machine, in whole heartbeat intervals.
     pub fn apply_delay(&self) -> Duration {
         let ticks = self.shared.apply_delay.load(Ordering::Relaxed);

@@ -232,6 +232,7 @@ fn membership(before: &ClusterState, now: &ClusterState) -> Vec<(u64, String)> {
             None if member.is_learner => format!("Was added as a learner: {urls}"),
             None => format!("Was added as a voter: {urls}"),
             Some(old) if old.is_learner && !member.is_learner => "Was promoted to a voter.".to_owned(),
+            Some(old) if !old.is_learner && member.is_learner => "Was demoted to a replica.".to_owned(),
             Some(old) if old.peer_urls != member.peer_urls => format!("Has new peer URLs: {urls}"),
             Some(_) => continue,
         };

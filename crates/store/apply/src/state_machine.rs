@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use auth::{AuthStore, Principal, Tokens};
 use bytes::Bytes;
 use lease::{Lessor, rows};
-use membership::{Change, Cluster, RowFamily, Version};
+use membership::{Change, Cluster, RowFamily, SiteChange, Version};
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::{ClusterId, Command, LeaseId, LogIndex, MemberId, Rejection, Request, Response, Revision, Term};
@@ -218,6 +218,22 @@ impl StateMachine {
         self.applied.configuration = configuration;
         self.configuration_changed = true;
         Ok(Ok(()))
+    }
+
+    /// Like [`StateMachine::change_members`], for a site change.
+    pub fn change_site(
+        &mut self,
+        index: LogIndex,
+        term: Term,
+        change: SiteChange,
+        configuration: Bytes,
+    ) -> Result<Result<(), Rejection>, Error> {
+        let rows = match self.cluster.apply_site_change(change) {
+            Ok(rows) => rows,
+            Err(rejection) => return self.skip(index, term).map(|()| Err(rejection)),
+        };
+        self.add_rows(rows);
+        self.change_configuration(index, term, configuration).map(Ok)
     }
 
     /// Records a raft configuration that does not change the members.

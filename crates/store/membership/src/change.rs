@@ -1,5 +1,9 @@
 //! Membership changes and their encoding in the raft log.
 
+mod site;
+
+pub use site::SiteChange;
+
 use crate::rows::json;
 use crate::{Error, Member};
 use bytes::Bytes;

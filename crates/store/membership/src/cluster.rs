@@ -2,7 +2,7 @@
 
 use crate::id::cluster_id;
 use crate::rows::{self, Stored};
-use crate::{Change, Downgrade, Error, InitialCluster, Member, Row, Version};
+use crate::{Change, Downgrade, Error, InitialCluster, Member, Row, SiteChange, Version};
 use bytes::Bytes;
 use model::pb::membershippb;
 use model::{ClusterId, MemberId, Rejection};
@@ -14,6 +14,8 @@ pub struct Cluster {
     id: ClusterId,
     members: BTreeMap<MemberId, Member>,
     removed: BTreeSet<MemberId>,
+    /// The members that a site change has named. They stay after a removal, which earlier versions may apply too.
+    site_members: BTreeSet<MemberId>,
     version: Option<Version>,
     downgrade: Downgrade,
 }
@@ -25,6 +27,7 @@ impl Cluster {
             id,
             members: BTreeMap::new(),
             removed: BTreeSet::new(),
+            site_members: BTreeSet::new(),
             version: None,
             downgrade: Downgrade::Off,
         }
@@ -84,7 +87,7 @@ impl Cluster {
             match &key[..] {
                 rows::VERSION => cluster.version = Some(rows::decode_version(&value)?),
                 rows::DOWNGRADE => cluster.downgrade = rows::decode_downgrade(&value)?,
-                _ => {}
+                key => cluster.site_members.extend(rows::decode_site_member(key)),
             }
         }
         Ok(cluster)
@@ -99,7 +102,13 @@ impl Cluster {
         let removed = self.removed.iter().copied().map(rows::removed);
         let version = self.version.map(rows::version);
         let downgrade = (self.downgrade != Downgrade::Off).then(|| rows::downgrade(self.downgrade));
-        members.chain(removed).chain(version).chain(downgrade).collect()
+        let sites = self.site_members.iter().copied().map(rows::site_member);
+        members
+            .chain(removed)
+            .chain(version)
+            .chain(downgrade)
+            .chain(sites)
+            .collect()
     }
 
     /// Returns the cluster id.
@@ -140,6 +149,16 @@ impl Cluster {
     /// Returns the removed ids, in order.
     pub fn removed(&self) -> impl Iterator<Item = MemberId> + '_ {
         self.removed.iter().copied()
+    }
+
+    /// Returns whether a site change has named a member. As a learner, it is then a replica, whatever its settings are.
+    pub fn is_site_member(&self, id: MemberId) -> bool {
+        self.site_members.contains(&id)
+    }
+
+    /// Returns whether the log has had a site change.
+    pub fn has_site_changes(&self) -> bool {
+        !self.site_members.is_empty()
     }
 
     /// Returns the cluster version; `None` while undecided.
@@ -221,6 +240,20 @@ impl Cluster {
             }
         };
         Ok(vec![rows::member(changed)])
+    }
+
+    /// Like [`Cluster::apply`], for a site change. The limit for learners does not apply, because no member is added.
+    pub fn apply_site_change(&mut self, change: SiteChange) -> Result<Vec<Row>, Rejection> {
+        let (id, voters) = (change.step().1, self.voters().count());
+        let member = self.members.get_mut(&id).ok_or(Rejection::MemberNotFound)?;
+        match change {
+            SiteChange::Demote(_) if !member.is_learner && voters == 1 => {
+                return Err(Rejection::MemberNotEnoughStarted);
+            }
+            SiteChange::Demote(_) => member.is_learner = true,
+        }
+        self.site_members.insert(id);
+        Ok(vec![rows::member(member), rows::site_member(id)])
     }
 
     /// Applies the name and client URLs that a member published. Ignores unknown and removed members.

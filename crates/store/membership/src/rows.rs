@@ -33,6 +33,8 @@ const MEMBER: u8 = b'm';
 const REMOVED: u8 = b'r';
 pub(crate) const VERSION: &[u8] = b"cluster/version";
 pub(crate) const DOWNGRADE: &[u8] = b"cluster/downgrade";
+/// Prefix of the rows of the members that a site change has named. Earlier versions ignore them.
+const SITE_MEMBER: &[u8] = b"cluster/site-member/";
 
 pub(crate) fn member(member: &Member) -> Row {
     row(RowFamily::Members, key(MEMBER, member.id), Some(json(member)))
@@ -44,6 +46,20 @@ pub(crate) fn no_member(id: MemberId) -> Row {
 
 pub(crate) fn removed(id: MemberId) -> Row {
     row(RowFamily::Members, key(REMOVED, id), Some(Bytes::new()))
+}
+
+pub(crate) fn site_member(id: MemberId) -> Row {
+    row(
+        RowFamily::Meta,
+        [SITE_MEMBER, &id.0.to_be_bytes()].concat().into(),
+        Some(Bytes::new()),
+    )
+}
+
+pub(crate) fn decode_site_member(key: &[u8]) -> Option<MemberId> {
+    Some(MemberId(u64::from_be_bytes(
+        key.strip_prefix(SITE_MEMBER)?.try_into().ok()?,
+    )))
 }
 
 pub(crate) fn version(version: Version) -> Row {

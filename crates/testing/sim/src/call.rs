@@ -41,6 +41,8 @@ pub enum Call {
     MemberList,
     /// Transfers leadership.
     MoveLeader(MemberId),
+    /// Takes the next step towards these voters.
+    SwitchSite(Vec<u64>),
     /// Changes users, roles or alarms.
     Manage(Request),
 }
@@ -167,6 +169,10 @@ pub async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallRes
             node.move_leader(id, caller).await?;
             CallResponse::Ok
         }
+        Call::SwitchSite(voters) => {
+            switch_site(node, voters, caller).await?;
+            CallResponse::Ok
+        }
         Call::Manage(Request::Alarm(request)) => {
             node.alarm(request, caller).await?;
             CallResponse::Ok
@@ -176,6 +182,17 @@ pub async fn serve(node: &Handle, call: Call, caller: &Caller) -> Result<CallRes
             CallResponse::Ok
         }
     })
+}
+
+/// Takes the next step of a switch. Returns whether none was left.
+pub async fn switch_site(node: &Handle, voters: Vec<u64>, caller: &Caller) -> node::Result<bool> {
+    let mut request = model::pb::quorate::sites::v1::SwitchRequest::default();
+    request.voters = voters;
+    match node.switch_site(&request, caller).await {
+        Ok(response) => Ok(response.steps.is_empty()),
+        Err(node::SiteError::Failed(error)) => Err(error),
+        Err(refusal) => Err(Error::Fault(refusal.to_string())),
+    }
 }
 
 fn unexpected(response: &Response) -> Error {

@@ -56,6 +56,8 @@ pub enum Scenario {
     MuteReplica,
     /// The replicas stall, and no write waits for them.
     StalledReplicas(Part),
+    /// The voters move to three distant replicas and back. No request fails, even though one of them stalls at first.
+    Switch,
 }
 
 impl Scenario {
@@ -71,6 +73,7 @@ impl Scenario {
             Scenario::OneRoundTrip(members) => distant(members),
             Scenario::RevocationAheadOfLeader | Scenario::GrantsToStalledFollowers => distant(3),
             Scenario::DeposedLeaderWithFollower => distant(5),
+            Scenario::Switch => distant(3).with_replicas(3),
             Scenario::CutOffReplica | Scenario::MuteReplica | Scenario::StalledReplicas(_) => SimConfig {
                 watchers: 10,
                 ..self.nearby(seed).with_replicas(2)

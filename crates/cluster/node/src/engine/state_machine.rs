@@ -7,7 +7,7 @@ use crate::state::shared::Shared;
 use crate::store::data_dir::DataDir;
 use apply::Client;
 use bytes::Bytes;
-use membership::{Change, ChangeKind};
+use membership::{Change, ChangeKind, SiteChange};
 use model::{Command, LogIndex, MemberId, Rejection, Response, Term};
 use raft_engine::{
     AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, EntryRange, MachineError, StateMachine,
@@ -159,9 +159,27 @@ impl NodeStateMachine {
             self.machine.change_configuration(index, term, configuration)?;
             return Ok(Ok(()));
         };
+        if let Some(change) = SiteChange::decode(kind_of(step), MemberId(step.member), &change.context) {
+            return self.change_site(index, term, change, configuration);
+        }
         // Skipping a change that other members can decode would result in another configuration.
         let change = decode_change(step, &change.context)?;
         let result = self.machine.change_members(index, term, &change, configuration)?;
+        match &result {
+            Ok(()) => tracing::info!(?change, "membership changed"),
+            Err(error) => tracing::warn!(?change, %error, "membership change rejected"),
+        }
+        Ok(result)
+    }
+
+    fn change_site(
+        &mut self,
+        index: LogIndex,
+        term: Term,
+        change: SiteChange,
+        configuration: Bytes,
+    ) -> Result<Result<(), Rejection>, apply::Error> {
+        let result = self.machine.change_site(index, term, change, configuration)?;
         match &result {
             Ok(()) => tracing::info!(?change, "membership changed"),
             Err(error) => tracing::warn!(?change, %error, "membership change rejected"),
@@ -337,19 +355,30 @@ fn to_applied_entry(entry: &CommittedEntry) -> AppliedEntry {
     }
 }
 
-fn decode_change(step: &raft_engine::ConfChangeStep, context: &[u8]) -> Result<Change, membership::Error> {
-    let kind = match step.kind {
+fn kind_of(step: &raft_engine::ConfChangeStep) -> ChangeKind {
+    match step.kind {
         raft_engine::ChangeKind::AddVoter => ChangeKind::AddVoter,
         raft_engine::ChangeKind::AddLearner => ChangeKind::AddLearner,
         raft_engine::ChangeKind::Remove => ChangeKind::Remove,
         raft_engine::ChangeKind::Update => ChangeKind::Update,
-    };
-    Change::decode(kind, MemberId(step.member), context)
+    }
+}
+
+fn decode_change(step: &raft_engine::ConfChangeStep, context: &[u8]) -> Result<Change, membership::Error> {
+    Change::decode(kind_of(step), MemberId(step.member), context)
 }
 
 /// Encodes a membership change for the raft log.
 pub(crate) fn encode_change(id: u64, change: &Change) -> raft_engine::ConfChange {
-    let kind = match change.kind() {
+    encode_step(id, (change.kind(), change.member()), change.encode())
+}
+
+pub(crate) fn encode_step(
+    id: u64,
+    (kind, member): (ChangeKind, MemberId),
+    context: Bytes,
+) -> raft_engine::ConfChange {
+    let kind = match kind {
         ChangeKind::AddVoter => raft_engine::ChangeKind::AddVoter,
         ChangeKind::AddLearner => raft_engine::ChangeKind::AddLearner,
         ChangeKind::Remove => raft_engine::ChangeKind::Remove,
@@ -359,9 +388,9 @@ pub(crate) fn encode_change(id: u64, change: &Change) -> raft_engine::ConfChange
         id,
         steps: vec![raft_engine::ConfChangeStep {
             kind,
-            member: change.member().0,
+            member: member.0,
         }],
-        context: change.encode(),
+        context,
         ..Default::default()
     }
 }

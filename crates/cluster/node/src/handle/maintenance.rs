@@ -3,6 +3,7 @@
 use super::Handle;
 use super::keys::unexpected;
 use super::sites::replica::REPLICA;
+use crate::capabilities::Capability;
 use crate::jobs::defragment::defragment;
 use crate::{Caller, Error, Result};
 use membership::{Downgrade, Member, validate_downgrade};
@@ -192,6 +193,8 @@ impl Handle {
     /// Returns the names of the capabilities that this member reports to the others.
     pub fn capabilities(&self) -> Vec<String> {
         let mut names = crate::capabilities::of_store_format(self.accepted_store_format());
+        let changes_sites = !self.node.options.keep_cluster_version;
+        names.extend(changes_sites.then(|| Capability::SiteChanges.name().to_owned()));
         names.extend(self.is_replica().then(|| REPLICA.to_owned()));
         names
     }

@@ -136,16 +136,7 @@ impl Handle {
         let _guard = self.node.member_changes.lock().await;
         self.cluster()
             .check(&change, Some(self.node.options.learners_max))?;
-        let mut pending = self.node.requests.register(None, None);
-        let proposal = encode_change(pending.id, &change);
-        let started = self.node.clock.now();
-        let engine = &self.node.engine;
-        failpoint::point!("memberBeforePropose");
-        engine
-            .propose_conf_change(proposal)
-            .map_err(crate::error::to_rejection)?;
-        self.node.await_response(&mut pending, started).await?;
-        failpoint::point!("memberAfterChange");
+        self.propose_change(|id| encode_change(id, &change)).await?;
         let members = self.list_members();
         let member = members
             .iter()
@@ -154,7 +145,25 @@ impl Handle {
         Ok(MemberChange { member, members })
     }
 
-    fn list_members(&self) -> Vec<pb::Member> {
+    /// Proposes the change that `encode` returns for a request ID. The caller must hold `member_changes`.
+    pub(super) async fn propose_change(
+        &self,
+        encode: impl FnOnce(u64) -> raft_engine::ConfChange,
+    ) -> Result<()> {
+        let mut pending = self.node.requests.register(None, None);
+        let proposal = encode(pending.id);
+        let started = self.node.clock.now();
+        let engine = &self.node.engine;
+        failpoint::point!("memberBeforePropose");
+        engine
+            .propose_conf_change(proposal)
+            .map_err(crate::error::to_rejection)?;
+        self.node.await_response(&mut pending, started).await?;
+        failpoint::point!("memberAfterChange");
+        Ok(())
+    }
+
+    pub(super) fn list_members(&self) -> Vec<pb::Member> {
         self.cluster().members().map(Member::to_pb).collect()
     }
 

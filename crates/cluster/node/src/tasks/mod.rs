@@ -21,4 +21,5 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(store_format::ask_receivers(node.clone()));
     tokio::spawn(traces::run(node.clone()));
     tokio::spawn(crate::handle::sites::lag::run(node.clone()));
+    tokio::spawn(crate::handle::sites::switch::hide_site_changes(node.clone()));
 }

@@ -116,6 +116,9 @@ impl RaftLoop {
         let saves_round_trips = self.shared.saves_round_trips.load(Ordering::Relaxed);
         self.core
             .begin_turn(time.saturating_duration_since(self.started), saves_round_trips);
+        if self.shared.joins_by_snapshot.load(Ordering::Relaxed) {
+            self.core.release_first_entry();
+        }
         self.process_batch(batch)?;
         if time >= self.next_tick {
             self.tick(time)?;

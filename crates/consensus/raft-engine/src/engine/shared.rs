@@ -39,6 +39,7 @@ pub(crate) struct Shared {
     pub health: Mutex<Health>,
     pub priority: AtomicU16,
     pub saves_round_trips: AtomicBool,
+    pub joins_by_snapshot: AtomicBool,
     pub status: Mutex<Status>,
     /// The raft loop. The thread that holds the lock runs it. `None` before the start, after the end, and without
     /// threads.
@@ -72,6 +73,7 @@ impl Shared {
             health: Mutex::default(),
             priority: AtomicU16::new(DEFAULT_LEADER_PRIORITY),
             saves_round_trips: AtomicBool::new(true),
+            joins_by_snapshot: AtomicBool::new(false),
             status: Mutex::new(status),
             raft_loop: Mutex::new(None),
             failed: AtomicBool::new(false),

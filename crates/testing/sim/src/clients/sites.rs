@@ -1,4 +1,4 @@
-//! Operator of a run with replicas: adds them while the faults go on.
+//! Operator of a run with replicas: adds them, and switches between the sites while the faults go on.
 
 use super::client::Client;
 use super::shared::{ClusterCommand, Outcome};
@@ -7,6 +7,7 @@ use crate::config::SimConfig;
 
 /// Runs until all faults have ended.
 pub async fn run(mut client: Client, config: SimConfig) {
+    let mut to_standby = true;
     loop {
         client.sleep(100, 600).await;
         if client.is_over() || client.is_healed() {
@@ -24,6 +25,17 @@ pub async fn run(mut client: Client, config: SimConfig) {
         if (members.len() as u64) < config.members + config.replicas {
             let url = format!("http://replica{}:2380", members.len());
             client.call(Call::MemberAdd { url, learner: true }).await;
+            continue;
+        }
+        // Also in the middle of a switch.
+        to_standby ^= client.rng.percent(10);
+        let ids = members.iter().map(|member| member.id);
+        let voters: Vec<u64> = ids.filter(|id| (*id > config.members) == to_standby).collect();
+        // Only the leader takes a step.
+        for member in members.iter().filter(|member| !member.is_learner) {
+            client
+                .call_member(member.id, Call::SwitchSite(voters.clone()))
+                .await;
         }
     }
 }

@@ -16,7 +16,7 @@ use std::fs;
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 37] = [
+const ACTIONS: [(&str, Action); 38] = [
     ("restart", Site::restart),
     ("stop", |site, host| {
         site.stop(host);
@@ -66,6 +66,7 @@ const ACTIONS: [(&str, Action); 37] = [
     ("try a restore", |site, host| site.check_restore(host).map(drop)),
     ("add replicas", Site::add_and_wipe_replicas),
     ("lose a replica and a voter", Site::lose_replica_and_voter),
+    ("switch sites", Site::switch_sites),
 ];
 
 pub fn initial_cluster(hosts: impl IntoIterator<Item = usize>) -> String {

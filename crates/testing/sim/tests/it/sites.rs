@@ -36,6 +36,7 @@ fn scenarios_with_replicas_pass() {
         Scenario::MuteReplica,
         Scenario::StalledReplicas(Part::Log),
         Scenario::StalledReplicas(Part::Store),
+        Scenario::Switch,
     ];
     assert_correct(&scenarios.map(Run::Scenario), 4);
 }
@@ -46,6 +47,11 @@ fn replicas_add_themselves_and_are_not_replaced() {
         &["add replicas", "lose a replica and a voter"].map(Run::Action),
         10,
     );
+}
+
+#[test]
+fn a_switch_can_be_interrupted_and_reversed() {
+    assert_correct(&[Run::Action("switch sites")], 10);
 }
 
 /// A bug counts only if the same run is correct without it.
@@ -59,6 +65,7 @@ fn bugs_of_replicas_and_sites_are_found() {
         let run = match bug {
             SiteBug::ReadWithoutBarrier => Run::Scenario(Scenario::CutOffReplica),
             SiteBug::SilentWatch => Run::Scenario(Scenario::MuteReplica),
+            SiteBug::DemotedMemberRefuses | SiteBug::SwitchIgnoresLag => Run::Scenario(Scenario::Switch),
             SiteBug::ReplicaIsReplaced => Run::Action("lose a replica and a voter"),
         };
         (bug.path(), run)

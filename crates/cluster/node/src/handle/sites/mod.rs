@@ -1,10 +1,25 @@
-//! Replicas: learners that serve the whole API. docs/replicas.md describes them.
+//! Replicas, which are learners that serve the whole API, and a standby site of them. docs/replicas.md describes them.
 
 pub(crate) mod lag;
 pub(crate) mod replica;
+pub(crate) mod switch;
+
+/// Reason why a request that moves the cluster to another site has failed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum SiteError {
+    /// Any request can fail in this way.
+    #[error(transparent)]
+    Failed(#[from] crate::Error),
+    /// Nothing was changed, and the operator must act.
+    #[error("{0}")]
+    Refused(String),
+    /// Nothing was changed, but a later attempt may succeed.
+    #[error("{0}")]
+    NotReady(String),
+}
 
 seeded_bugs::declare! {
-    /// Bugs of replicas that the simulator must find.
+    /// Bugs of replicas and sites that the simulator must find.
     pub enum SiteBug {
         /// A replica serves linearizable reads from its own state.
         ReadWithoutBarrier,
@@ -12,5 +27,9 @@ seeded_bugs::declare! {
         SilentWatch,
         /// Automatic replacement takes a replica for a learner that is about to vote.
         ReplicaIsReplaced,
+        /// A member that a switch has demoted refuses requests, because it lacks `--replica`.
+        DemotedMemberRefuses,
+        /// A switch promotes a replica that does not get the log.
+        SwitchIgnoresLag,
     }
 }

@@ -1,12 +1,15 @@
 //! The setting that makes a learner a replica.
 //!
-//! Neither the log nor the store has it, so the voters may run etcd or an earlier version.
+//! Neither the log nor the store has it, so the voters may run etcd or an earlier version. Only a member that a switch
+//! of sites has demoted needs no setting.
 
+use super::SiteBug;
 use super::lag::Lag;
 use crate::Handle;
 use crate::state::shared::Shared;
 use model::Rejection;
 use parking_lot::Mutex;
+use seeded_bugs::seeded_bug;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -21,12 +24,13 @@ pub(crate) struct ReplicaState {
 
 impl Shared {
     /// Returns whether this member serves the whole API even if it does not vote.
+    #[seeded_bug(SiteBug::DemotedMemberRefuses, self.state.cluster().is_site_member(..) => false)]
     pub fn serves_as_learner(&self) -> bool {
-        self.replica.is_enabled.load(Ordering::Relaxed)
+        self.replica.is_enabled.load(Ordering::Relaxed) || self.state.cluster().is_site_member(self.member)
     }
 
     pub fn is_replica(&self) -> bool {
-        self.serves_as_learner() && self.is_learner()
+        self.is_learner() && self.serves_as_learner()
     }
 
     /// Rejects a request that an ordinary learner does not serve.

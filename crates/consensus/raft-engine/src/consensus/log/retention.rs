@@ -29,6 +29,8 @@ pub struct Retention {
     retain_bytes: u64,
     /// Whether the caller reads the log on disk. Otherwise the entries for followers that catch up must stay in memory.
     pub keeps_backlog: bool,
+    /// Index up to which applied entries are never kept.
+    pub released: u64,
     pub catch_up: CatchUp,
     history: TermAndConfHistory,
     /// Index of the last snapshot marker in the log.
@@ -60,6 +62,7 @@ impl Retention {
             retain_entries: options.log_retain_entries,
             retain_bytes: options.log_retain_bytes,
             keeps_backlog: false,
+            released: 0,
             catch_up: CatchUp::default(),
             history,
             marker: state.start.index,
@@ -128,7 +131,10 @@ impl Retention {
             _ => self.retain_bytes,
         };
         let by_size = raft.log().retained_from(applied, bytes);
-        applied.saturating_sub(self.retain_entries).max(by_size)
+        applied
+            .saturating_sub(self.retain_entries)
+            .max(by_size)
+            .max(self.released.min(applied))
     }
 
     /// Moves the snapshot marker forward, because the state is durable up to `index`.

@@ -139,6 +139,11 @@ impl RaftCore {
         (self.round_trips.now, self.round_trips.is_enabled) = (now, saves_round_trips);
     }
 
+    /// Keeps the first entry from followers after the next one is applied.
+    pub(crate) fn release_first_entry(&mut self) {
+        self.retention.released = 1;
+    }
+
     /// Sets the test for entries that followers may commit before the leader.
     pub(crate) fn allow_early_commits(&mut self, is_allowed: fn(&Entry) -> bool) {
         self.grants.is_allowed = Some(is_allowed);

@@ -1,6 +1,7 @@
 //! Replicas on the spare machines, which are a standby site.
 
 use super::initial_cluster;
+use crate::call::switch_site;
 use crate::operator::host::VOTERS;
 use crate::operator::site::{HOSTS, Site};
 use crate::oracle::Violation;
@@ -71,6 +72,54 @@ impl Site {
         match must_return && (!has_returned || id(self) == before) {
             true => Err(format!("h{replica} does not return under a new ID")),
             false => Ok(()),
+        }
+    }
+
+    /// Runs `site switch` for at most this number of steps. Returns whether the members at `to` are then the voters.
+    pub(super) fn switch_to(&mut self, to: Range<usize>, steps: u64) -> Result<bool, Violation> {
+        let has_member = |site: &Site| to.clone().all(|it| site.hosts[it].node().is_some());
+        if !self.run_until(10 * SECOND, has_member)? {
+            return Ok(false);
+        }
+        let voters: Vec<u64> = to
+            .clone()
+            .filter_map(|it| Some(self.hosts[it].node()?.member_id().0))
+            .collect();
+        for _ in 0..steps {
+            let founding = self.hosts[to.start].node().and_then(node::Handle::founding);
+            let leader = (0..HOSTS).find(|it| {
+                let node = self.hosts[*it].serving();
+                node.is_some_and(|node| node.is_leader() && node.founding() == founding)
+            });
+            let voters = voters.clone();
+            let step = async |node: node::Handle| switch_site(&node, voters, &node.root()).await;
+            match self.call(leader.unwrap_or(0), step)? {
+                Some(true) => return Ok(true),
+                Some(false) => {}
+                None => self.run_for(SECOND / 2)?,
+            }
+        }
+        Ok(false)
+    }
+
+    /// Switches to the standby, perhaps only in part. The demoted members restart with their old flags. Then back.
+    pub(super) fn switch_sites(&mut self, host: usize) -> Result<(), Violation> {
+        let is_undisturbed = self.is_undisturbed();
+        if !self.add_replicas()? {
+            return Ok(());
+        }
+        let steps = *self.rng.pick(&[1, 3, 5, 40, 40]);
+        let has_switched = self.switch_to(STANDBY, steps)?;
+        self.restart(host)?;
+        if has_switched && is_undisturbed {
+            self.count("switches of the site");
+            self.expect("the start of the demoted members", 15 * SECOND, |site| {
+                (0..VOTERS).all(|it| site.serves_as_replica(it))
+            })?;
+        }
+        match self.switch_to(0..VOTERS, 40)? || !is_undisturbed {
+            true => Ok(()),
+            false => Err("the switch back does not finish".to_owned()),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Scenarios with replicas.
 
 use super::Part;
+use crate::call::switch_site;
 use crate::config::CLUSTER;
 use crate::oracle::Violation;
 use crate::simulation::{Event, Simulation};
@@ -106,5 +107,48 @@ impl Simulation {
             )?;
         }
         self.expect_leader(leader, term, 0)
+    }
+
+    /// Asks the leader for the next step of a switch. Returns whether none was left.
+    fn switch_step(&mut self, voters: &[u64]) -> Result<bool, Violation> {
+        let voters = voters.to_vec();
+        let step = async |node: Handle| switch_site(&node, voters, &node.root()).await;
+        let response = self.send(self.current_leader()?.0, step)?;
+        self.receive("a step of the switch", response, 3 * SECOND / 2)
+    }
+
+    pub(super) fn play_switch(&mut self, leader: u64) -> Result<(), Violation> {
+        let (first, standby) = (
+            Vec::from_iter(1..=self.config.members),
+            self.add_replicas(leader)?,
+        );
+        self.shared.lock().endpoints.retain(|id| *id != standby[0]);
+        self.run_until(self.now + SECOND)?;
+        self.stall(standby[0], Part::Log);
+        self.receive("a write", self.send(leader, write)?, SECOND / 2)?;
+        if self.switch_step(&standby).is_ok() {
+            return Err("the switch has begun although a replica has stalled".to_owned());
+        }
+        self.heal();
+        self.run_until(self.now + 2 * SECOND)?;
+        self.shared.lock().endpoints.push(standby[0]);
+        self.expect_failures_at(0);
+        for (voters, replicas) in [(&standby, &first), (&first, &standby)] {
+            while !self.switch_step(voters)? {}
+            if !voters.contains(&self.current_leader()?.0) {
+                return Err(format!("the leader has not moved\n{}", self.states()));
+            }
+            for id in replicas {
+                self.receive("a write at a demoted member", self.send(*id, write)?, SECOND / 2)?;
+                if !self.node(*id)?.is_replica() {
+                    return Err(format!("m{id:x} still votes"));
+                }
+            }
+        }
+        let kept = self.node(self.current_leader()?.0)?.raft().status().first_index;
+        match kept > 1 {
+            true => Ok(()),
+            false => Err("a new member would get the demotions from the log".to_owned()),
+        }
     }
 }
