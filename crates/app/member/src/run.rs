@@ -40,12 +40,18 @@ pub fn run_in(config: Config, process: Occupancy) -> anyhow::Result<Option<i32>>
     result
 }
 
-/// Runs a member, and starts it again after each repair.
+/// Runs a member, and starts it again after each repair, and for a promotion.
 pub(crate) fn run_hosted(config: Config, mut host: Host) -> anyhow::Result<Option<i32>> {
     let (mut pause, mut backoff) = (Duration::ZERO, REPAIR_BACKOFF);
     loop {
         let error = match run_once(&config, &mut host, pause) {
             Ok(ended) => return Ok(ended),
+            Err(error) if error.downcast_ref() == Some(&startup::Error::Restart) => {
+                info!("{error}");
+                // As after a repair, the watchdog is running.
+                pause = pause.max(Duration::from_millis(1));
+                continue;
+            }
             Err(error) => error,
         };
         let begun = host.open_store.as_ref().map(|open_store| {

@@ -156,7 +156,7 @@ impl Running {
             node.halt().await;
             return Err(error.into());
         }
-        started.supervisor.spawn(Arc::new(node.weak()));
+        node.supervise(&started.supervisor);
         let _ = weak_node.set(node.weak());
         peers.attach(Arc::new(node.raft().clone()));
         let key_limit = tokio::spawn(crate::cluster::key_limit::follow(node.weak(), peers.clone()));
@@ -254,6 +254,9 @@ impl Running {
     async fn become_ready(&mut self, config: &Config) -> anyhow::Result<()> {
         let node = &self.node;
         self.started.supervisor.cleared().await;
+        if let Some(backup) = &self.prepared.backup {
+            self.started.supervisor.use_marks(backup.promotion_marks()).await;
+        }
         self.backup = self
             .prepared
             .backup
@@ -332,8 +335,14 @@ impl Running {
         } else if !has_yielded {
             self.node.halt().await;
         }
-        if let Some(backup) = self.backup {
-            backup.stop().await;
+        let restarts = ended
+            .as_ref()
+            .is_err_and(|error| error.downcast_ref() == Some(&startup::Error::Restart));
+        match self.backup {
+            // The destination may have been lost with the other site. The new history gets a base snapshot.
+            Some(backup) if restarts => backup.abort().await,
+            Some(backup) => backup.stop().await,
+            None => {}
         }
         if let Some(traces) = self.traces {
             traces.stop().await;

@@ -210,6 +210,11 @@ impl Handle {
         self.shared.saves_round_trips.store(is_enabled, Ordering::Relaxed);
     }
 
+    /// Returns the term of the last entry of the log.
+    pub fn last_term(&self) -> u64 {
+        self.shared.last_term.load(Ordering::Relaxed)
+    }
+
     /// Releases the beginning of the log, so that each new member gets a snapshot instead of the entries applied so far.
     pub fn join_by_snapshot(&self) {
         self.shared.joins_by_snapshot.store(true, Ordering::Relaxed);

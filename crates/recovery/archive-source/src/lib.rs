@@ -1,6 +1,10 @@
 //! A node as the source of a continuous backup: its applied log, its snapshots and its role. The crates `node` and
 //! `archive` do not know each other. A member and the simulator both connect them with this one.
 
+mod marks;
+
+pub use marks::DestinationMarks;
+
 use archive::{Archive, Role, Snapshot};
 use futures::future::BoxFuture;
 use model::{Command, Request, Revision};

@@ -51,3 +51,16 @@ seeded_bugs::declare! {
         ForeignFilesRemoved,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs in the promotion of a standby that the simulator must find.
+    pub enum PromotionBug {
+        /// A standby is promoted although the voters have a quorum.
+        QuorumIgnored,
+        /// A replica follows the promoted one although its log has other entries.
+        LogNotCompared,
+        /// The old site does not read the mark in the backup's destination.
+        MarkIgnored,
+
+    }
+}

@@ -9,6 +9,9 @@ pub enum Error {
     /// Its cluster has removed it.
     #[error("the member has been permanently removed from the cluster")]
     Removed,
+    /// It must start again at once, to begin or to follow a promoted history.
+    #[error("the member starts again for the promotion of its site")]
+    Restart,
     /// Any other reason, with the operator's next step.
     #[error("{0}")]
     Failed(String),

@@ -6,7 +6,7 @@
 //! ```text
 //!   data directory ─┐                 ┌─▶ repair, ask peers, restore the backup, wait ─▶ new facts
 //!   settings ───────┼─▶ next_step ────┼─▶ stop, with the command to run
-//!   peers' answers ─┘                 └─▶ run: restart, force, found or join ─▶ Supervisor
+//!   peers' answers ─┘                 └─▶ run: restart, force, promote, found or join ─▶ Supervisor
 //! ```
 //!
 //! [`start`] is the only way in. It collects facts, asks the pure function `plan::next_step`, and carries the step out.
@@ -40,13 +40,13 @@ mod settings;
 mod start;
 mod supervisor;
 
-pub use bugs::StartBug;
+pub use bugs::{PromotionBug, StartBug};
 pub use environment::{
     Activity, Addition, Answer, Environment, Fetched, Network, NewReplica, Node, NodeView, Restored,
 };
 pub use error::Error;
-pub use history::Profile;
+pub use history::{Profile, Promotion};
 pub use lobby::{Caller, Lobby};
 pub use settings::{Initial, Settings};
 pub use start::{Started, begin_repair, start};
-pub use supervisor::Supervisor;
+pub use supervisor::{PromotionMarks, Supervisor, VoterSurvey};

@@ -1,9 +1,13 @@
 //! Runs the `Guard` of a member: exchanges profiles with the other members, and stores what changes.
 
+mod promotion;
+
+pub use promotion::{PromotionMarks, VoterSurvey};
+
 use crate::files::blocking::{blocking, yield_after_blocking};
 use crate::files::{self, Disk, Layout};
 use crate::founding::{self, Quorum, Record, Stage, Status};
-use crate::history::{Conflict, Gate, Guard, History, Profile, Superseded, Target};
+use crate::history::{Conflict, Gate, Guard, History, Profile, Promotion, Superseded, Target};
 use crate::lobby::CALLERS_MAX;
 use crate::plan::HELD_BACK;
 use crate::{Answer, Error, Network, Node, Settings};
@@ -173,6 +177,10 @@ impl Supervisor {
         let (mut own, mut history) = self.initial.clone();
         let began = Instant::now().checked_sub(self.listened)?;
         node.replayed().await.then_some(())?;
+        // The log has its entries now, and no other member has seen them yet.
+        if let Err(error) = blocking(|| Promotion::remove(&self.disk, &self.layout)) {
+            return self.fail(error.into());
+        }
         let has_peers = node.view()?.cluster.members().len() > 1;
         if own.record().stage == Stage::New && history.lineage.base.is_none() && has_peers {
             match node.digest().await {
@@ -359,8 +367,10 @@ impl Supervisor {
 
 /// Records a conflict if it must outlast a restart. Returns the error with which the member stops.
 pub(crate) fn yield_to(conflict: &Conflict, own: &Profile, disk: &Disk, layout: &Layout) -> Error {
-    if *conflict == Conflict::Removed {
-        return Error::Removed;
+    match conflict {
+        Conflict::Removed => return Error::Removed,
+        Conflict::Follows(_) => return Error::Restart,
+        _ => {}
     }
     let mut message = conflict.explain(own, layout);
     if let Some(urls) = conflict.lasting_urls(own) {

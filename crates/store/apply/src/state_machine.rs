@@ -220,7 +220,7 @@ impl StateMachine {
         Ok(Ok(()))
     }
 
-    /// Like [`StateMachine::change_members`], for a site change.
+    /// Like [`StateMachine::change_members`], for a site change. One that raises the revision must be alone in its batch.
     pub fn change_site(
         &mut self,
         index: LogIndex,
@@ -232,6 +232,12 @@ impl StateMachine {
             Ok(rows) => rows,
             Err(rejection) => return self.skip(index, term).map(|()| Err(rejection)),
         };
+        if let SiteChange::RaiseRevision(_, lowest) = change {
+            let revision = SiteChange::raised(self.writer.revision(), lowest);
+            self.writer
+                .import_position(revision, revision)
+                .map_err(Error::Keys)?;
+        }
         self.add_rows(rows);
         self.change_configuration(index, term, configuration).map(Ok)
     }

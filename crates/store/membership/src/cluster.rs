@@ -251,6 +251,7 @@ impl Cluster {
                 return Err(Rejection::MemberNotEnoughStarted);
             }
             SiteChange::Demote(_) => member.is_learner = true,
+            SiteChange::RaiseRevision(..) => {}
         }
         self.site_members.insert(id);
         Ok(vec![rows::member(member), rows::site_member(id)])

@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use archive::{Archive, Key, Uploader};
-use archive_source::{NodeSource, log_archive};
+use archive_source::{DestinationMarks, NodeSource, log_archive};
 use config::Backup;
 use futures::future::BoxFuture;
 use node::Handle;
@@ -24,6 +24,7 @@ pub struct ContinuousBackup {
 /// A running uploader.
 pub struct RunningBackup {
     stop: oneshot::Sender<()>,
+    abort: oneshot::Sender<()>,
     finished: BoxFuture<'static, ()>,
 }
 
@@ -41,6 +42,15 @@ impl ContinuousBackup {
     /// Returns the receiver of the applied log.
     pub fn log_archive(&self) -> Arc<dyn node::LogArchive> {
         log_archive(self.archive.clone())
+    }
+
+    /// Returns the marks of promotions in the destination.
+    pub fn promotion_marks(&self) -> Arc<dyn startup::PromotionMarks> {
+        let location = self.settings.location.clone();
+        Arc::new(DestinationMarks::new(
+            Arc::new(move || location.open()),
+            self.key.clone(),
+        ))
     }
 
     /// Starts the uploads.
@@ -62,20 +72,31 @@ impl ContinuousBackup {
         let open = Arc::new(move || location.open());
         let member = NodeSource::new(node);
         let uploader = Uploader::new(options, open, self.archive, Arc::new(member));
-        let (stop, stopped) = oneshot::channel();
-        let finished: BoxFuture<'static, ()> = match uploader.spawn(async { drop(stopped.await) }) {
-            Ok(finished) => Box::pin(finished),
-            // The status and the metrics report a backup without an uploader.
-            Err(error) => {
-                tracing::error!(%error, "cannot start the continuous backup");
-                Box::pin(async {})
-            }
-        };
-        RunningBackup { stop, finished }
+        let ((stop, stopped), (abort, aborted)) = (oneshot::channel(), oneshot::channel());
+        let finished: BoxFuture<'static, ()> =
+            match uploader.spawn_until(async { drop(stopped.await) }, async { drop(aborted.await) }) {
+                Ok(finished) => Box::pin(finished),
+                // The status and the metrics report a backup without an uploader.
+                Err(error) => {
+                    tracing::error!(%error, "cannot start the continuous backup");
+                    Box::pin(async {})
+                }
+            };
+        RunningBackup {
+            stop,
+            abort,
+            finished,
+        }
     }
 }
 
 impl RunningBackup {
+    /// Ends the uploads at once.
+    pub async fn abort(self) {
+        let _ = self.abort.send(());
+        self.finished.await;
+    }
+
     /// Uploads the last entries. Call it after the node has stopped.
     pub async fn stop(self) {
         let _ = self.stop.send(());

@@ -179,7 +179,17 @@ impl NodeStateMachine {
         change: SiteChange,
         configuration: Bytes,
     ) -> Result<Result<(), Rejection>, apply::Error> {
+        let is_raise = matches!(change, SiteChange::RaiseRevision(..));
+        if is_raise {
+            self.commit_and_publish()?;
+        }
         let result = self.machine.change_site(index, term, change, configuration)?;
+        if is_raise {
+            self.effects.compact = true;
+            self.commit_and_publish()?;
+            // As after a snapshot, the revisions in between have no events.
+            self.node.hub.on_snapshot_installed();
+        }
         match &result {
             Ok(()) => tracing::info!(?change, "membership changed"),
             Err(error) => tracing::warn!(?change, %error, "membership change rejected"),
@@ -236,8 +246,8 @@ impl NodeStateMachine {
                 .node
                 .options
                 .archive
-                .is_some()
-                .then(|| to_applied_entry(&entry));
+                .as_ref()
+                .and_then(|_| to_applied_entry(&entry));
             match entry {
                 CommittedEntry::Command { index, term, data } => {
                     self.apply_command(index, term, command?, data.len() as u64)?;
@@ -341,18 +351,29 @@ impl StateMachine for NodeStateMachine {
     }
 }
 
-fn to_applied_entry(entry: &CommittedEntry) -> AppliedEntry {
+/// Returns whether a change raises the revision. The backup does not get such an entry, because a restore applies only
+/// commands. The gap makes it take a new base snapshot.
+pub(crate) fn raises_revision(change: &raft_engine::ConfChange) -> bool {
+    let decode = |step| SiteChange::decode(kind_of(step), MemberId(0), &change.context);
+    matches!(
+        change.steps.first().and_then(decode),
+        Some(SiteChange::RaiseRevision(..))
+    )
+}
+
+fn to_applied_entry(entry: &CommittedEntry) -> Option<AppliedEntry> {
     let (index, term, command) = match entry {
+        CommittedEntry::ConfChange { change, .. } if raises_revision(change) => return None,
         CommittedEntry::Command { index, term, data } => (index, term, Some(data.clone())),
         CommittedEntry::Empty { index, term } | CommittedEntry::ConfChange { index, term, .. } => {
             (index, term, None)
         }
     };
-    AppliedEntry {
+    Some(AppliedEntry {
         index: LogIndex(*index),
         term: Term(*term),
         command,
-    }
+    })
 }
 
 fn kind_of(step: &raft_engine::ConfChangeStep) -> ChangeKind {

@@ -2,7 +2,7 @@
 
 use super::force_new_cluster;
 use crate::engine::observer::RaftObserver;
-use crate::engine::state_machine::NodeStateMachine;
+use crate::engine::state_machine::{NodeStateMachine, raises_revision};
 use crate::error::{error_chain, fault};
 use crate::integrity::snapshots::VerifyingTransport;
 use crate::metrics::collector::NodeCollector;
@@ -109,7 +109,7 @@ impl NodeInner {
 }
 
 impl RaftLog {
-    /// Rewrites the log so that this member is the only one left.
+    /// Rewrites the log so that this member is the only voter.
     fn force_new_cluster(
         mut self,
         options: &Options,
@@ -121,11 +121,13 @@ impl RaftLog {
                 "--force-new-cluster needs a data directory with data".to_owned(),
             ));
         }
-        force_new_cluster::force_single_member(
+        let promotion = startup::Promotion::load(&options.data_dir).map_err(fault("promotion"))?;
+        force_new_cluster::force_single_voter(
             &mut self.wal,
             &self.recovered,
             self.member,
             machine.cluster(),
+            promotion.as_ref(),
         )?;
         // Releases the lock on the WAL.
         drop(self);
@@ -191,7 +193,15 @@ fn open_log(options: &Options, data_dir: &DataDir) -> Result<RaftLog> {
 fn archive_recovered(options: &Options, recovered: &Recovered, machine: &StateMachine) {
     let Some(archive) = &options.archive else { return };
     let applied = machine.applied().index;
-    let entries = recovered.entries.iter().filter(|entry| entry.index <= applied.0);
+    let raised = recovered.entries.iter().rfind(|entry| {
+        let change = || raft_engine::ConfChange::decode(entry.kind, entry.data.clone());
+        entry.index <= applied.0 && !entry.is_normal() && change().is_ok_and(|it| raises_revision(&it))
+    });
+    let archived = raised.map_or(0, |entry| entry.index + 1)..=applied.0;
+    let entries = recovered
+        .entries
+        .iter()
+        .filter(|entry| archived.contains(&entry.index));
     let entries: Vec<AppliedEntry> = entries
         .map(|entry| AppliedEntry {
             index: LogIndex(entry.index),

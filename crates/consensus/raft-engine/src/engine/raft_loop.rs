@@ -120,6 +120,9 @@ impl RaftLoop {
             self.core.release_first_entry();
         }
         self.process_batch(batch)?;
+        self.shared
+            .last_term
+            .store(self.core.last_term(), Ordering::Relaxed);
         if time >= self.next_tick {
             self.tick(time)?;
         }

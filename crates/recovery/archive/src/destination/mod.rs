@@ -11,6 +11,7 @@ mod https;
 pub(crate) mod location;
 pub(crate) mod memory;
 pub(crate) mod progress;
+mod promotion_marks;
 mod reload;
 mod retry;
 

@@ -148,6 +148,15 @@ impl Uploader {
         self,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> std::io::Result<impl Future<Output = ()> + Send + 'static> {
+        self.spawn_until(stop, std::future::pending())
+    }
+
+    /// Like [`Uploader::spawn`], but ends without the last entries when `abort` resolves.
+    pub fn spawn_until(
+        self,
+        stop: impl Future<Output = ()> + Send + 'static,
+        abort: impl Future<Output = ()> + Send + 'static,
+    ) -> std::io::Result<impl Future<Output = ()> + Send + 'static> {
         let (done, finished) = oneshot::channel::<()>();
         let run = move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
@@ -157,7 +166,13 @@ impl Uploader {
                 .build();
             match runtime {
                 Ok(runtime) => {
-                    runtime.block_on(self.run(stop));
+                    runtime.block_on(async {
+                        tokio::select! {
+                            biased;
+                            () = abort => {}
+                            () = self.run(stop) => {}
+                        }
+                    });
                     runtime.shutdown_background();
                 }
                 Err(error) => tracing::error!(%error, "cannot start the continuous backup"),

@@ -87,6 +87,11 @@ impl Layout {
         self.member.join("superseded")
     }
 
+    /// Returns the path of a promotion that has begun.
+    pub fn promotion(&self) -> PathBuf {
+        self.member.join("promotion")
+    }
+
     /// Returns the path of the peer URLs at which a member without data has met its cluster.
     pub fn peers(&self) -> PathBuf {
         self.member.join("peers")

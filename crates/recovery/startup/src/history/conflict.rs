@@ -8,6 +8,7 @@
 //! only the member whose address the caller claims.
 
 use super::profile::{Origin, Profile, overlap};
+use super::promotion::{self, was_promoted_from};
 use crate::StartBug;
 use crate::files::Layout;
 use crate::founding::{Stage, is_outvoted};
@@ -29,10 +30,29 @@ pub(crate) enum Conflict {
     Replaced(Vec<String>),
     /// It has begun a history of its own at the address of another cluster's member.
     Usurper(Vec<String>),
+    /// An operator has promoted a standby site without it.
+    Promoted(Vec<String>),
+    /// An operator has promoted another replica of its site. It must start again to follow the member at this URL.
+    Follows(String),
 }
 
 /// Judges the responses from the peer URLs of present and former members, and the profiles of callers.
 pub(crate) fn judge(
+    own: &Profile,
+    responses: &[(&String, &Profile)],
+    callers: &[&Profile],
+) -> Option<Conflict> {
+    // Between a promoted history and its predecessor, the number of members decides nothing.
+    let is_unrelated =
+        |(_, other): &(&String, &Profile)| !was_promoted_from(own, other) && !was_promoted_from(other, own);
+    let unrelated: Vec<_> = responses.iter().copied().filter(is_unrelated).collect();
+    let promoted = responses
+        .iter()
+        .find_map(|(url, other)| promotion::judge(own, url, other));
+    promoted.or_else(|| judge_unrelated(own, &unrelated, callers))
+}
+
+fn judge_unrelated(
     own: &Profile,
     responses: &[(&String, &Profile)],
     callers: &[&Profile],
@@ -145,7 +165,7 @@ pub(crate) fn refuses_force(own: &Profile, other: &Profile) -> bool {
     was_forced_from(other, own) && other.has_leader()
 }
 
-fn was_forced_from(child: &Profile, parent: &Profile) -> bool {
+pub(super) fn was_forced_from(child: &Profile, parent: &Profile) -> bool {
     let founding = parent.record().stage.id().map(|id| id.0);
     let mut branches = child.lineage().into_iter().flat_map(|it| &it.ancestors);
     child.record().cluster == parent.record().cluster
@@ -202,7 +222,8 @@ impl Conflict {
     pub fn lasting_urls(&self, own: &Profile) -> Option<&[String]> {
         match self {
             _ if own.record().is_empty() => None,
-            Conflict::Replaced(urls) | Conflict::Usurper(urls) => Some(urls),
+            Conflict::Replaced(urls) | Conflict::Usurper(urls) | Conflict::Promoted(urls) => Some(urls),
+            Conflict::Follows(_) => None,
             Conflict::Removed | Conflict::Copy(_) | Conflict::LostDisk(_) | Conflict::Outvoted(_) => None,
         }
     }
@@ -227,6 +248,15 @@ impl Conflict {
         );
         match self {
             Conflict::Removed => "the member has been permanently removed from the cluster".to_owned(),
+            Conflict::Follows(url) => format!("the replica at {url} was promoted"),
+            Conflict::Promoted(urls) => format!(
+                "the standby site at {} was promoted, and continues without the data directory {dir}. This directory is \
+                 unchanged, and may have writes that the standby lacks. To make this member a standby, move the directory \
+                 away, and start it with --replica and the new site in --initial-cluster. To go back to this data instead, \
+                 delete promoted-{} in the backup's destination if it exists, {to_keep}",
+                urls.join(", "),
+                own.record().stage
+            ),
             Conflict::Copy(urls) => format!(
                 "the data directory {dir} is a copy of member {member:x}, which is running at {}; two processes must \
                  not share a member ID. Stop one of them, or start this one with --force-new-cluster to use the copy alone",

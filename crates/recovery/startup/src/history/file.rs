@@ -34,6 +34,9 @@ pub(crate) struct History {
     pub size_before_force: usize,
     /// An applied index at or after the entry that last gave the only voter a second one.
     pub alone_until: u64,
+    /// The replicas that continue in this founding, if it began with the promotion of a standby.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub promoted: Option<BTreeSet<u64>>,
 }
 
 impl History {
@@ -85,14 +88,14 @@ pub(crate) fn store_hints(disk: &Disk, layout: &Layout, urls: &BTreeSet<String>)
 }
 
 /// Writes a line of JSON, and a line with its CRC-32C.
-fn store(disk: &Disk, path: &Path, value: &impl Serialize) -> Result<()> {
+pub(super) fn store(disk: &Disk, path: &Path, value: &impl Serialize) -> Result<()> {
     let json = serde_json::to_string(value).at(path)?;
     let text = format!("{json}\n{:08x}\n", crc32c::crc32c(json.as_bytes()));
     disk.replace_file(path, text.as_bytes())
 }
 
 /// Returns `None` if there is no file, and `Some(None)` if it is damaged.
-fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<Option<T>>> {
+pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<Option<T>>> {
     let decode = |bytes: &[u8]| {
         let (json, sum) = str::from_utf8(bytes).ok()?.trim_end().split_once('\n')?;
         let is_intact = u32::from_str_radix(sum, 16).ok()? == crc32c::crc32c(json.as_bytes());

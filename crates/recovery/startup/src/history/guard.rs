@@ -4,11 +4,13 @@ use super::conflict::{Conflict, judge};
 use super::file::History;
 use super::gate::Gate;
 use super::profile::{Origin, Profile, overlap};
-use crate::NodeView;
+use super::promotion;
 use crate::founding::{Founder, LISTEN_TIME, Quorum, Stage, View};
 use crate::lobby::CALLERS_MAX;
+use crate::{NodeView, PromotionBug};
 use membership::Member;
 use model::MemberId;
+use seeded_bugs::seeded_bug;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +47,8 @@ pub(crate) struct Guard {
     callers: BTreeMap<(u64, u64), (Duration, Profile)>,
     /// Members that have called from another address than the listed one.
     moved: BTreeSet<MemberId>,
+    /// The reason to stop that the backup's destination has given.
+    marked: Option<Conflict>,
     gate: Arc<Gate>,
     /// Members and processes that may pass the gate once their data directories are recorded.
     accepted: Vec<(u64, Option<u64>)>,
@@ -68,6 +72,7 @@ impl Guard {
             responses: BTreeMap::new(),
             callers: BTreeMap::new(),
             moved: BTreeSet::new(),
+            marked: None,
             gate,
             accepted: Vec::new(),
         };
@@ -189,6 +194,15 @@ impl Guard {
         }
     }
 
+    /// Handles the profile that a promoted member has left in the backup's destination.
+    #[seeded_bug(PromotionBug::MarkIgnored, return)]
+    pub fn on_mark(&mut self, other: &Profile) {
+        let url = other.own_entry().and_then(|it| it.peer_urls.first());
+        let conflict = url.and_then(|url| promotion::judge(&self.own, url, other));
+        // A replica can follow only a member that responds.
+        self.marked = conflict.filter(|it| matches!(it, Conflict::Promoted(_)));
+    }
+
     /// Handles a rejected request of a member with this cluster's ID.
     pub fn on_rejected_request(&mut self, member: u64) {
         self.founder.on_call(member);
@@ -228,16 +242,18 @@ impl Guard {
     pub fn conflict(&self) -> Option<Conflict> {
         let responses: Vec<_> = self.responses.iter().map(|(url, (_, it))| (url, it)).collect();
         let callers: Vec<_> = self.callers.values().map(|(_, it)| it).collect();
-        judge(&self.own, &responses, &callers)
+        judge(&self.own, &responses, &callers).or_else(|| self.marked.clone())
     }
 
     /// Returns the peer URLs of the members with another history that have this cluster's addresses, or claim this one's.
     pub fn foreign_urls(&self) -> Vec<String> {
+        let is_foreign =
+            |other: &Profile| self.own.is_foreign_to(other) && !promotion::awaits(&self.own, other);
         let responses = self.responses.iter().filter(|(url, (_, other))| {
-            self.own.member_at(std::slice::from_ref(url)).is_some() && self.own.is_foreign_to(other)
+            self.own.member_at(std::slice::from_ref(url)).is_some() && is_foreign(other)
         });
         let callers = self.callers.values().map(|(_, other)| other);
-        let callers = callers.filter(|other| self.is_claimed_by(other) && self.own.is_foreign_to(other));
+        let callers = callers.filter(|other| self.is_claimed_by(other) && is_foreign(other));
         let callers = callers.filter_map(|other| other.own_entry()?.peer_urls.first());
         let mut urls: Vec<String> = responses.map(|(url, _)| url).chain(callers).cloned().collect();
         urls.sort();

@@ -9,6 +9,7 @@ mod file;
 mod gate;
 mod guard;
 mod profile;
+pub(crate) mod promotion;
 
 pub(crate) use conflict::{Conflict, judge, refuses_force};
 pub(crate) use file::{History, Superseded, load_hints, store_hints};
@@ -16,3 +17,4 @@ pub(crate) use gate::Gate;
 pub(crate) use guard::{Guard, Target};
 pub use profile::Profile;
 pub(crate) use profile::{Origin, overlap, unnamed};
+pub use promotion::Promotion;

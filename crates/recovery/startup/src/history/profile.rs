@@ -60,6 +60,8 @@ pub(crate) struct Details {
     pub removed: BTreeSet<u64>,
     /// The members that it has removed with `--force-new-cluster`, and whose addresses no member has taken since.
     pub former: Vec<Member>,
+    /// The replicas that continue in its founding, if that began with the promotion of a standby.
+    pub promoted: Option<BTreeSet<u64>>,
 }
 
 /// The fields that follow those of the status in its JSON object.
@@ -88,6 +90,7 @@ impl Profile {
             origin: history.origin,
             has_served: history.has_served,
             former: history.former.clone(),
+            promoted: history.promoted.clone(),
             lineage,
             ..Details::default()
         });
@@ -194,6 +197,10 @@ impl Profile {
         self.details
             .as_ref()
             .is_some_and(|it| it.removed.contains(&member))
+    }
+
+    pub(crate) fn promoted(&self) -> Option<&BTreeSet<u64>> {
+        self.details.as_ref()?.promoted.as_ref()
     }
 
     pub(crate) fn former(&self) -> &[Member] {

@@ -3,7 +3,7 @@
 use super::Step;
 use crate::data_dir::NewMember;
 use crate::founding::Record;
-use crate::history::{History, Profile, Superseded};
+use crate::history::{History, Profile, Promotion, Superseded};
 use crate::lobby::CALLERS_MAX;
 use crate::{Answer, Caller, Initial, Restored};
 use membership::Member;
@@ -45,6 +45,8 @@ pub(crate) struct Stored {
     /// Whether the log has entries of a leader, in addition to the initial members.
     pub has_entries: bool,
     pub last_index: u64,
+    pub last_term: u64,
+    pub promotion: Option<Promotion>,
     pub superseded: Option<Superseded>,
 }
 

@@ -50,6 +50,10 @@ pub(crate) enum Entry {
     Restart,
     /// With its log, as the only member of a new founding.
     Force,
+    /// With its log, as the only voter of a new founding that keeps the other replicas of its site.
+    Promote,
+    /// With its log, as a replica in the founding of this promoted member.
+    Follow(Box<Profile>),
     /// As one of the first members of a cluster without data.
     Found(NewMember),
     /// As a further member of the cluster that has responded at `url`.

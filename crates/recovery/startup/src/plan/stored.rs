@@ -1,9 +1,10 @@
 //! The start of a member that has a log.
 
 use super::{Entry, Facts, Step, Stored};
-use crate::history::{Profile, judge, overlap, refuses_force};
+use crate::history::promotion::can_follow;
+use crate::history::{Conflict, Profile, judge, overlap, refuses_force};
 use crate::{Answer, Settings};
-use membership::Cluster;
+use membership::{Cluster, Member};
 use model::MemberId;
 
 pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Step {
@@ -16,12 +17,19 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
             settings.name
         ));
     }
+    // A promotion has just asked the old site, and must not wait for it again.
+    let is_asked = |it: &&Member| {
+        stored
+            .promotion
+            .as_ref()
+            .is_none_or(|promotion| promotion.replicas.contains(&it.id.0))
+    };
     // Without entries, a comparison needs the restored data. The running member makes it before it takes part in Raft.
     let known = own
         .members
         .iter()
         .chain(own.former())
-        .filter(|_| stored.has_entries);
+        .filter(|it| stored.has_entries && is_asked(it));
     let issuers = stored.superseded.iter().flat_map(|it| &it.urls);
     let urls = known.flat_map(|member| &member.peer_urls).chain(issuers);
     if let Some(step) = facts.ask(urls.filter(|url| !settings.peer_urls.contains(url))) {
@@ -37,11 +45,20 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
         return force(settings, own, &responses);
     }
     if let Some(conflict) = judge(own, &responses, &[]).filter(|_| stored.has_entries) {
-        return Step::Yield(conflict);
+        let Conflict::Follows(url) = conflict else {
+            return Step::Yield(conflict);
+        };
+        return match responses.iter().find(|(at, _)| **at == url) {
+            Some((_, other)) if can_follow(own, (stored.last_index, stored.last_term), other) => {
+                Step::Run(Entry::Follow(Box::new((*other).clone())))
+            }
+            _ => Step::Yield(Conflict::Promoted(vec![url])),
+        };
     }
     let superseded = stored.superseded.as_ref();
     match superseded.and_then(|it| after_yielding(settings, own, &it.urls, &responses)) {
         Some(step) => step,
+        None if stored.promotion.is_some() => Step::Run(Entry::Promote),
         None if is_flag_old && !has_quorum(own, &responses) => Step::Run(Entry::Force),
         None => Step::Run(Entry::Restart),
     }

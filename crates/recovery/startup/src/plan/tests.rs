@@ -178,6 +178,8 @@ fn the_directory_of_another_initial_member_is_refused() {
             history: History::default(),
             has_entries: true,
             last_index: 9,
+            last_term: 2,
+            promotion: None,
             superseded: None,
         })));
         assert_eq!(

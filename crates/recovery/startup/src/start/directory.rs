@@ -6,7 +6,7 @@ use crate::files::disk::open_existing;
 use crate::files::error::{At, fail, unreadable_log};
 use crate::files::{Disk, Error, Layout, Result};
 use crate::founding::{self, FoundingId, Record, Stage, Start};
-use crate::history::{History, Origin, Profile, Superseded, load_hints, overlap, unnamed};
+use crate::history::{History, Origin, Profile, Promotion, Superseded, load_hints, overlap, unnamed};
 use crate::plan::{Directory, Empty, Entry, Stored};
 use crate::{Settings, repair};
 use lineage::{Branch, Lineage};
@@ -23,6 +23,7 @@ pub(crate) struct Logged {
     /// Whether it has entries of a leader. The initial members are added in term 1, before the first election.
     has_entries: bool,
     last_index: u64,
+    last_term: u64,
 }
 
 /// Reads a log without changing it. Returns `None` if there is no log, or an empty one.
@@ -67,6 +68,7 @@ fn read_log_since(dir: &Path, alone_until: u64) -> Result<Option<Logged>> {
         },
         has_entries: last.1 > 1,
         last_index: last.0,
+        last_term: last.1,
     }))
 }
 
@@ -158,6 +160,7 @@ pub(crate) fn inspect(
     }
     let superseded = Superseded::load(&layout)?;
     let stored = Stored {
+        promotion: Promotion::read(&layout)?.filter(|it| it.belongs_to(&record)),
         superseded: superseded.filter(|it| it.directory.is_none_or(|number| number == record.directory)),
         profile: with_listed_peers(
             settings,
@@ -166,6 +169,7 @@ pub(crate) fn inspect(
         history,
         has_entries: log.has_entries,
         last_index: log.last_index,
+        last_term: log.last_term,
     };
     Ok((Directory::Stored(Box::new(stored)), locked))
 }
@@ -240,6 +244,8 @@ pub(crate) fn identity(
             (stored.profile.record().clone(), stored.history.clone())
         }
         (Entry::Force, Directory::Stored(stored)) => forced(settings, stored, random),
+        (Entry::Promote, Directory::Stored(stored)) => promoted(settings, stored, stored.promotion.as_ref()?),
+        (Entry::Follow(promoted), Directory::Stored(stored)) => following(stored, promoted),
         (Entry::Found(founder), _) => {
             let ids = (founder.cluster.id().0, founder.own.0);
             let history = History {
@@ -267,6 +273,7 @@ pub(crate) fn identity(
                 .lineage()
                 .map(|it| it.ancestors.clone())
                 .unwrap_or_default();
+            history.promoted = running.promoted().cloned();
             (
                 Record::at_start(None, ids, Start::Join(Some(running.record())), number),
                 history,
@@ -315,6 +322,52 @@ fn forced(settings: &Settings, stored: &Stored, random: u128) -> (Record, Histor
         size_before_force: own.members.len().max(stored.history.size_before_force),
         ..History::default()
     };
+    (record, history)
+}
+
+/// Like [`forced`], but keeps the other replicas. An interrupted start may have stored the history, or both files.
+fn promoted(settings: &Settings, stored: &Stored, promotion: &Promotion) -> (Record, History) {
+    let before = stored.profile.record();
+    if before.stage != promotion.from {
+        return (before.clone(), stored.history.clone());
+    }
+    let (record, mut history) = forced(settings, stored, promotion.founding.0);
+    let branch = |history: &History| history.lineage.ancestors.last().map(|it| it.founding);
+    if stored.history.origin == Origin::Forced
+        && stored.history.promoted.is_some()
+        && branch(&stored.history) == branch(&history)
+    {
+        return (record, stored.history.clone());
+    }
+    let kept = history
+        .former
+        .extract_if(.., |it| promotion.replicas.contains(&it.id.0));
+    history.members.extend(kept);
+    history.promoted = Some(promotion.replicas.clone());
+    (record, history)
+}
+
+/// Returns the identity of a replica that enters the founding of a promoted one, and keeps its log and its store.
+fn following(stored: &Stored, promoted: &Profile) -> (Record, History) {
+    let before = stored.profile.record();
+    let (ids, start) = (
+        (before.cluster, before.member),
+        Start::Join(Some(promoted.record())),
+    );
+    let record = Record {
+        has_history: true,
+        ..Record::at_start(None, ids, start, before.directory)
+    };
+    let mut history = History {
+        origin: Origin::Joined,
+        members: promoted.members.clone(),
+        promoted: promoted.promoted().cloned(),
+        ..History::default()
+    };
+    history.lineage.ancestors = promoted
+        .lineage()
+        .map(|it| it.ancestors.clone())
+        .unwrap_or_default();
     (record, history)
 }
 

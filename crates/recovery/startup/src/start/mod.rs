@@ -8,7 +8,7 @@ pub use repairs::begin_repair;
 use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging};
 use crate::files::Disk;
 use crate::files::blocking::blocking;
-use crate::history::{Origin, Profile, overlap, store_hints};
+use crate::history::{Origin, Profile, Promotion, overlap, store_hints};
 use crate::plan::replica::RAISE_LIMIT;
 use crate::plan::{Directory, Entry, Facts, Step, next_step};
 use crate::supervisor::yield_to;
@@ -43,7 +43,7 @@ pub struct Started {
     pub members: Vec<Member>,
     /// Whether such a node gets its first entries from a leader. Otherwise it begins its log with `members`.
     pub is_joining: bool,
-    /// Whether the node must remove all other members.
+    /// Whether the node must remove the other members, apart from the replicas of a [`Promotion`].
     pub is_forced: bool,
     /// The locked data directory. Call [`Owned::record_log`] after the node has started.
     pub directory: Owned,
@@ -375,6 +375,10 @@ impl Run<'_> {
             Entry::Restart | Entry::Force => {
                 info!(%member, %cluster, "data directory has a member; ignoring --initial-cluster and discovery flags");
             }
+            Entry::Promote => {
+                warn!(%member, %cluster, "promoting this replica to the only voter of a new history")
+            }
+            Entry::Follow(_) => warn!(%member, %cluster, "following the promoted replica of this site"),
             Entry::Found(_) => {
                 info!(%member, %cluster, "starting as an initial member with an empty data directory")
             }
@@ -401,7 +405,10 @@ impl Run<'_> {
         self.lobby.close();
         self.discard_staging()?;
         self.environment.report(Activity::Reading);
-        let (is_forced, is_new) = (matches!(entry, Entry::Force), self.profile().is_none());
+        let (is_forced, is_new) = (
+            matches!(entry, Entry::Force | Entry::Promote),
+            self.profile().is_none(),
+        );
         let (locked, open_store) = (self.locked.take(), self.environment.open_store());
         // Everything that can refuse the start comes before this, so that such a start leaves the data as it was.
         let directory = blocking(|| {
@@ -413,6 +420,9 @@ impl Run<'_> {
                 None => directory::open(settings, &self.disk, open_store)?,
             };
             let owned = locked.take_over(identity, is_forced)?;
+            if !matches!(entry, Entry::Promote) {
+                Promotion::remove(&self.disk, &settings.layout())?;
+            }
             directory::store(settings, &self.disk, &record, &history).map(|()| owned)
         })?;
         let listened = if is_new || history.origin == Origin::Backup {

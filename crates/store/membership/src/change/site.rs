@@ -5,15 +5,22 @@
 
 use crate::ChangeKind;
 use bytes::Bytes;
-use model::MemberId;
+use model::{MemberId, Revision};
 
 const DEMOTE: &str = "quorate:demote";
+const RAISE_REVISION: &str = "quorate:raise-revision:";
+
+/// Revisions that a promotion skips at least. Clients can have seen revisions that the standby lacks. At 10,000 writes a
+/// second, this covers a day.
+const REVISIONS_SKIPPED: i64 = 1_000_000_000;
 
 /// A change that belongs to a switch of sites, or to the promotion of a standby.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SiteChange {
     /// Makes a member a replica.
     Demote(MemberId),
+    /// Raises the revision to at least this one, and compacts the history before it. Names the promoted member.
+    RaiseRevision(MemberId, Revision),
 }
 
 impl SiteChange {
@@ -21,6 +28,7 @@ impl SiteChange {
     pub fn step(self) -> (ChangeKind, MemberId) {
         match self {
             SiteChange::Demote(id) => (ChangeKind::AddLearner, id),
+            SiteChange::RaiseRevision(id, _) => (ChangeKind::Update, id),
         }
     }
 
@@ -28,6 +36,7 @@ impl SiteChange {
     pub fn encode(self) -> Bytes {
         match self {
             SiteChange::Demote(_) => DEMOTE.into(),
+            SiteChange::RaiseRevision(_, revision) => format!("{RAISE_REVISION}{}", revision.0).into(),
         }
     }
 
@@ -35,8 +44,18 @@ impl SiteChange {
     pub fn decode(kind: ChangeKind, member: MemberId, context: &[u8]) -> Option<SiteChange> {
         match (kind, str::from_utf8(context).ok()?) {
             (ChangeKind::AddLearner, DEMOTE) => Some(SiteChange::Demote(member)),
+            (ChangeKind::Update, text) => {
+                let revision = text.strip_prefix(RAISE_REVISION)?.parse().ok()?;
+                // A revision close to the maximum would leave none for further writes.
+                (revision < i64::MAX / 2).then_some(SiteChange::RaiseRevision(member, Revision(revision)))
+            }
             _ => None,
         }
+    }
+
+    /// Returns the revision with which a store at `current` continues after [`SiteChange::RaiseRevision`] to `lowest`.
+    pub fn raised(current: Revision, lowest: Revision) -> Revision {
+        Revision(current.0.saturating_add(REVISIONS_SKIPPED)).max(lowest)
     }
 }
 
@@ -46,7 +65,10 @@ mod tests {
     use crate::{Change, Cluster, InitialCluster, RowFamily};
     use model::Rejection;
 
-    const CHANGES: &[SiteChange] = &[SiteChange::Demote(MemberId(7))];
+    const CHANGES: &[SiteChange] = &[
+        SiteChange::Demote(MemberId(7)),
+        SiteChange::RaiseRevision(MemberId(7), Revision(1 << 44)),
+    ];
 
     /// Fault: an earlier version takes such an entry for an ordinary change.
     #[test]

@@ -1,5 +1,6 @@
 //! The operator's actions, right and wrong, and the faults between them.
 
+mod promotion;
 mod standby;
 
 use super::crashes::Crash;
@@ -16,7 +17,7 @@ use std::fs;
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 38] = [
+const ACTIONS: [(&str, Action); 40] = [
     ("restart", Site::restart),
     ("stop", |site, host| {
         site.stop(host);
@@ -67,6 +68,8 @@ const ACTIONS: [(&str, Action); 38] = [
     ("add replicas", Site::add_and_wipe_replicas),
     ("lose a replica and a voter", Site::lose_replica_and_voter),
     ("switch sites", Site::switch_sites),
+    ("lose the first site", Site::lose_first_site),
+    ("force a promotion", Site::force_promotion),
 ];
 
 pub fn initial_cluster(hosts: impl IntoIterator<Item = usize>) -> String {

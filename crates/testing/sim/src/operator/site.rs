@@ -251,7 +251,9 @@ impl Site {
 
     fn on_failure(&mut self, number: usize, error: &Error) -> Result<(), Violation> {
         /// The outcomes that a member may report, by a part of their message.
-        const EXPECTED: [(&str, &str); 20] = [
+        const EXPECTED: [(&str, &str); 22] = [
+            ("was promoted, and continues without", "stops: old site"),
+            ("starts again for the promotion", "starts again for a promotion"),
             ("Raise --max-learners", "stops: too many learners"),
             ("was forced or restored without", "stops: replaced"),
             ("permanently removed", "stops: removed"),
@@ -291,7 +293,7 @@ impl Site {
         }
         let volume = &self.hosts[number].volume;
         let has_data = volume.has_served || !volume.has_founded;
-        if matches!(*outcome, "stops: replaced" | "stops: usurper") && has_data {
+        if matches!(*outcome, "stops: replaced" | "stops: usurper" | "stops: old site") && has_data {
             // The response that it has yielded to can be from a volume that was replaced a moment ago.
             let is_outdated = self.now <= self.checks.mounted_at + STEP;
             self.hosts[number].volume.yielded_at = Some(self.checks.volume_changes - u64::from(is_outdated));

@@ -88,6 +88,7 @@ fn each_procedure_survives_a_crash_after_each_step() {
         ("damage a log", 40),
         ("go back to etcd and forth", 30),
         ("change the engine", 9),
+        ("lose the first site", 10),
     ] {
         let steps = crash_after_each_step(0, action, |step| LOSSES[step as usize % 4]);
         let steps = steps.unwrap_or_else(|(failure, focus)| panic!("{failure}\nwith {focus:?}"));

@@ -54,26 +54,39 @@ fn a_switch_can_be_interrupted_and_reversed() {
     assert_correct(&[Run::Action("switch sites")], 10);
 }
 
+#[test]
+fn a_promotion_begins_one_new_history() {
+    assert_correct(&["lose the first site", "force a promotion"].map(Run::Action), 20);
+}
+
 /// A bug counts only if the same run is correct without it.
 #[cfg(feature = "bugs")]
 #[test]
 fn bugs_of_replicas_and_sites_are_found() {
     use node::SiteBug;
     use raft_engine::LearnerBug;
+    use startup::PromotionBug;
 
     let of_node = SiteBug::ALL.iter().map(|bug| {
         let run = match bug {
             SiteBug::ReadWithoutBarrier => Run::Scenario(Scenario::CutOffReplica),
             SiteBug::SilentWatch => Run::Scenario(Scenario::MuteReplica),
             SiteBug::DemotedMemberRefuses | SiteBug::SwitchIgnoresLag => Run::Scenario(Scenario::Switch),
+            SiteBug::RevisionNotRaised => Run::Action("lose the first site"),
             SiteBug::ReplicaIsReplaced => Run::Action("lose a replica and a voter"),
         };
         (bug.path(), run)
     });
     let of_engine = LearnerBug::ALL.iter();
     let of_engine = of_engine.map(|bug| (bug.path(), Run::Scenario(Scenario::CutOffReplica)));
+    let of_start = PromotionBug::ALL.iter().map(|bug| match bug {
+        PromotionBug::QuorumIgnored | PromotionBug::MarkIgnored => {
+            (bug.path(), Run::Action("lose the first site"))
+        }
+        PromotionBug::LogNotCompared => (bug.path(), Run::Action("force a promotion")),
+    });
     let mut missed = Vec::new();
-    for (bug, run) in of_node.chain(of_engine) {
+    for (bug, run) in of_node.chain(of_engine).chain(of_start) {
         let mut found = None;
         missed.extend(::seeded_bugs::local::undetected([bug].into_iter(), || {
             found = (0..40).find_map(|seed| Some((seed, violation(run, seed)?)));

@@ -64,7 +64,10 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "wal",
         ],
     ),
-    ("archive-source", &["archive", "backup", "model", "node"]),
+    (
+        "archive-source",
+        &["archive", "backup", "model", "node", "startup"],
+    ),
     // Released paths of the items of startup.
     ("data-dir", &["startup"]),
     // client: TLS for cloud storage.

@@ -21,6 +21,8 @@ pub(crate) struct Lag {
     waiting_since: Option<Duration>,
     /// Duration of the last successful barrier.
     last: Duration,
+    /// Its start. The replica has all writes that were acknowledged before.
+    pub caught_up_at: Option<Duration>,
 }
 
 impl Lag {
@@ -31,6 +33,7 @@ impl Lag {
 
     fn passed(&mut self, started: Duration, now: Duration) {
         (self.waiting_since, self.last) = (None, now.saturating_sub(started));
+        self.caught_up_at = Some(started);
     }
 
     /// Returns whether a leader that is known since `known` has let the barriers wait for `limit`.

@@ -1,6 +1,7 @@
 //! Replicas, which are learners that serve the whole API, and a standby site of them. docs/replicas.md describes them.
 
 pub(crate) mod lag;
+mod promotion;
 pub(crate) mod replica;
 pub(crate) mod switch;
 
@@ -31,5 +32,7 @@ seeded_bugs::declare! {
         DemotedMemberRefuses,
         /// A switch promotes a replica that does not get the log.
         SwitchIgnoresLag,
+ /// A promotion continues with the next revision.
+ RevisionNotRaised,
     }
 }

@@ -11,6 +11,7 @@ use model::Rejection;
 use parking_lot::Mutex;
 use seeded_bugs::seeded_bug;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{OnceLock, Weak};
 use std::time::Duration;
 
 /// The name that a replica reports among its capabilities.
@@ -20,6 +21,8 @@ pub(crate) const REPLICA: &str = "replica";
 pub(crate) struct ReplicaState {
     is_enabled: AtomicBool,
     pub lag: Mutex<Lag>,
+    /// Decides about a promotion.
+    pub supervisor: OnceLock<Weak<startup::Supervisor>>,
 }
 
 impl Shared {
@@ -51,6 +54,11 @@ impl Handle {
     /// Lets this member serve the whole API while it is a learner. Call before it serves clients and other members.
     pub fn serve_as_replica(&self) {
         self.node.replica.is_enabled.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether this member is a replica, or would be one if it did not vote.
+    pub fn serves_as_learner(&self) -> bool {
+        self.node.serves_as_learner()
     }
 
     /// Returns whether this member is a learner that serves the whole API.

@@ -3,14 +3,18 @@
 //! The log gets committed entries that make this member a voter and remove all others. The next start applies them like
 //! any other entries. Entries beyond the stored commit index are committed too: that index lags behind, so they may
 //! be the last copy of acknowledged writes.
+//!
+//! The promotion of a standby does the same, but raises the revision, and keeps the other replicas of its site. They get
+//! these entries like any others, so they need no snapshot.
 
-use crate::{Error, Result};
-use membership::{Change, Cluster, Member};
+use crate::{Error, Result, SiteBug};
+use membership::{Change, Cluster, Member, SiteChange};
 use model::MemberId;
 use prost::Message;
 use raft_engine::ChangeKind;
 use raft_engine::consensus::HardState;
 use seeded_bugs::seeded_bug;
+use startup::Promotion;
 use std::collections::BTreeSet;
 use wal::{Record, Recovered, Wal};
 
@@ -32,6 +36,8 @@ seeded_bugs::declare! {
 /// etcd's types of configuration changes.
 const ADD_VOTER: i32 = 0;
 const REMOVE: i32 = 1;
+const UPDATE: i32 = 2;
+const ADD_LEARNER: i32 = 3;
 
 /// etcd's `ConfChange`.
 #[derive(Clone, PartialEq, Message)]
@@ -44,14 +50,15 @@ struct ConfChange {
     context: bytes::Bytes,
 }
 
-/// Appends the changes that make `own` the only member. The others are those in `cluster`, which comes from the store,
+/// Appends the changes that make `own` the only voter. The others are those in `cluster`, which comes from the store,
 /// and those that the log adds.
 #[seeded_bug(ForceBug::DropsEntries, !removes(entry, own) => false)]
-pub(crate) fn force_single_member(
+pub(crate) fn force_single_voter(
     wal: &mut Wal,
     recovered: &Recovered,
     own: MemberId,
     cluster: &Cluster,
+    promotion: Option<&Promotion>,
 ) -> Result<()> {
     let unreadable = || Error::Fault("the WAL contains no readable hard state".to_owned());
     let state = HardState::decode(recovered.hard_state.clone()).ok_or_else(unreadable)?;
@@ -65,10 +72,12 @@ pub(crate) fn force_single_member(
     let (mut index, term) = kept.last().map_or((committed, state.term), |entry| {
         (entry.index, entry.term.max(state.term))
     });
+    let replicas: Vec<MemberId> = promotion.into_iter().flat_map(Promotion::replicas).collect();
     let others: BTreeSet<u64> = known_members(recovered, index, cluster)
-        .filter(|id| *id != own.0)
+        .filter(|id| *id != own.0 && !replicas.contains(&MemberId(*id)))
         .collect();
     let mut changes = promotions(own, cluster);
+    changes.extend(promotion.into_iter().flat_map(|it| site_changes(own, it)));
     changes.extend(others.iter().map(|id| ConfChange {
         kind: REMOVE,
         member: *id,
@@ -81,6 +90,7 @@ pub(crate) fn force_single_member(
             .iter()
             .filter(|entry| entry.index > index)
             .count(),
+        replicas = replicas.len(),
         "forcing a new cluster with this member only"
     );
     let entries: Vec<(u64, Vec<u8>)> = changes
@@ -109,6 +119,22 @@ pub(crate) fn force_single_member(
     wal.append(&group)
         .and_then(|()| wal.sync())
         .map_err(|error| Error::Fault(error.to_string()))
+}
+
+/// Returns the changes of a promotion. The replicas are demoted before any removal, because the log may end with the
+/// promotion of one.
+#[seeded_bug(SiteBug::RevisionNotRaised, Some(raise) => None)]
+fn site_changes(own: MemberId, promotion: &Promotion) -> Vec<ConfChange> {
+    let encode = |kind, change: SiteChange| ConfChange {
+        kind,
+        member: change.step().1.0,
+        context: change.encode(),
+    };
+    let raise = encode(UPDATE, SiteChange::RaiseRevision(own, promotion.revision()));
+    let demotions = promotion
+        .replicas()
+        .map(|id| encode(ADD_LEARNER, SiteChange::Demote(id)));
+    demotions.chain(Some(raise)).collect()
 }
 
 /// Returns whether an entry removes a member.

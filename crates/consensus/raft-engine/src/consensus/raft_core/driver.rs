@@ -139,6 +139,10 @@ impl RaftCore {
         (self.round_trips.now, self.round_trips.is_enabled) = (now, saves_round_trips);
     }
 
+    pub(crate) fn last_term(&self) -> u64 {
+        self.raft.last_entry().0
+    }
+
     /// Keeps the first entry from followers after the next one is applied.
     pub(crate) fn release_first_entry(&mut self) {
         self.retention.released = 1;

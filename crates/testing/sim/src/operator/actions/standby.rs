@@ -13,7 +13,7 @@ pub(super) const STANDBY: Range<usize> = VOTERS..HOSTS;
 
 impl Site {
     /// Returns whether the first machines are the only members, and nothing keeps them from working.
-    fn is_undisturbed(&self) -> bool {
+    pub(super) fn is_undisturbed(&self) -> bool {
         let size = self.hosts[0].node().map(|node| node.cluster().members().len());
         (self.cut == 0 && size == Some(VOTERS) && self.checks.volume_changes == 0)
             && (0..VOTERS).all(|host| self.is_working_voter(0, host) && !self.hosts[host].flags.force)

@@ -5,7 +5,7 @@ use crate::operator::error::text;
 use crate::operator::writes::{Writes, writes_of};
 use crate::world::time::SkewedClock;
 use archive::{Archive, Key, Location, MemoryDestination, Reader, Target, Uploader};
-use archive_source::NodeSource;
+use archive_source::{DestinationMarks, NodeSource};
 use membership::Member;
 use node::{Environment, Handle};
 use startup::Restored;
@@ -47,6 +47,10 @@ impl Backup {
 
     fn key(&self) -> Option<Key> {
         Key::parse(&format!("{:02x}", self.key).repeat(32)).filter(|_| self.key > 0)
+    }
+
+    pub fn marks(&self) -> Arc<DestinationMarks> {
+        Arc::new(DestinationMarks::opened(self.destination.open(), self.key()))
     }
 
     /// Returns the task that uploads for a node.

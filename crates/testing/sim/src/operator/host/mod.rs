@@ -220,7 +220,7 @@ impl Host {
         };
         let replacer = process.within(|| {
             if !self.flags.is_earlier {
-                started.supervisor.spawn(Arc::new(process.node.weak()));
+                process.node.supervise(&started.supervisor);
             }
             self.flags
                 .replaces
@@ -230,6 +230,7 @@ impl Host {
             let (supervisor, node) = (started.supervisor.clone(), process.node.clone());
             process.spawn(async move {
                 supervisor.cleared().await;
+                supervisor.use_marks(backup.marks()).await;
                 backup.uploader(archive, node).await;
             });
         }
@@ -267,7 +268,11 @@ impl Host {
         let damage = self.node().and_then(Handle::damage);
         self.kill(kept);
         self.crashes.settle();
-        self.start_at = (*error != Error::Removed).then_some(now + SECOND);
+        self.start_at = match error {
+            Error::Removed => None,
+            Error::Restart => Some(now),
+            _ => Some(now + SECOND),
+        };
         startup::begin_repair(
             &self.settings(),
             &self.volume.opener(),

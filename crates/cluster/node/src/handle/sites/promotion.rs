@@ -1,0 +1,96 @@
+//! The requests that lead to the promotion of a standby. The crate `startup` carries it out, at the next start.
+
+use super::SiteError;
+use super::switch::name;
+use crate::{Caller, Handle};
+use membership::SiteChange;
+use model::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
+use model::{MemberId, Rejection, Revision};
+use startup::Supervisor;
+use std::sync::{Arc, Weak};
+
+/// The new history also begins no lower than this many revisions for each second since 1970. If the promoted replica is
+/// lost before the others have followed it, the next promotion therefore does not repeat its revisions. The result stays
+/// below 10^14, which Lua still prints as an integer.
+const REVISIONS_PER_SECOND: i64 = 10_000;
+
+impl Handle {
+    /// Lets a supervisor watch over the history of this member. Must be called once, within a tokio runtime.
+    pub fn supervise(&self, supervisor: &Arc<Supervisor>) {
+        let _ = self.node.replica.supervisor.set(Arc::downgrade(supervisor));
+        supervisor.spawn(Arc::new(self.weak()));
+    }
+
+    fn supervisor(&self) -> Option<Arc<Supervisor>> {
+        self.node.replica.supervisor.get().and_then(Weak::upgrade)
+    }
+
+    /// Returns the state from which a tool chooses the replica to promote. Needs no quorum.
+    pub fn site_state(&self, caller: &Caller) -> crate::Result<StateResponse> {
+        self.authorize_user(caller)?;
+        let (node, mut state) = (&self.node, StateResponse::default());
+        let caught_up_at = node.replica.lag.lock().caught_up_at;
+        state.header = Some(self.header());
+        state.members = self.list_members();
+        state.leader = node.engine.leader();
+        state.is_replica = self.serves_as_learner();
+        (state.last_term, state.last_index) = (node.engine.last_term(), node.engine.status().last_index);
+        state.caught_up_ms_ago =
+            caught_up_at.map(|at| node.clock.now().saturating_sub(at).as_millis() as i64);
+        state.is_promoted = self.supervisor().is_some_and(|it| it.is_promoted());
+        state.max_learners = node.options.learners_max as u64;
+        Ok(state)
+    }
+
+    /// Checks the promotion of this replica, and begins it. The supervisor then asks for a restart.
+    pub async fn promote_site(
+        &self,
+        request: &PromoteRequest,
+        caller: &Caller,
+    ) -> Result<PromoteResponse, SiteError> {
+        self.authorize_root(caller)?;
+        let refused = |reason: String| Err(SiteError::Refused(reason));
+        let Some(supervisor) = self.supervisor().filter(|_| self.serves_as_learner()) else {
+            return refused("this member is not a replica".to_owned());
+        };
+        let survey = supervisor
+            .survey_voters()
+            .await
+            .ok_or(crate::Error::from(Rejection::Stopped))?;
+        let cluster = self.cluster();
+        if survey.has_quorum && !request.force {
+            let names: Vec<String> = survey.responding.iter().map(|id| name(&cluster, *id)).collect();
+            return refused(format!(
+                "the voters still have a quorum (responding: {}). `site switch` moves the cluster without any loss. With \
+                 --force, both sites accept writes until they meet, and those of the old site are lost",
+                if names.is_empty() {
+                    "none".to_owned()
+                } else {
+                    names.join(", ")
+                }
+            ));
+        }
+        // Voters that have not got the new entries yet could elect a second leader.
+        let replicas: Vec<MemberId> = request.replicas.iter().copied().map(MemberId).collect();
+        let can_follow =
+            |id: MemberId| id != self.member_id() && cluster.member(id).is_some_and(|it| it.is_learner);
+        if let Some(id) = replicas.iter().find(|id| !can_follow(**id)) {
+            return refused(format!(
+                "member {} is not another learner of this cluster",
+                name(&cluster, *id)
+            ));
+        }
+        let lowest = Revision((self.time_of_day().as_secs() as i64).saturating_mul(REVISIONS_PER_SECOND));
+        let revision = SiteChange::raised(Revision(self.header().revision), lowest);
+        if !request.dry_run {
+            let founding = self.node.options.environment.random();
+            let begun = supervisor.begin_promotion(founding, &replicas, revision).await;
+            begun.map_err(SiteError::Refused)?;
+        }
+        let mut response = PromoteResponse::default();
+        response.header = Some(self.header());
+        response.responding_voters = survey.responding.iter().map(|id| id.0).collect();
+        (response.has_quorum, response.revision) = (survey.has_quorum, revision.0);
+        Ok(response)
+    }
+}

@@ -1,0 +1,191 @@
+//! The part of a running member in the promotion of a standby: its checks and its beginning, and the marks in the backup.
+
+use super::{Supervisor, TICK};
+use crate::files::blocking::blocking;
+use crate::founding::FoundingId;
+use crate::history::promotion::has_quorum;
+use crate::history::{Profile, Promotion, overlap};
+use crate::{Answer, Error};
+use futures::future::{BoxFuture, join_all};
+use membership::Member;
+use model::{MemberId, Revision};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use tracing::{debug, info};
+
+/// Time in which a voter must respond, or counts as lost. It is most of the time that a promotion takes.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for which a start waits for the backup's destination, and the interval of further requests.
+const FIRST_MARK_TIMEOUT: Duration = Duration::from_secs(1);
+const MARK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A place that both sites may reach although they do not reach each other. It has a mark for each founding that a
+/// promotion has replaced. The caller does not limit the time of these requests.
+pub trait PromotionMarks: Send + Sync + 'static {
+    /// Returns the mark of a founding, if there is one.
+    fn read(&self, founding: u128) -> BoxFuture<'_, Result<Option<Vec<u8>>, String>>;
+
+    /// Stores the mark of a founding.
+    fn write(&self, founding: u128, mark: Vec<u8>) -> BoxFuture<'_, Result<(), String>>;
+}
+
+/// The state of the voters, as a replica finds it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct VoterSurvey {
+    /// The other voters that respond.
+    pub responding: Vec<MemberId>,
+    /// Whether they can still acknowledge writes.
+    pub has_quorum: bool,
+}
+
+impl Supervisor {
+    /// Returns whether the founding of this member began with a promotion.
+    pub fn is_promoted(&self) -> bool {
+        self.initial.1.promoted.is_some()
+    }
+
+    /// Asks all voters. Returns `None` if this member is starting or stopping.
+    pub async fn survey_voters(&self) -> Option<VoterSurvey> {
+        let before = self.exchange(None).await?;
+        let others = before.voters().filter(|it| it.id.0 != before.record().member);
+        let responding = join_all(others.map(|voter| self.ask_voter(&before, voter))).await;
+        let responding: Vec<(MemberId, bool)> = responding.into_iter().flatten().collect();
+        Some(VoterSurvey {
+            has_quorum: has_quorum(&self.exchange(None).await?, &responding),
+            responding: responding.into_iter().map(|(id, _)| id).collect(),
+        })
+    }
+
+    /// Returns a voter and whether it knows a leader, if it responds with the data of this cluster.
+    async fn ask_voter(&self, own: &Profile, voter: &Member) -> Option<(MemberId, bool)> {
+        let probes = voter
+            .peer_urls
+            .iter()
+            .map(|url| timeout(PROBE_TIMEOUT, self.network.probe(url, None)));
+        let has_leader = join_all(probes)
+            .await
+            .into_iter()
+            .filter_map(|answer| match answer {
+                Ok(Answer::Running(other)) if !own.is_foreign_to(&other) => Some(other.has_leader()),
+                Ok(Answer::Starting) => Some(false),
+                _ => None,
+            });
+        Some((voter.id, has_leader.max()?))
+    }
+
+    /// Records a promotion durably, and ends this member with [`Error::Restart`]. Its next start carries the promotion out.
+    /// `founding` must be random. Errors are messages for the operator.
+    pub async fn begin_promotion(
+        &self,
+        founding: u128,
+        replicas: &[MemberId],
+        revision: Revision,
+    ) -> Result<(), String> {
+        let state = self.state.lock().await;
+        let running = state.as_ref().filter(|_| self.failure.borrow().is_none());
+        let own = running
+            .ok_or("this member is starting or stopping")?
+            .guard
+            .profile();
+        let advertised = own.details.as_ref().map_or(&[][..], |it| &it.peer_urls);
+        if !own
+            .own_entry()
+            .is_some_and(|it| overlap(&it.peer_urls, advertised))
+        {
+            return Err(
+                "the cluster does not list this member at its peer URLs, so the others could not follow it"
+                    .to_owned(),
+            );
+        }
+        let promotion = Promotion {
+            directory: own.record().directory,
+            from: own.record().stage,
+            founding: FoundingId(founding),
+            replicas: replicas.iter().map(|id| id.0).collect(),
+            revision: revision.0,
+        };
+        let stored = blocking(|| promotion.store(&self.disk, &self.layout));
+        stored.map_err(|error| format!("cannot record the promotion: {error}"))?;
+        self.fail::<()>(Error::Restart);
+        Ok(())
+    }
+
+    /// Stops this member if a mark replaces its founding, now or later, and leaves the mark of its own promotion. Call once,
+    /// before the member serves. Never completes if it must stop at once.
+    pub async fn use_marks(self: &Arc<Self>, marks: Arc<dyn PromotionMarks>) {
+        // A founding that has never served has no successor.
+        if self.initial.1.has_served
+            && let Ok(Some(mark)) = timeout(FIRST_MARK_TIMEOUT, self.read_mark(&*marks)).await
+        {
+            self.judge_mark(&mark).await;
+        }
+        let (Some(node), this) = (self.node.get().cloned(), self.clone()) else {
+            return;
+        };
+        let repeat = async move {
+            let mut is_marked = false;
+            loop {
+                is_marked = is_marked || this.leave_mark(&*marks).await;
+                sleep(MARK_INTERVAL).await;
+                if let Some(mark) = this.read_mark(&*marks).await {
+                    this.judge_mark(&mark).await;
+                }
+            }
+        };
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = node.stopped() => {}
+                () = repeat => {}
+            }
+        });
+    }
+
+    async fn read_mark(&self, marks: &dyn PromotionMarks) -> Option<Profile> {
+        let founding = self.stage().borrow().id()?;
+        // The backup reports a destination that fails.
+        let mark = marks.read(founding.0).await;
+        Profile::from_json(
+            &mark
+                .inspect_err(|error| debug!(error, "cannot read the mark of a promotion"))
+                .ok()??,
+        )
+    }
+
+    async fn judge_mark(&self, mark: &Profile) {
+        while self.update(|guard, _| guard.on_mark(mark)).await.is_none() {
+            sleep(TICK).await;
+        }
+    }
+
+    /// Returns whether the founding that this one has replaced needs no further attempt.
+    async fn leave_mark(&self, marks: &dyn PromotionMarks) -> bool {
+        let branch = self
+            .initial
+            .1
+            .lineage
+            .ancestors
+            .last()
+            .filter(|_| self.is_promoted());
+        let own = self.stage().borrow().id().map(|id| id.0);
+        let Some(replaced) = branch.and_then(|it| it.founding).filter(|it| Some(*it) != own) else {
+            return true;
+        };
+        let Some(profile) = self.exchange(None).await.filter(|it| it.has_served()) else {
+            return false;
+        };
+        if matches!(marks.read(replaced).await, Ok(Some(_))) {
+            return true;
+        }
+        match marks.write(replaced, profile.to_json()).await {
+            Ok(()) => info!("marked the old site as replaced in the backup's destination"),
+            Err(error) => {
+                debug!(error, "cannot store the mark of a promotion");
+                return false;
+            }
+        }
+        true
+    }
+}
