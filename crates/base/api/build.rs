@@ -9,6 +9,7 @@ const FILES: &[&str] = &[
     "v3lock.proto",
     "v3election.proto",
     "console.proto",
+    "sites.proto",
     "peer.proto",
 ];
 
@@ -23,7 +24,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     // A method that clients can call must have a row in the table of methods. Otherwise this crate does not compile.
     let mut declared = String::new();
-    for file in set.file.iter().filter(|file| file.name() != "peer.proto") {
+    // The gateway checks each method of sites.proto with the row of another one.
+    let has_rows = |name: &str| !["peer.proto", "sites.proto"].contains(&name);
+    for file in set.file.iter().filter(|file| has_rows(file.name())) {
         for service in &file.service {
             let service_name = format!("{}.{}", file.package(), service.name());
             for method in &service.method {
@@ -56,6 +59,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         generator = generator.extern_path(format!(".{package}"), format!("::model::pb::{package}"));
     }
     generator = generator.extern_path(".quorate.console.v1", "::model::pb::quorate::console::v1");
+    generator = generator.extern_path(".quorate.sites.v1", "::model::pb::quorate::sites::v1");
     generator.compile_fds(set)?;
     Ok(())
 }

@@ -121,6 +121,17 @@ impl Error {
         )
     }
 
+    /// Returns whether the server has changed nothing because it waits for something, such as a member that catches up.
+    pub fn is_aborted(&self) -> bool {
+        matches!(
+            self,
+            Error::Rejected {
+                code: Code::Aborted,
+                ..
+            }
+        )
+    }
+
     /// Returns whether an outage or an overload has caused the error, so that the same call may succeed later.
     pub fn is_transient(&self) -> bool {
         match self {

@@ -7,10 +7,12 @@ use api::etcdserverpb::kv_client::KvClient;
 use api::etcdserverpb::lease_client::LeaseClient;
 use api::etcdserverpb::maintenance_client::MaintenanceClient;
 use api::quorate::console::v1::console_client::ConsoleClient;
+use api::quorate::sites::v1::sites_client::SitesClient;
 use api::v3electionpb::election_client::ElectionClient;
 use api::v3lockpb::lock_client::LockClient;
 use model::pb::etcdserverpb::*;
 use model::pb::quorate::console::v1 as console;
+use model::pb::quorate::sites::v1 as sites;
 use model::pb::{v3electionpb, v3lockpb};
 use tonic::Streaming;
 
@@ -136,6 +138,10 @@ calls! {
         /// Returns the latest slow requests to the endpoint.
         Idempotent slow_requests(console::SlowRequestsRequest) -> console::SlowRequestsResponse;
     }
+    SitesClient {
+        /// Takes the next step of a switch to other voters. The endpoint must be the leader.
+        Unsent switch(sites::SwitchRequest) -> sites::SwitchResponse;
+    }
 }
 
 /// Calls that a status token suffices for, so that they work with a password and without a quorum.
@@ -161,6 +167,8 @@ status_calls! {
     ClusterClient member_list(MemberListRequest) -> MemberListResponse;
     /// Returns the status of the endpoint.
     MaintenanceClient status(StatusRequest) -> StatusResponse;
+    /// Returns the state of the endpoint as a member of a site.
+    SitesClient state(sites::StateRequest) -> sites::StateResponse;
 }
 
 macro_rules! streams {
@@ -208,6 +216,12 @@ impl Client {
             true => Ok(ask().await.unwrap_or(overview)),
             false => Ok(overview),
         }
+    }
+
+    /// Promotes the endpoint, which must be a replica, to the only voter of a new history.
+    pub async fn promote_site(&self, request: sites::PromoteRequest) -> Result<sites::PromoteResponse> {
+        let promote = |channel, request| async move { SitesClient::new(channel).promote(request).await };
+        self.for_status().unary(Retry::Unsent, request, promote).await
     }
 
     /// Lists, raises or clears alarms.

@@ -3,6 +3,8 @@
 //! With the metadata [`HEADER`], a member first tries an ordinary login. If no quorum confirms it, the member checks the
 //! password alone, and returns a *status token*. Only that member accepts it, and only for the methods of
 //! [`accepts_token`]. Other servers ignore the metadata.
+//!
+//! The one exception is the promotion of a replica without a leader, which cannot have any other login.
 
 use crate::methods::Method;
 

@@ -9,7 +9,7 @@ use crate::command::cluster::{
 use crate::command::coordination::{elect, lease, lock};
 use crate::command::exploration::{diff, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
-use crate::command::{check, completion, make_mirror, migrate};
+use crate::command::{check, completion, make_mirror, migrate, site};
 use crate::context::Context;
 use crate::exit::Result;
 use crate::output::print_line;
@@ -51,6 +51,7 @@ async fn run_with(context: &Context, command: Command) -> Result {
         Command::Endpoint(flags) => endpoint::run(context, flags).await,
         Command::MoveLeader(flags) => move_leader::run(context, flags).await,
         Command::Member(command) => member::run(context, command).await,
+        Command::Site(command) => site::run(context, command).await,
         Command::Snapshot(command) => snapshot::run(context, command).await,
         Command::Downgrade(command) => downgrade::run(context, command).await,
         Command::Lock(flags) => lock::run(context, flags).await,

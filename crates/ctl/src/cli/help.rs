@@ -8,7 +8,7 @@ use crate::command::cluster::{
 use crate::command::coordination::{elect, lease, lock};
 use crate::command::exploration::{diff, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
-use crate::command::{check, completion, make_mirror, migrate};
+use crate::command::{check, completion, make_mirror, migrate, site};
 use crate::grammar::ctl_name;
 use crate::manual::{self, Group, Page};
 use crate::{ui, web};
@@ -33,6 +33,7 @@ pub const GROUPS: &[Group] = &[
             "endpoint",
             "member",
             "move-leader",
+            "site",
             "alarm",
             "defrag",
             "snapshot",
@@ -115,6 +116,7 @@ pub fn pages() -> Vec<Page> {
         put::PAGES,
         role::PAGES,
         search::PAGES,
+        site::PAGES,
         snapshot::PAGES,
         top::PAGES,
         tree::PAGES,

@@ -10,7 +10,7 @@ use crate::command::cluster::{
 use crate::command::coordination::{elect, lease, lock};
 use crate::command::exploration::{diff, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
-use crate::command::{check, completion, make_mirror, migrate};
+use crate::command::{check, completion, make_mirror, migrate, site};
 use crate::exit::{Failure, Result};
 use crate::global_flags::{Global, PREFIX, variable};
 use crate::grammar::{self, ctl_name};
@@ -76,6 +76,9 @@ pub enum Command {
     /// List, add, update, promote and remove members
     #[command(subcommand, infer_subcommands = true)]
     Member(member::Command),
+    /// Move the cluster to a standby site of replicas
+    #[command(subcommand, infer_subcommands = true)]
+    Site(site::Command),
     /// Save a backup of the store
     #[command(subcommand, infer_subcommands = true, alias = "s")]
     Snapshot(snapshot::Command),

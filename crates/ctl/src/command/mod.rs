@@ -11,3 +11,4 @@ pub mod exploration;
 pub mod keys;
 pub mod make_mirror;
 pub mod migrate;
+pub mod site;

@@ -36,6 +36,8 @@ struct State {
     succeeded: Option<bool>,
     /// Whether the request can change anything.
     has_effect: bool,
+    /// Service and method, if they are not those of the row that applies.
+    names: Option<(&'static str, &'static str)>,
 }
 
 #[derive(Default)]
@@ -66,6 +68,11 @@ impl AuditedCall {
                 ..State::default()
             }),
         })
+    }
+
+    /// Names the service and the method of a call that has no row of its own. Call it before the request is described.
+    pub fn set_names(&self, service: &'static str, method: &'static str) {
+        self.state.lock().names = Some((service, method));
     }
 
     /// Decides whether a request for keys is recorded, and begins its record.
@@ -124,7 +131,11 @@ impl AuditedCall {
 
     fn describe_by_descriptor(&self, message: &[u8]) {
         let request_type = self.method.rules().audit;
-        let Some(descriptor) = reflect::request_descriptor(self.method) else {
+        let descriptor = match self.state.lock().names {
+            Some((service, method)) => reflect::find_request(service, method),
+            None => reflect::request_descriptor(self.method),
+        };
+        let Some(descriptor) = descriptor else {
             // Health checks and reflection.
             return self.decide(request_type, Keys::Known(&[]), |out, _| {
                 out.extend_from_slice(b"{}");
@@ -170,8 +181,11 @@ impl AuditedCall {
                     encode::text(&mut out, "certificate", name);
                 }
                 encode::text(&mut out, "type", request.name());
-                encode::text(&mut out, "service", self.method.service().name());
-                encode::text(&mut out, "method", self.method.name());
+                let (service, method) = state
+                    .names
+                    .unwrap_or((self.method.service().name(), self.method.name()));
+                encode::text(&mut out, "service", service);
+                encode::text(&mut out, "method", method);
                 encode::field_name(&mut out, "parameters");
                 parameters(&mut out, &|span| {
                     self.log.records_value(&state.user, request, span)

@@ -33,21 +33,27 @@ const FIELDS: &[&str] = &[
     "version",
     "leader",
     "lease",
+    "dry_run",
+    "force",
 ];
 
 /// Fields that are recorded with the values. The console searches for parts of values.
 const VALUES: &[&str] = &["value", "query"];
 
+/// Returns the type of the requests of a method with these names, if the descriptors contain it.
+pub(super) fn find_request(service: &str, method: &str) -> Option<MessageDescriptor> {
+    // The descriptors are compiled into the program.
+    static POOL: LazyLock<DescriptorPool> =
+        LazyLock::new(|| DescriptorPool::decode(api::DESCRIPTORS).unwrap_or_default());
+    let service = POOL.get_service_by_name(service)?;
+    let found = service.methods().find(|found| found.name() == method)?;
+    Some(found.input())
+}
+
 /// Returns the type of a method's requests, if the descriptors contain it.
 pub fn request_descriptor(method: Method) -> Option<MessageDescriptor> {
     static REQUESTS: LazyLock<Vec<Option<MessageDescriptor>>> = LazyLock::new(|| {
-        // The descriptors are compiled into the program.
-        let pool = DescriptorPool::decode(api::DESCRIPTORS).unwrap_or_default();
-        let request = |method: &Method| {
-            let service = pool.get_service_by_name(method.service().name())?;
-            let found = service.methods().find(|found| found.name() == method.name())?;
-            Some(found.input())
-        };
+        let request = |method: &Method| find_request(method.service().name(), method.name());
         Method::ALL.iter().map(request).collect()
     });
     REQUESTS.get(method as usize)?.clone()

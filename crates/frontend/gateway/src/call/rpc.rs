@@ -10,6 +10,7 @@ use super::termination::stream_termination;
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::request_body::{RequestBody, RequestSource};
 use crate::messages::unary;
+use crate::services::SiteCall;
 use crate::shared::caller::Credentials;
 use crate::status::status;
 use crate::transport::body::limited_body::LimitedBody;
@@ -29,7 +30,10 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
     let (identity, memory) = (&connection.client.identity, &connection.client.memory);
     let method = match Method::find(request.uri().path()) {
         Ok(method) => method,
-        Err(unknown) => return error_response(Status::unimplemented(unknown.0)),
+        Err(unknown) => match SiteCall::find(request.uri().path()) {
+            Some(call) => call.checked_as(),
+            None => return error_response(Status::unimplemented(unknown.0)),
+        },
     };
     if method.service() == Service::Console && !rpc_thread.shared.options.console.enabled {
         let unknown = format!("unknown service {}", Service::Console.name());
@@ -43,6 +47,10 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
         let caller = Box::pin(rpc_thread.shared.identify_for(method, &credentials)).await;
         let user = caller.map(|caller| caller.username).unwrap_or_default();
         call.account = accounting.open(identity, method, &user, call.started);
+        let audited = call.account.as_ref().and_then(|account| account.audited.as_ref());
+        if let (Some(audited), Some(site_call)) = (audited, SiteCall::find(request.uri().path())) {
+            audited.set_names(SiteCall::SERVICE, site_call.name());
+        }
     }
     let headers = AdmissionHeaders::of(method, request.headers());
     let needs_leader = headers.needs_leader;

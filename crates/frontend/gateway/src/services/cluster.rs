@@ -1,5 +1,9 @@
 //! Cluster membership.
 
+mod sites;
+
+pub(crate) use sites::{SiteCall, Sites};
+
 use crate::shared::Shared;
 use crate::shared::caller::Credentials;
 use crate::status::status;

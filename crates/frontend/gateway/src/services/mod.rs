@@ -12,11 +12,13 @@ mod lock;
 mod maintenance;
 mod queue;
 mod range_stream;
+
 mod snapshot;
 mod watch;
 mod watch_permissions;
 
 pub(crate) use self::console::{QueryThread, Recording, member_status};
+pub(crate) use cluster::SiteCall;
 pub(crate) use kv::{reads_one_key, returns_values, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 
@@ -31,6 +33,7 @@ use api::etcdserverpb::lease_server::{Lease as _, LeaseServer};
 use api::etcdserverpb::maintenance_server::{Maintenance as _, MaintenanceServer};
 use api::methods::Method;
 use api::quorate::console::v1::console_server::{Console as _, ConsoleServer};
+use api::quorate::sites::v1::sites_server::Sites as _;
 use api::v3electionpb::election_server::{Election as _, ElectionServer};
 use api::v3lockpb::lock_server::Lock as _;
 use http::{Request, Response};
@@ -56,6 +59,7 @@ pub(crate) struct Services {
     lock: Arc<lock::Lock>,
     election: Arc<election::Election>,
     console: Arc<console::Console>,
+    sites: Arc<cluster::Sites>,
     health: Arc<health::Health>,
     reflection: Option<[Reflection; 2]>,
 }
@@ -120,6 +124,7 @@ impl Services {
             lock: Arc::new(lock::Lock(shared())),
             election: Arc::new(election::Election(shared())),
             console: Arc::new(console::Console(shared())),
+            sites: Arc::new(cluster::Sites(shared())),
             health: Arc::new(health::Health(shared())),
             reflection: reflection(),
         }
@@ -127,6 +132,12 @@ impl Services {
 
     /// Handles a call that has passed the checks.
     pub fn call(&self, method: Method, request: Request<RequestBody>) -> ResponseFuture {
+        match SiteCall::find(request.uri().path()) {
+            Some(SiteCall::State) => return unary!(self.sites, request, state),
+            Some(SiteCall::Switch) => return unary!(self.sites, request, switch),
+            Some(SiteCall::Promote) => return unary!(self.sites, request, promote),
+            None => {}
+        }
         match method {
             Method::Range => metered!(self.kv, request, handle_range),
             Method::Put => metered!(self.kv, request, handle_put),

@@ -78,13 +78,19 @@ impl Shared {
         match credentials {
             Credentials::Token(token)
                 if token.starts_with(auth::STATUS_TOKEN_PREFIX)
-                    && status_login::accepts_token(method)
+                    && (status_login::accepts_token(method) || self.promotes_without_quorum(method))
                     && self.node.auth().is_enabled() =>
             {
                 self.node.identify_for_status(token).map_err(status)
             }
             _ => self.identify(credentials).await,
         }
+    }
+
+    /// Returns whether a request promotes a replica that has lost its voters. Its own users are then the only ones left.
+    fn promotes_without_quorum(&self, method: Method) -> bool {
+        // A promotion is checked as this method, whose own handler accepts no status token.
+        method == Method::MoveLeader && self.node.serves_as_learner() && self.node.leader().is_none()
     }
 
     /// Authenticates the credentials.

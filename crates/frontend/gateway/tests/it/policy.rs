@@ -283,6 +283,9 @@ fn table(leases: &Leases) -> Vec<Row> {
             [election::ResignRequest { leader: leader("a/none", own) }],
             [election::ResignRequest { leader: leader("e", free) }],
         ), none()),
+        ("/quorate.sites.v1.Sites/State", Users, none()),
+        ("/quorate.sites.v1.Sites/Switch", Root, none()),
+        ("/quorate.sites.v1.Sites/Promote", Root, none()),
         ("/quorate.console.v1.Console/Overview", Users, none()),
         ("/quorate.console.v1.Console/SlowRequests", Users, none()),
         // A prefix with some readable keys is accepted, and the response has only these.

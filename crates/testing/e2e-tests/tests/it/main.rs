@@ -56,6 +56,7 @@ mod replicas;
 mod restore;
 mod revert;
 mod service;
+mod sites;
 mod slow_readers;
 mod syscalls;
 mod targets;

@@ -1,0 +1,94 @@
+//! `site`: moves a cluster to a standby site of replicas.
+
+mod promote;
+mod switch;
+
+use crate::advice::plain;
+use crate::context::{Context, Purpose};
+use crate::exit::{Failure, Result};
+use crate::manual::Page;
+use clap::Subcommand;
+use client::Client;
+use client::pb::etcdserverpb::Member;
+use client::pb::quorate::sites::v1::{StateRequest, StateResponse};
+
+/// Documentation of the commands.
+pub const PAGES: &[Page] = &[
+    Page {
+        path: "site switch",
+        args: &[(
+            "MEMBER...",
+            "Names or IDs of the members that shall be the only voters",
+        )],
+        examples: &[(
+            "Move the voters and the leader to three replicas, without losing a write",
+            "quoratectl site switch b1 b2 b3 --dry-run\nquoratectl site switch b1 b2 b3",
+        )],
+    },
+    Page {
+        path: "site promote",
+        args: &[],
+        examples: &[(
+            "Continue after the loss of the voters. The endpoints are all replicas of the standby",
+            "quoratectl --endpoints=b1:2379,b2:2379,b3:2379 site promote --dry-run",
+        )],
+    },
+];
+
+#[derive(Subcommand, Debug)]
+pub enum Command {
+    /// Make these members the voters, and the present voters replicas
+    Switch {
+        args: Vec<String>,
+        /// Check, and print the steps without taking them
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Continue with the replicas at the endpoints after the loss of the voters
+    Promote {
+        /// Check, and print what would happen and what may be lost
+        #[arg(long)]
+        dry_run: bool,
+        /// Promote although the voters have a quorum
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+pub async fn run(context: &Context, command: Command) -> Result {
+    match command {
+        Command::Switch { args, dry_run } => switch::run(context, &args, dry_run).await,
+        Command::Promote { dry_run, force } => promote::run(context, dry_run, force).await,
+    }
+}
+
+/// Returns the name of a member, or its ID if it has none.
+fn name(members: &[Member], id: u64) -> String {
+    let named = members.iter().find(|it| it.id == id && !it.name.is_empty());
+    named.map_or_else(|| format!("{id:x}"), |it| it.name.clone())
+}
+
+fn names(members: &[Member], ids: impl IntoIterator<Item = u64>) -> String {
+    let mut names: Vec<String> = ids.into_iter().map(|id| name(members, id)).collect();
+    names.sort();
+    names.join(", ")
+}
+
+/// Returns an error without gRPC's codes.
+fn reason(error: &client::Error) -> String {
+    match error.is_unimplemented() {
+        true => "it runs etcd or an earlier version".to_owned(),
+        false => plain(error),
+    }
+}
+
+/// Connects to one member, and returns its state. Needs no quorum.
+async fn state_at(context: &Context, endpoint: &str) -> Result<(Client, StateResponse)> {
+    let failed = |error| Failure::error(format!("cannot get the state of {endpoint}: {}", reason(&error)));
+    let client = context
+        .client_at(endpoint, Purpose::Status)
+        .await?
+        .map_err(failed)?;
+    let state = client.state(StateRequest::default()).await.map_err(failed)?;
+    Ok((client, state))
+}

@@ -1,0 +1,221 @@
+//! `site promote`: promotes the replica with the longest log, and makes further ones voters.
+
+use super::{name, names, reason, state_at, switch};
+use crate::context::{Context, revision};
+use crate::exit::{Failure, Result};
+use crate::output::print_line;
+use client::Client;
+use client::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The number of voters to which the site grows.
+const VOTERS: usize = 3;
+/// Time for which the promoted member may start again, and the interval at which it is asked.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// A member of the standby.
+struct Standby<'a> {
+    id: u64,
+    endpoint: &'a str,
+    client: Client,
+    state: StateResponse,
+}
+
+pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
+    let site = survey(context).await?;
+    if let Some(leader) = site.iter().find(|it| it.state.leader == it.id) {
+        return continue_promotion(context, leader, &site, dry_run).await;
+    }
+    let Some(newest) = site.first() else {
+        return Err(Failure::arguments(
+            "--endpoints must name the replicas of the standby",
+        ));
+    };
+    let members = &newest.state.members;
+    if let Some(other) = site.iter().find(|it| !it.state.is_replica) {
+        return Err(Failure::error(format!(
+            "{} is not a replica. --endpoints must name the replicas of the standby, and no other member",
+            other.endpoint
+        )));
+    }
+    if let Some(other) = site
+        .iter()
+        .find(|it| it.state.leader != 0 && it.id != newest.id && newest.state.leader == 0 && !force)
+    {
+        return Err(Failure::error(format!(
+            "the voters still have a quorum, because {} follows their leader. `site switch` moves the cluster without any loss",
+            other.endpoint
+        )));
+    }
+    let is_learner = |id: &u64| members.iter().any(|it| it.id == *id && it.is_learner);
+    let mut request = PromoteRequest::default();
+    request.replicas = site[1..].iter().map(|it| it.id).filter(is_learner).collect();
+    (request.force, request.dry_run) = (force, dry_run);
+    let response = newest
+        .client
+        .promote_site(request.clone())
+        .await
+        .map_err(|error| {
+            let advice = if error.is_transient() {
+                "\nThe promotion may have begun. Run the command again."
+            } else {
+                ""
+            };
+            Failure::error(format!("{}{advice}", reason(&error)))
+        })?;
+    report(newest, &request, &response)?;
+    if dry_run {
+        return print_line("Nothing was changed.");
+    }
+    let client = wait_for_start(context, newest, response.revision).await?;
+    grow(context, &client, newest, &request.replicas).await
+}
+
+/// Returns the members at the endpoints, the one with the longest log first.
+async fn survey(context: &Context) -> Result<Vec<Standby<'_>>> {
+    let states = futures::future::join_all(context.endpoints.iter().map(|it| state_at(context, it))).await;
+    let mut site: Vec<Standby<'_>> = Vec::new();
+    for (endpoint, state) in context.endpoints.iter().zip(states) {
+        let advice = "It may have the newest data. If it is lost, leave it out of --endpoints.";
+        let (client, state) = state.map_err(|failure| failure.with_line(Some(advice)))?;
+        let header = state.header.unwrap_or_default();
+        if site.iter().any(|it| {
+            it.state
+                .header
+                .is_some_and(|it| it.cluster_id != header.cluster_id)
+        }) {
+            return Err(Failure::error(format!(
+                "{endpoint} belongs to another cluster than {}",
+                site[0].endpoint
+            )));
+        }
+        if site.iter().all(|it| it.id != header.member_id) {
+            site.push(Standby {
+                id: header.member_id,
+                endpoint,
+                client,
+                state,
+            });
+        }
+    }
+    site.sort_by_key(|it| std::cmp::Reverse((it.state.last_term, it.state.last_index)));
+    Ok(site)
+}
+
+/// Prints what happens to each member, and what may be lost.
+fn report(newest: &Standby<'_>, request: &PromoteRequest, response: &PromoteResponse) -> Result {
+    let (members, own) = (&newest.state.members, name(&newest.state.members, newest.id));
+    let verb = |done: &'static str, planned: &'static str| if request.dry_run { planned } else { done };
+    print_line(format!(
+        "{own} has the newest data, up to revision {}.",
+        revision(&response.header)
+    ))?;
+    print_line(match newest.state.caught_up_ms_ago {
+        Some(ms) => format!(
+            "It has all writes that were acknowledged until {:.1} s ago. Later writes at the old site {} lost.",
+            ms as f64 / 1000.0,
+            verb("are", "would be")
+        ),
+        None => format!(
+            "The age of that data is unknown. Any later writes at the old site {} lost.",
+            verb("are", "would be")
+        ),
+    })?;
+    if response.has_quorum {
+        print_line("The old site has a quorum, and accepts writes until it meets the new history.")?;
+    } else if !response.responding_voters.is_empty() {
+        let responding = names(members, response.responding_voters.iter().copied());
+        print_line(format!(
+            "These voters respond, and may have newer data: {responding}."
+        ))?;
+    }
+    let removed = members
+        .iter()
+        .map(|it| it.id)
+        .filter(|id| *id != newest.id && !request.replicas.contains(id));
+    print_line(format!(
+        "{} {}.",
+        verb("Removing", "Would remove"),
+        names(members, removed)
+    ))?;
+    if !request.replicas.is_empty() {
+        print_line(format!(
+            "{} {}.",
+            verb("Keeping", "Would keep"),
+            names(members, request.replicas.iter().copied())
+        ))?;
+    }
+    print_line(format!(
+        "{} the revision to {} and mark it compacted, so that watchers list again.",
+        verb("Will raise", "Would raise"),
+        response.revision
+    ))
+}
+
+/// Waits until the member serves the new history. It does so only after it has committed a write.
+async fn wait_for_start(context: &Context, promoted: &Standby<'_>, lowest: i64) -> Result<Client> {
+    let (deadline, own) = (
+        Instant::now() + START_TIMEOUT,
+        name(&promoted.state.members, promoted.id),
+    );
+    while Instant::now() < deadline {
+        if let Ok((client, state)) = state_at(context, promoted.endpoint).await
+            && state.leader == promoted.id
+            && revision(&state.header) >= lowest
+        {
+            print_line(format!("{own} accepts writes."))?;
+            return Ok(client);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Err(Failure::error(format!(
+        "{own} does not serve after {START_TIMEOUT:?}. Read its log. Its next start continues the promotion"
+    )))
+}
+
+/// Completes a promotion whose command was interrupted.
+async fn continue_promotion(
+    context: &Context,
+    leader: &Standby<'_>,
+    site: &[Standby<'_>],
+    dry_run: bool,
+) -> Result {
+    let (members, own) = (&leader.state.members, name(&leader.state.members, leader.id));
+    if !leader.state.is_promoted {
+        return Err(Failure::error(format!(
+            "{own} is the leader, so there is nothing to promote"
+        )));
+    }
+    print_line(format!("This site is promoted already, and {own} leads."))?;
+    let voters = members.iter().filter(|it| !it.is_learner);
+    if dry_run || voters.clone().count() >= VOTERS {
+        return Ok(());
+    }
+    let learners = members
+        .iter()
+        .filter(|it| it.is_learner && site.iter().any(|member| member.id == it.id));
+    let others: Vec<u64> = voters
+        .chain(learners)
+        .map(|it| it.id)
+        .filter(|id| *id != leader.id)
+        .collect();
+    grow(context, &leader.client, leader, &others).await
+}
+
+/// Makes the first of `others` voters. A second voter without a third would only add a way to lose the quorum.
+async fn grow(context: &Context, client: &Client, leader: &Standby<'_>, others: &[u64]) -> Result {
+    let Some(others) = others.get(..VOTERS - 1) else {
+        return print_line(
+            "The site has fewer than three members. Start further replicas, and make them voters with `site switch`.",
+        );
+    };
+    switch::complete(
+        context,
+        client,
+        &leader.state.members,
+        &[&[leader.id], others].concat(),
+    )
+    .await
+}

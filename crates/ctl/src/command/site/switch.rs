@@ -1,0 +1,188 @@
+//! `site switch`: asks the leader for one step after the other.
+
+use super::{name, names, reason, state_at};
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::output::print_line;
+use client::pb::etcdserverpb::{Member, MemberListRequest, StatusRequest};
+use client::pb::quorate::sites::v1::switch_step::Action;
+use client::pb::quorate::sites::v1::{SwitchRequest, SwitchStep};
+use client::{Client, Options};
+use model::Rejection;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Time limit of one step, which asks all members, and the time for which it is repeated.
+const STEP_TIMEOUT: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(30);
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub async fn run(context: &Context, args: &[String], dry_run: bool) -> Result {
+    if args.is_empty() {
+        return Err(Failure::arguments("name the members that shall be the voters"));
+    }
+    let client = context.client().await?;
+    let members = client
+        .member_list(MemberListRequest { linearizable: true })
+        .await?
+        .members;
+    let mut voters = Vec::new();
+    for word in args.iter().flat_map(|arg| arg.split(',')) {
+        let id = find(&members, word)?;
+        if !voters.contains(&id) {
+            voters.push(id);
+        }
+    }
+    check_settings(context, &members).await?;
+    if voters.len() < 3 {
+        eprintln!("Warning: with fewer than three voters, the cluster stops if one of them fails.");
+    }
+    if !dry_run {
+        return complete(context, &client, &members, &voters).await;
+    }
+    let steps = step(context, &client, &members, (&voters, true)).await;
+    let steps = steps.map_err(|error| Failure::error(reason(&error)))?;
+    for step in &steps {
+        print_line(format!("Would {}.", describe(&members, step).0))?;
+    }
+    match steps.is_empty() {
+        true => print_line("These members are the voters already."),
+        false => print_line("No write would be lost. Nothing was changed."),
+    }
+}
+
+fn find(members: &[Member], word: &str) -> Result<u64> {
+    let id = u64::from_str_radix(word, 16).ok();
+    let mut found = members
+        .iter()
+        .filter(|it| !word.is_empty() && (it.name == word || Some(it.id) == id));
+    match (found.next(), found.next()) {
+        (Some(member), None) => Ok(member.id),
+        (Some(_), Some(_)) => Err(Failure::arguments(format!(
+            "several members have the name {word:?}; use an ID"
+        ))),
+        (None, _) => Err(Failure::arguments(format!(
+            "the cluster has no member {word:?}, only {}",
+            names(members, members.iter().map(|it| it.id))
+        ))),
+    }
+}
+
+/// A member with another `--max-learners` may have rejected an addition, and would count other voters.
+async fn check_settings(context: &Context, members: &[Member]) -> Result {
+    let ask = |member: &'_ Member| {
+        let (id, url) = (member.id, member.client_urls.first().cloned());
+        // The leader reports a member that does not respond.
+        async move { Some((id, state_at(context, &url?).await.ok()?.1)) }
+    };
+    let states = futures::future::join_all(members.iter().map(ask)).await;
+    let states: Vec<_> = states.into_iter().flatten().collect();
+    for (id, state) in &states {
+        let (own, first) = (name(members, *id), &states[0]);
+        if state.max_learners != first.1.max_learners {
+            return Err(Failure::error(format!(
+                "--max-learners is {} on {own} and {} on {}; it must be equal on all members",
+                state.max_learners,
+                first.1.max_learners,
+                name(members, first.0)
+            )));
+        }
+        if !state
+            .members
+            .iter()
+            .map(|it| it.id)
+            .eq(members.iter().map(|it| it.id))
+        {
+            return Err(Failure::error(format!(
+                "{own} lists other members than the cluster. If that lasts, its --max-learners was different: remove it, and \
+                 add it again without data"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Takes all steps, and prints each.
+pub(super) async fn complete(
+    context: &Context,
+    client: &Client,
+    members: &[Member],
+    voters: &[u64],
+) -> Result {
+    let (mut deadline, mut printed) = (Instant::now() + PATIENCE, String::new());
+    loop {
+        let error = match step(context, client, members, (voters, false)).await {
+            Ok(steps) => match steps.first() {
+                None => {
+                    return print_line(format!(
+                        "The voters are {}.",
+                        names(members, voters.iter().copied())
+                    ));
+                }
+                Some(step) => {
+                    print_line(format!("{}.", describe(members, step).1))?;
+                    deadline = Instant::now() + PATIENCE;
+                    continue;
+                }
+            },
+            Err(error) => error,
+        };
+        let is_not_ready = error.is_aborted();
+        // The leader or the members have changed, or a member was slow.
+        let outdated = [
+            Rejection::NotLeader,
+            Rejection::LearnerNotReady,
+            Rejection::MemberNotLearner,
+            Rejection::LeaderTransferTimeout,
+        ];
+        let may_succeed = is_not_ready || error.is_transient() || outdated.into_iter().any(|it| error.is(it));
+        let reason = reason(&error);
+        if !may_succeed || Instant::now() >= deadline {
+            return Err(Failure::error(format!(
+                "{reason}\nThe cluster keeps working. `site switch` with the same members continues, and with the previous voters \
+                 goes back."
+            )));
+        }
+        if is_not_ready && reason != printed {
+            eprintln!("Waiting: {reason}");
+            printed = reason;
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// Sends a request to the leader, which need not be among the endpoints.
+async fn step(
+    context: &Context,
+    client: &Client,
+    members: &[Member],
+    (voters, dry_run): (&[u64], bool),
+) -> client::Result<Vec<SwitchStep>> {
+    let status = client.status(StatusRequest {}).await?;
+    let is_elsewhere =
+        |it: &&Member| it.id == status.leader && status.header.is_some_and(|own| own.member_id != it.id);
+    let leader = match members.iter().find(is_elsewhere) {
+        None => client.clone(),
+        Some(leader) => {
+            Client::connect(Options {
+                endpoints: leader.client_urls.clone(),
+                ..context.options()
+            })
+            .await?
+        }
+    };
+    let mut request = SwitchRequest::default();
+    (request.voters, request.dry_run) = (voters.to_vec(), dry_run);
+    let leader = leader.with_timeout(Some(STEP_TIMEOUT.max(context.timeout)));
+    Ok(leader.switch(request).await?.steps)
+}
+
+/// Returns the text of a step before and after it is taken.
+fn describe(members: &[Member], step: &SwitchStep) -> (String, String) {
+    let name = name(members, step.member);
+    match step.action() {
+        Action::Promote => (format!("make {name} a voter"), format!("{name} votes")),
+        Action::MoveLeader => (format!("make {name} the leader"), format!("{name} leads")),
+        _ => (format!("make {name} a replica"), format!("{name} is a replica")),
+    }
+}
