@@ -29,6 +29,9 @@ pub struct Options {
     /// Number of members [default: 3 or 5, by seed]
     #[arg(long, value_parser = clap::value_parser!(u8).range(3..=7))]
     pub members: Option<u8>,
+    /// Number of further members with --replica. With three, move-leader switches between the sites
+    #[arg(long, default_value = "0", value_parser = clap::value_parser!(u8).range(0..=3), conflicts_with = "other")]
+    pub replicas: u8,
     /// Storage engine [default: by seed]
     #[arg(long)]
     pub engine: Option<Engine>,

@@ -64,6 +64,18 @@ const GROUPS: [Fault; 6] = [
     Fault::PausedReader,
 ];
 
+/// Kinds whose procedures and limits take every member for a voter.
+const NEED_VOTERS: [Fault; 8] = [
+    Fault::FlipBit,
+    Fault::ZeroBlock,
+    Fault::CutFile,
+    Fault::ReadError,
+    Fault::Replace,
+    Fault::Wipe,
+    Fault::Force,
+    Fault::Restore,
+];
+
 impl Fault {
     /// Returns whether the fault needs a healthy cluster, because it would otherwise lose writes.
     pub fn is_exclusive(self) -> bool {
@@ -93,6 +105,8 @@ pub struct Step {
 #[derive(Debug)]
 pub struct Shape {
     pub members: usize,
+    /// Number of replicas, which follow the members.
+    pub replicas: usize,
     /// Number of members that begin with the other binary.
     pub others: usize,
     pub engine: Engine,
@@ -125,6 +139,7 @@ impl Plan {
         let round_trip_millis = SplitMix64(support::mix(!seed)).pick(&[0, 0, 1, 4, 20]);
         let shape = Shape {
             members,
+            replicas: options.replicas.into(),
             others: options.other.as_ref().map_or(0, |_| others),
             engine: options.engine.unwrap_or(engine),
             election_millis: random.pick(&[500, 1000]),
@@ -137,9 +152,11 @@ impl Plan {
         };
         let at_once = random.pick(&[1, 2, 3, 3, 4]);
         let mut faults = options.faults.clone();
-        faults.retain(|fault| !options.without.contains(fault));
+        let mut without = options.without.clone();
+        without.extend(NEED_VOTERS.iter().filter(|_| options.replicas > 0));
+        faults.retain(|fault| !without.contains(fault));
         if options.faults.is_empty() {
-            faults = subset(&mut random, &options.without);
+            faults = subset(&mut random, &without);
         }
         // Every kind has its turn before one is repeated. Exclusive ones take long, and have one turn only.
         let rounds = (0..options.steps).flat_map(|round| {

@@ -98,7 +98,7 @@ impl Testbed {
         run(Command::new("ip").args(["link", "set", "lo", "up"]))?;
         // Keeps the names of the members' namespaces apart from those of other runs.
         run(Command::new("mount").args(["-t", "tmpfs", "names", "/run"]))?;
-        let mut cluster = Setup::default().prepare(plan.shape.members);
+        let mut cluster = Setup::default().prepare(plan.shape.members + plan.shape.replicas);
         let network = Network::around(&mut cluster).map_err(anyhow::Error::msg)?;
         let (mut hosts, mut ports) = (Vec::new(), Vec::new());
         for (number, member) in cluster.members.iter_mut().enumerate() {
@@ -215,6 +215,12 @@ impl Testbed {
         self.set_flag(member, "election-timeout", shape.election_millis);
         self.set_flag(member, "strict-reconfig-check", shape.is_strict);
         self.set_flag(member, "watch-progress-notify-interval", "200ms");
+        if shape.replicas > 0 {
+            let voters = (0..shape.members).map(|it| format!("m{it}={}", self.hosts[it].peer_url));
+            self.set_flag(member, "initial-cluster", voters.collect::<Vec<_>>().join(","));
+            self.set_flag(member, "max-learners", shape.replicas);
+            self.set_flag(member, "replica", member >= shape.members);
+        }
         if shape.has_short_log {
             self.set_flag(member, "snapshot-count", 50);
             self.set_flag(member, "snapshot-catchup-entries", 10);

@@ -16,6 +16,9 @@ impl<'a> Nemesis<'a> {
         let Some(leader) = testbed.leader().await else {
             return;
         };
+        if testbed.plan.shape.replicas >= 3 {
+            return self.switch_site(leader).await;
+        }
         let successor = step.random.pick(&testbed.others(leader));
         let status = testbed.status(successor).await;
         let Some(id) = status.and_then(|status| Some(status.header()?.member_id())) else {
@@ -26,6 +29,34 @@ impl<'a> Nemesis<'a> {
             format!("move the leadership from m{leader} to m{successor}"),
         );
         let _ = testbed.client(leader).move_leader(id).await;
+    }
+
+    /// Moves the voters to the other site. Other faults can interrupt the command, which is then run again.
+    async fn switch_site(&self, leader: usize) {
+        let (testbed, first) = (self.testbed, 0..self.testbed.plan.shape.members);
+        if self.is_replacing.replace(true) {
+            return;
+        }
+        let others = testbed
+            .members()
+            .filter(|it| first.contains(it) != first.contains(&leader));
+        let voters: Vec<String> = others.map(|it| format!("m{it}")).collect();
+        let _fault = self.begin(Scope::Member(leader), format!("switch to {}", voters.join(" ")));
+        let endpoints: Vec<String> = testbed.hosts.iter().map(|it| it.address.to_string()).collect();
+        loop {
+            let mut command = Command::new(testbed.options.server().with_file_name("quoratectl"));
+            command
+                .args(["--endpoints", &endpoints.join(","), "site", "switch"])
+                .args(&voters);
+            match tokio::task::spawn_blocking(move || testbed::run(&mut command)).await {
+                Ok(Err(error)) => testbed
+                    .history
+                    .note(format!("  the switch is interrupted: {error}")),
+                _ => break,
+            }
+            sleep(10 * POLL).await;
+        }
+        self.is_replacing.set(false);
     }
 
     /// Replaces a healthy member, or one that has lost its disk and was started again.

@@ -48,6 +48,23 @@ fn random_faults_cause_no_violation() {
     }
 }
 
+/// The same for clients at distant replicas, and for switches between the sites.
+#[needs(namespaces, exclusive_machine, "cc", "unshare")]
+#[test]
+fn distant_replicas_cause_no_violation() {
+    let arguments =
+        "--seeds=4 --replicas=3 --round-trip-millis=60 --steps=6 --faults=kill,isolate,move-leader";
+    let (has_passed, report) = finish(start(
+        &e2e_tests::server_binary(),
+        &std::env::temp_dir(),
+        arguments,
+    ));
+    assert!(
+        has_passed && report.contains("operations are linearizable"),
+        "{report}"
+    );
+}
+
 /// Catches a test that cannot fail, or that does not keep what is needed to examine a failure.
 #[needs(namespaces, "cc", "unshare")]
 #[test]
