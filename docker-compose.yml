@@ -11,6 +11,7 @@
 #
 # There is no password, so the ports are open to this machine only. QUORATE_BIND=0.0.0.0 opens them to others.
 # QUORATE_PROFILE=quick compiles faster, for a slower server. `docker compose up node1 node2 node3` leaves monitoring out.
+# `docker compose --profile replica up -d --wait` adds a replica at localhost:42379.
 
 x-member: &member
   image: ${QUORATE_IMAGE:-quorate:local}
@@ -64,6 +65,21 @@ services:
     ports: ["${QUORATE_BIND:-127.0.0.1}:32379:2379"]
     volumes: ["node3:/var/lib/etcd"]
 
+  replica1:
+    <<: *member
+    profiles: [replica]
+    pull_policy: never
+    depends_on: [node1]
+    hostname: replica1
+    environment:
+      <<: *environment
+      ETCD_NAME: replica1
+      ETCD_REPLICA: "true"
+      ETCD_ADVERTISE_CLIENT_URLS: http://replica1:2379
+      ETCD_INITIAL_ADVERTISE_PEER_URLS: http://replica1:2380
+    ports: ["${QUORATE_BIND:-127.0.0.1}:42379:2379"]
+    volumes: ["replica1:/var/lib/etcd"]
+
   prometheus:
     image: prom/prometheus:v3.5.0
     restart: unless-stopped
@@ -91,5 +107,6 @@ volumes:
   node1:
   node2:
   node3:
+  replica1:
   prometheus:
   grafana:

@@ -1,6 +1,8 @@
 # Every value is described in README.md.
 
 replicaCount: 3
+# Pods beyond this number are read replicas, which serve all requests and do not vote. 0: all pods vote.
+voterCount: 0
 
 image:
   # No image is published yet: build one, push it to a registry of yours, and set its name here.

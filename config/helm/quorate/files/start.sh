@@ -10,6 +10,7 @@
 #
 # Beside common.sh's variables, the manifest sets POD_NAME, PEER_SCHEME, RESTORE, AUTH, VOLUME for the member's volume, and
 # POD_DIR for a directory that is deleted with the pod. The arguments are flags for quorate.
+# With VOTERS, the pods from that number on are replicas, and are not promoted.
 # MEMORY_REQUEST has the bytes that a container without a memory limit requests.
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
@@ -39,6 +40,9 @@ done
 if [[ -n ${MEMORY_REQUEST:-} && -z ${ETCD_STORAGE_MEMORY_BYTES:-} && " ${settings[*]}" != *" --storage-memory-bytes="* ]]; then
     settings+=("--storage-memory-bytes=$((MEMORY_REQUEST / 4 > 96 << 20 ? MEMORY_REQUEST / 4 : 96 << 20))")
 fi
+
+is_replica() { ((${VOTERS:-0} > 0 && ${POD_NAME##*-} >= ${VOTERS:-0})); }
+if is_replica; then settings+=(--replica); fi
 
 data=$VOLUME/data
 # Flags for the first start. Their presence means that the volume belongs to a member.
@@ -221,7 +225,7 @@ finish_joining() {
     touch "$served"
     [ ! -e "$learner" ] || mv "$learner" "$promoting"
     sync "$VOLUME"
-    [ ! -e "$promoting" ] || promote
+    [ ! -e "$promoting" ] || is_replica || promote
 }
 
 # Runs the server until it ends, and sets `status`.

@@ -86,6 +86,9 @@ spec:
             - --peer-trusted-ca-file=/etc/quorate/peer-tls/ca.crt
             - --peer-client-cert-auth
             {{- end }}
+            {{- if and .Values.voterCount (not (hasKey .Values.settings "max-learners")) }}
+            - --max-learners=9
+            {{- end }}
             {{- range $name, $value := .Values.settings }}
             - {{ printf "--%s=%s" $name (include "quorate.flag" $value) | quote }}
             {{- end }}
@@ -97,6 +100,10 @@ spec:
                 configMapKeyRef:
                   name: {{ include "quorate.fullname" . }}
                   key: replicas
+            {{- with .Values.voterCount }}
+            - name: VOTERS
+              value: {{ . | quote }}
+            {{- end }}
             - name: VOLUME
               value: /var/lib/quorate
             - name: POD_DIR
