@@ -215,16 +215,13 @@ impl Running {
             ended = &mut ended => return ended,
             error = &mut unsupported => return Err(error),
             () = host.process.stopped_early() => return Ok(None),
-            ready = self.become_ready(config) => ready?,
+            ready = self.become_ready(config, host.stops_abruptly) => ready?,
         }
         let stop = host.process.stop_request().context("cannot catch signals")?;
-        self.is_open.send_replace(true);
-        if self.gateway.is_none() {
-            self.start_gateway(config, host.stops_abruptly);
-        }
+        self.open(config, host.stops_abruptly);
         if config.replica && !node.is_learner() {
-            info!(
-                "this member has --replica, but votes because the cluster has added or promoted it as a voter"
+            warn!(
+                "this member votes, but has --replica; remove that, or it does not vote again after a loss of its data"
             );
         }
         info!("ready to serve client requests");
@@ -251,8 +248,8 @@ impl Running {
         }
     }
 
-    async fn become_ready(&mut self, config: &Config) -> anyhow::Result<()> {
-        let node = &self.node;
+    async fn become_ready(&mut self, config: &Config, stops_abruptly: bool) -> anyhow::Result<()> {
+        let node = &self.node.clone();
         self.started.supervisor.cleared().await;
         if let Some(backup) = &self.prepared.backup {
             self.started.supervisor.use_marks(backup.promotion_marks()).await;
@@ -262,7 +259,15 @@ impl Running {
             .backup
             .take()
             .map(|backup| backup.start(node.clone()));
-        node.ready().await;
+        tokio::select! {
+            biased;
+            () = node.ready() => {}
+            () = node.stranded() => {
+                warn!("this replica finds no leader; it serves only requests that need no quorum, such as `site promote`");
+                self.open(config, stops_abruptly);
+                node.ready().await;
+            }
+        }
         if config.features.is_enabled("InitialCorruptCheck")
             && let Err(error) = node.check_initial_corruption().await
         {
@@ -275,6 +280,14 @@ impl Running {
                 .filter(|_| config.features.is_enabled("CompactHashCheck")),
         });
         Ok(())
+    }
+
+    /// Begins to accept clients.
+    fn open(&mut self, config: &Config, stops_abruptly: bool) {
+        self.is_open.send_replace(true);
+        if self.gateway.is_none() {
+            self.start_gateway(config, stops_abruptly);
+        }
     }
 
     /// Serves metrics and health checks, and clients as soon as `is_open` is true.

@@ -81,7 +81,7 @@ impl Handle {
     /// Processes an encoded message from a peer. Safe with arbitrary input.
     pub fn step(&self, message: Bytes) -> Result<(), StepError> {
         let message = self.decode(message, MessageKind::Other)?;
-        self.arrived(self.shared.events.messages(vec![(message, None)]))
+        self.arrived(self.receive(vec![(message, None)]))
     }
 
     /// Processes several messages under one lock: all of them, or none if one is rejected.
@@ -91,7 +91,7 @@ impl Handle {
                 .map(|message| (message, None))
         };
         let messages = messages.into_iter().map(decode).collect::<Result<_, _>>()?;
-        self.arrived(self.shared.events.messages(messages))
+        self.arrived(self.receive(messages))
     }
 
     /// Accepts a snapshot from the leader whose files were received, checked and synced in `dir`, on the file system of
@@ -99,12 +99,30 @@ impl Handle {
     pub fn install_snapshot(&self, message: Bytes, dir: PathBuf) -> Result<(), StepError> {
         let taken = self
             .decode(message, MessageKind::Snapshot)
-            .and_then(|message| self.shared.events.messages(vec![(message, Some(dir.clone()))]));
+            .and_then(|message| self.receive(vec![(message, Some(dir.clone()))]));
         let taken = self.arrived(taken);
         if taken.is_err() {
             directory::discard(&dir);
         }
         taken
+    }
+
+    fn receive(&self, messages: Vec<(PeerMessage, Option<PathBuf>)>) -> Result<(), StepError> {
+        match self.shared.holds.load(Ordering::Relaxed) {
+            0 => self.shared.events.messages(messages),
+            _ if messages.iter().all(|(_, files)| files.is_none()) => Ok(()),
+            _ => Err(StepError::Overloaded),
+        }
+    }
+
+    /// Drops all messages from peers, as a broken network would, until `end` has completed. The log then stays as it is.
+    pub fn hold<F: Future<Output = ()>>(&self, end: F) -> impl Future<Output = ()> + use<F> {
+        let shared = self.shared.clone();
+        shared.holds.fetch_add(1, Ordering::Relaxed);
+        async move {
+            end.await;
+            shared.holds.fetch_sub(1, Ordering::Relaxed);
+        }
     }
 
     /// Runs the raft loop after an event was queued, and passes `outcome` through.

@@ -40,6 +40,8 @@ pub(crate) struct Shared {
     pub priority: AtomicU16,
     pub saves_round_trips: AtomicBool,
     pub joins_by_snapshot: AtomicBool,
+    /// The callers that want messages from peers to be dropped.
+    pub holds: AtomicU64,
     pub last_term: AtomicU64,
     pub status: Mutex<Status>,
     /// The raft loop. The thread that holds the lock runs it. `None` before the start, after the end, and without
@@ -75,6 +77,7 @@ impl Shared {
             priority: AtomicU16::new(DEFAULT_LEADER_PRIORITY),
             saves_round_trips: AtomicBool::new(true),
             joins_by_snapshot: AtomicBool::new(false),
+            holds: AtomicU64::new(0),
             last_term: AtomicU64::new(0),
             status: Mutex::new(status),
             raft_loop: Mutex::new(None),

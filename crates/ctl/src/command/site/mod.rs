@@ -74,17 +74,23 @@ fn names(members: &[Member], ids: impl IntoIterator<Item = u64>) -> String {
     names.join(", ")
 }
 
-/// Returns an error without gRPC's codes.
-fn reason(error: &client::Error) -> String {
+/// Returns the error of a request to `member`, without gRPC's codes.
+fn reason(error: &client::Error, member: &str) -> String {
     match error.is_unimplemented() {
-        true => "it runs etcd or an earlier version".to_owned(),
+        true => format!("{member} runs etcd or an earlier version"),
         false => plain(error),
     }
 }
 
 /// Connects to one member, and returns its state. Needs no quorum.
 async fn state_at(context: &Context, endpoint: &str) -> Result<(Client, StateResponse)> {
-    let failed = |error| Failure::error(format!("cannot get the state of {endpoint}: {}", reason(&error)));
+    let failed = |error: client::Error| {
+        let is_silent = error.is_transient() || matches!(error, client::Error::Unreachable(_));
+        let advice = "It may have the newest data. If it is lost, leave it out of --endpoints.";
+        let reason = reason(&error, "it");
+        Failure::error(format!("cannot get the state of {endpoint}: {reason}"))
+            .with_line(is_silent.then_some(advice))
+    };
     let client = context
         .client_at(endpoint, Purpose::Status)
         .await?

@@ -24,9 +24,14 @@ struct Standby<'a> {
 }
 
 pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
-    let site = survey(context).await?;
+    let mut site = survey(context).await?;
     if let Some(leader) = site.iter().find(|it| it.state.leader == it.id) {
         return continue_promotion(context, leader, &site, dry_run).await;
+    }
+    check(&site, force)?;
+    if force && !dry_run && site.len() > 1 {
+        hold(&site).await?;
+        site = survey(context).await?;
     }
     let Some(newest) = site.first() else {
         return Err(Failure::arguments(
@@ -34,21 +39,6 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
         ));
     };
     let members = &newest.state.members;
-    if let Some(other) = site.iter().find(|it| !it.state.is_replica) {
-        return Err(Failure::error(format!(
-            "{} is not a replica. --endpoints must name the replicas of the standby, and no other member",
-            other.endpoint
-        )));
-    }
-    if let Some(other) = site
-        .iter()
-        .find(|it| it.state.leader != 0 && it.id != newest.id && newest.state.leader == 0 && !force)
-    {
-        return Err(Failure::error(format!(
-            "the voters still have a quorum, because {} follows their leader. `site switch` moves the cluster without any loss",
-            other.endpoint
-        )));
-    }
     let is_learner = |id: &u64| members.iter().any(|it| it.id == *id && it.is_learner);
     let mut request = PromoteRequest::default();
     request.replicas = site[1..].iter().map(|it| it.id).filter(is_learner).collect();
@@ -63,7 +53,7 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
             } else {
                 ""
             };
-            Failure::error(format!("{}{advice}", reason(&error)))
+            Failure::error(format!("{}{advice}", reason(&error, newest.endpoint)))
         })?;
     report(newest, &request, &response)?;
     if dry_run {
@@ -73,13 +63,51 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
     grow(context, &client, newest, &request.replicas).await
 }
 
+/// Fails if the endpoints are no standby, or one that is not needed. The promoted member asks the voters too.
+fn check(site: &[Standby<'_>], force: bool) -> Result {
+    for Standby {
+        id, endpoint, state, ..
+    } in site
+    {
+        let is_voter = state.members.iter().any(|it| it.id == *id && !it.is_learner);
+        let reason = if is_voter && state.leader != 0 {
+            format!(
+                "{endpoint} is a voter, and {} leads, so there is nothing to promote. `site switch` chooses the voters",
+                name(&state.members, state.leader)
+            )
+        } else if !state.is_replica {
+            format!(
+                "{endpoint} is not a replica. --endpoints must name the replicas of the standby, and no other member"
+            )
+        } else if state.leader != 0 && site[0].state.leader == 0 && !force {
+            format!(
+                "the voters still have a quorum, because {endpoint} follows their leader. `site switch` moves the cluster without any loss"
+            )
+        } else {
+            continue;
+        };
+        return Err(Failure::error(reason));
+    }
+    Ok(())
+}
+
+/// Stops the logs of all replicas from growing, so that the longest one stays the longest.
+async fn hold(site: &[Standby<'_>]) -> Result {
+    let mut request = PromoteRequest::default();
+    request.hold = true;
+    let held = futures::future::join_all(site.iter().map(|it| it.client.promote_site(request.clone()))).await;
+    for (member, result) in site.iter().zip(held) {
+        result.map_err(|error| Failure::error(reason(&error, member.endpoint)))?;
+    }
+    Ok(())
+}
+
 /// Returns the members at the endpoints, the one with the longest log first.
 async fn survey(context: &Context) -> Result<Vec<Standby<'_>>> {
     let states = futures::future::join_all(context.endpoints.iter().map(|it| state_at(context, it))).await;
     let mut site: Vec<Standby<'_>> = Vec::new();
     for (endpoint, state) in context.endpoints.iter().zip(states) {
-        let advice = "It may have the newest data. If it is lost, leave it out of --endpoints.";
-        let (client, state) = state.map_err(|failure| failure.with_line(Some(advice)))?;
+        let (client, state) = state?;
         let header = state.header.unwrap_or_default();
         if site.iter().any(|it| {
             it.state
@@ -211,11 +239,8 @@ async fn grow(context: &Context, client: &Client, leader: &Standby<'_>, others: 
             "The site has fewer than three members. Start further replicas, and make them voters with `site switch`.",
         );
     };
-    switch::complete(
-        context,
-        client,
-        &leader.state.members,
-        &[&[leader.id], others].concat(),
-    )
-    .await
+    let advice = "The site is promoted, but has too few voters. If a replica has stopped, follow the message in its log. Then \
+                  run this command again.";
+    let voters = [&[leader.id], others].concat();
+    switch::complete(context, client, &leader.state.members, (&voters, advice)).await
 }

@@ -38,10 +38,12 @@ pub async fn run(context: &Context, args: &[String], dry_run: bool) -> Result {
         eprintln!("Warning: with fewer than three voters, the cluster stops if one of them fails.");
     }
     if !dry_run {
-        return complete(context, &client, &members, &voters).await;
+        let advice = "The cluster keeps working. `site switch` with the same members continues, and with the previous voters \
+                      goes back.";
+        return complete(context, &client, &members, (&voters, advice)).await;
     }
     let steps = step(context, &client, &members, (&voters, true)).await;
-    let steps = steps.map_err(|error| Failure::error(reason(&error)))?;
+    let steps = steps.map_err(|error| Failure::error(reason(&error, "the leader")))?;
     for step in &steps {
         print_line(format!("Would {}.", describe(&members, step).0))?;
     }
@@ -102,22 +104,23 @@ async fn check_settings(context: &Context, members: &[Member]) -> Result {
     Ok(())
 }
 
-/// Takes all steps, and prints each.
+/// Takes all steps, and prints each. `advice` follows an error.
 pub(super) async fn complete(
     context: &Context,
     client: &Client,
     members: &[Member],
-    voters: &[u64],
+    (voters, advice): (&[u64], &str),
 ) -> Result {
     let (mut deadline, mut printed) = (Instant::now() + PATIENCE, String::new());
     loop {
         let error = match step(context, client, members, (voters, false)).await {
             Ok(steps) => match steps.first() {
                 None => {
-                    return print_line(format!(
+                    print_line(format!(
                         "The voters are {}.",
                         names(members, voters.iter().copied())
-                    ));
+                    ))?;
+                    return print_line("Remove --replica from their settings before their next start.");
                 }
                 Some(step) => {
                     print_line(format!("{}.", describe(members, step).1))?;
@@ -136,12 +139,9 @@ pub(super) async fn complete(
             Rejection::LeaderTransferTimeout,
         ];
         let may_succeed = is_not_ready || error.is_transient() || outdated.into_iter().any(|it| error.is(it));
-        let reason = reason(&error);
+        let reason = reason(&error, "the leader");
         if !may_succeed || Instant::now() >= deadline {
-            return Err(Failure::error(format!(
-                "{reason}\nThe cluster keeps working. `site switch` with the same members continues, and with the previous voters \
-                 goes back."
-            )));
+            return Err(Failure::error(format!("{reason}\n{advice}")));
         }
         if is_not_ready && reason != printed {
             eprintln!("Waiting: {reason}");

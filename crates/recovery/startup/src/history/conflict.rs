@@ -140,7 +140,7 @@ fn replaces(own: &Profile, listed: &Member, other: &Profile) -> bool {
         && (has_removed_own || (is_chosen && is_same_machine))
 }
 
-/// Returns whether both were forced from one cluster, and `other` has more members or more of that cluster's log.
+/// Returns whether both were forced from one cluster, and `other` has more voters, more replicas, or more of that cluster's log.
 #[seeded_bug(StartBug::SiblingsContinue, return false)]
 fn is_stronger_sibling(own: &Profile, other: &Profile) -> bool {
     let Some((one, two)) = own.lineage().zip(other.lineage()) else {
@@ -150,7 +150,8 @@ fn is_stronger_sibling(own: &Profile, other: &Profile) -> bool {
         |child: &lineage::Lineage, founding| child.ancestors.iter().any(|it| it.founding == founding);
     let rank = |profile: &Profile, lineage: &lineage::Lineage| {
         let branched = lineage.ancestors.last().map(|branch| branch.index);
-        (profile.voters().count(), branched, lineage.founding)
+        let replicas = profile.promoted().map_or(0, |kept| kept.len());
+        (profile.voters().count(), replicas, branched, lineage.founding)
     };
     (own.record().cluster == other.record().cluster && !own.shares_founding(other))
         && one.ancestors.iter().any(|it| descends(two, it.founding))
@@ -250,7 +251,7 @@ impl Conflict {
             Conflict::Removed => "the member has been permanently removed from the cluster".to_owned(),
             Conflict::Follows(url) => format!("the replica at {url} was promoted"),
             Conflict::Promoted(urls) => format!(
-                "the standby site at {} was promoted, and continues without the data directory {dir}. This directory is \
+                "the standby site at {} was promoted, and continues without the data directory {dir}. Its data is \
                  unchanged, and may have writes that the standby lacks. To make this member a standby, move the directory \
                  away, and start it with --replica and the new site in --initial-cluster. To go back to this data instead, \
                  delete promoted-{} in the backup's destination if it exists, {to_keep}",

@@ -151,6 +151,39 @@ async fn the_standby_continues_and_the_old_site_becomes_the_standby() {
     cluster.assert_same_hash().await;
 }
 
+/// Catches: replicas that have restarted wait for the lost voters, and do not respond to the promotion.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_that_has_restarted_can_be_promoted() {
+    let mut cluster = two_sites(Setup::default()).await;
+    let standby = cluster.endpoints().split_off(3);
+    run(&standby[..1], "put kept 1");
+    cluster.members[3].stop().await;
+    cluster.members.iter_mut().for_each(|it| it.kill());
+    cluster.members[3..].iter_mut().for_each(|it| it.start());
+    promote(&standby, "").await;
+    assert_eq!(voters(&standby, ""), ["m3", "m4", "m5"]);
+    assert_eq!(run(&standby, "get kept --print-value-only"), "1\n");
+}
+
+/// Catches: the other replicas get further entries from the old site, and cannot follow the promoted one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forced_promotion_under_writes_keeps_all_replicas() {
+    let cluster = two_sites(Setup::default()).await;
+    let endpoints = cluster.endpoints();
+    let (first, standby) = endpoints.split_at(3);
+    let writer = Writer::start(first, "old/", 4);
+    writer.progress(50).await;
+    run(standby, "site promote --force");
+    assert_eq!(voters(standby, ""), ["m3", "m4", "m5"]);
+    for endpoint in standby.chunks(1) {
+        let (_, output) = ctl(endpoint, &["site", "promote", "--force"]);
+        assert!(
+            output.contains("nothing to promote") || output.contains("promoted already"),
+            "{output}"
+        );
+    }
+}
+
 /// Catches: a promotion needs a login that only a quorum can give, or the old site serves although the backup has the mark.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backup_stops_an_old_site_that_cannot_reach_the_new_one() {
@@ -175,6 +208,11 @@ async fn the_backup_stops_an_old_site_that_cannot_reach_the_new_one() {
         Ok(())
     })
     .await;
+    let (_, output) = ctl(&endpoints[1..], &["site", "promote", "--user=root:wrong"]);
+    assert!(
+        output.contains("authentication failed") && !output.contains("leave it out"),
+        "{output}"
+    );
     promote(&endpoints[1..], " --user=root:secret").await;
     assert_eq!(voters(&endpoints[1..], " --user=root:secret"), ["m1"]);
     cluster.members[1]

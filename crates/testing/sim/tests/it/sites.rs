@@ -72,7 +72,8 @@ fn bugs_of_replicas_and_sites_are_found() {
             SiteBug::ReadWithoutBarrier => Run::Scenario(Scenario::CutOffReplica),
             SiteBug::SilentWatch => Run::Scenario(Scenario::MuteReplica),
             SiteBug::DemotedMemberRefuses | SiteBug::SwitchIgnoresLag => Run::Scenario(Scenario::Switch),
-            SiteBug::RevisionNotRaised => Run::Action("lose the first site"),
+            SiteBug::RevisionNotRaised | SiteBug::StrandedReplicaWaits => Run::Action("lose the first site"),
+            SiteBug::LogNotHeld => Run::Action("force a promotion"),
             SiteBug::ReplicaIsReplaced => Run::Action("lose a replica and a voter"),
         };
         (bug.path(), run)

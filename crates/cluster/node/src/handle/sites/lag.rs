@@ -47,12 +47,16 @@ impl Lag {
 /// Passes a barrier twice in each election timeout while this member is a replica.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let measure = async {
+        let (started, mut has_served) = (node.clock.now(), false);
         loop {
             let next = sleep(node.options.election_timeout / 2);
+            let is_stranded = is_stranded(&node, started);
+            node.replica.is_stranded.send_replace(is_stranded);
+            has_served |= is_stranded || *node.notifiers.ready.borrow();
             if !node.is_replica() {
                 *node.replica.lag.lock() = Lag::default();
                 node.set_behind_leader(false);
-            } else if *node.notifiers.ready.borrow() {
+            } else if has_served {
                 pass_barrier(&node).await;
             }
             next.await;
@@ -63,6 +67,13 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         () = node.stopping() => {}
         () = measure => {}
     }
+}
+
+#[seeded_bug(SiteBug::StrandedReplicaWaits, return false)]
+fn is_stranded(node: &NodeInner, started: Duration) -> bool {
+    node.is_replica()
+        && node.leader().is_none()
+        && node.clock.now() >= started + TIMEOUTS_MAX * node.options.election_timeout
 }
 
 async fn pass_barrier(node: &NodeInner) {

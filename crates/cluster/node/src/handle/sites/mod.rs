@@ -32,7 +32,11 @@ seeded_bugs::declare! {
         DemotedMemberRefuses,
         /// A switch promotes a replica that does not get the log.
         SwitchIgnoresLag,
- /// A promotion continues with the next revision.
- RevisionNotRaised,
+        /// A promotion continues with the next revision.
+        RevisionNotRaised,
+        /// A replica keeps taking entries during a forced promotion.
+        LogNotHeld,
+        /// A replica that has started without a quorum waits for one, and so cannot be promoted.
+        StrandedReplicaWaits,
     }
 }

@@ -1,18 +1,24 @@
 //! The requests that lead to the promotion of a standby. The crate `startup` carries it out, at the next start.
 
-use super::SiteError;
 use super::switch::name;
+use super::{SiteBug, SiteError};
 use crate::{Caller, Handle};
 use membership::SiteChange;
 use model::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
 use model::{MemberId, Rejection, Revision};
+use seeded_bugs::seeded_bug;
 use startup::Supervisor;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio::time::sleep;
 
 /// The new history also begins no lower than this many revisions for each second since 1970. If the promoted replica is
 /// lost before the others have followed it, the next promotion therefore does not repeat its revisions. The result stays
 /// below 10^14, which Lua still prints as an integer.
 const REVISIONS_PER_SECOND: i64 = 10_000;
+
+/// Time for which a replica holds its log, within which it must learn of the promotion.
+const HOLD_TIME: Duration = Duration::from_secs(10);
 
 impl Handle {
     /// Lets a supervisor watch over the history of this member. Must be called once, within a tokio runtime.
@@ -42,6 +48,14 @@ impl Handle {
         Ok(state)
     }
 
+    /// Keeps the log at its present end. A replica that got ahead of the promoted one could not follow it.
+    #[seeded_bug(SiteBug::LogNotHeld, return)]
+    async fn hold_log(&self) {
+        tokio::spawn(self.node.engine.hold(sleep(HOLD_TIME)));
+        // The status must include the entries that have arrived already.
+        sleep(2 * self.node.options.heartbeat).await;
+    }
+
     /// Checks the promotion of this replica, and begins it. The supervisor then asks for a restart.
     pub async fn promote_site(
         &self,
@@ -53,6 +67,12 @@ impl Handle {
         let Some(supervisor) = self.supervisor().filter(|_| self.serves_as_learner()) else {
             return refused("this member is not a replica".to_owned());
         };
+        if request.hold {
+            if self.is_replica() && !request.dry_run {
+                self.hold_log().await;
+            }
+            return Ok(PromoteResponse::default());
+        }
         let survey = supervisor
             .survey_voters()
             .await

@@ -13,6 +13,7 @@ use seeded_bugs::seeded_bug;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{OnceLock, Weak};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// The name that a replica reports among its capabilities.
 pub(crate) const REPLICA: &str = "replica";
@@ -21,6 +22,8 @@ pub(crate) const REPLICA: &str = "replica";
 pub(crate) struct ReplicaState {
     is_enabled: AtomicBool,
     pub lag: Mutex<Lag>,
+    /// Whether it has no leader, although it has had the time to find one.
+    pub is_stranded: watch::Sender<bool>,
     /// Decides about a promotion.
     pub supervisor: OnceLock<Weak<startup::Supervisor>>,
 }
@@ -54,6 +57,13 @@ impl Handle {
     /// Lets this member serve the whole API while it is a learner. Call before it serves clients and other members.
     pub fn serve_as_replica(&self) {
         self.node.replica.is_enabled.store(true, Ordering::Relaxed);
+    }
+
+    /// Completes if this member is a replica that has had no leader for some time since its start. It should then serve
+    /// like one that was cut off later, although it is not [ready](Handle::ready), or it could not be promoted.
+    pub async fn stranded(&self) {
+        // The sender lives as long as the node.
+        let _ = self.node.replica.is_stranded.subscribe().wait_for(|it| *it).await;
     }
 
     /// Returns whether this member is a replica, or would be one if it did not vote.

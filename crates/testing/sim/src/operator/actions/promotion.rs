@@ -49,7 +49,7 @@ async fn resume_watch(node: Handle, revision: i64) -> node::Result<Option<pb::Wa
 
 impl Site {
     /// Runs `site promote` for the replica with the longest log. Returns that one, unless it has refused.
-    fn promote(&mut self, force: bool) -> Result<Option<usize>, Violation> {
+    fn promote(&mut self, force: bool, may_crash: bool) -> Result<Option<usize>, Violation> {
         let state = |host: usize| {
             let node = self.hosts[host].serving()?;
             let state = node.site_state(&node.root()).ok()?;
@@ -66,7 +66,9 @@ impl Site {
         self.record(&format!("h{newest} is promoted"));
         match self.only_crash {
             Some(crash) => STANDBY.for_each(|host| self.hosts[host].crashes.plan(Some(crash))),
-            None => STANDBY.for_each(|host| self.plan_crash(host)),
+            None => STANDBY
+                .filter(|_| may_crash)
+                .for_each(|host| self.plan_crash(host)),
         }
         // The member can end before it responds.
         self.call(newest, async move |node| {
@@ -135,9 +137,9 @@ impl Site {
         if !is_undisturbed {
             self.cut = STANDBY_BITS;
             self.run_for(SECOND)?;
-            return self.promote(false).map(drop);
+            return self.promote(false, true).map(drop);
         }
-        if self.only_crash.is_none() && self.rng.percent(30) && self.promote(false)?.is_some() {
+        if self.only_crash.is_none() && self.rng.percent(30) && self.promote(false, true)?.is_some() {
             return Err("the standby was promoted beside a quorum".to_owned());
         }
         // One replica can be behind the other.
@@ -147,19 +149,23 @@ impl Site {
         self.run_for(2 * SECOND)?;
         let (old, is_down) = (self.old_history(), self.rng.percent(50));
         (0..VOTERS).filter(|_| is_down).for_each(|it| self.stop(it));
-        self.expect("the restart of the replicas", 5 * SECOND, |site| {
-            STANDBY.into_iter().all(|it| site.hosts[it].node().is_some())
+        // The event that has hit the first site may have restarted the replicas too.
+        for replica in STANDBY {
+            if self.only_crash.is_none() && self.rng.percent(30) {
+                self.stop(replica);
+                self.start(replica);
+            }
+        }
+        self.expect("the restart of the replicas", 10 * SECOND, |site| {
+            STANDBY.into_iter().all(|it| site.hosts[it].serving().is_some())
         })?;
-        // A replica that has restarted without a quorum does not serve.
-        let is_complete = STANDBY.into_iter().all(|it| self.hosts[it].serving().is_some());
-        let Some(promoted) = self.promote(false)? else {
-            return match is_complete
-                && !STANDBY
-                    .into_iter()
-                    .any(|it| self.hosts[it].started_at + 9 * SECOND > self.now)
+        let Some(promoted) = self.promote(false, true)? else {
+            return match STANDBY
+                .into_iter()
+                .any(|it| self.hosts[it].started_at + 9 * SECOND > self.now)
             {
-                true => Err("the promotion does not finish".to_owned()),
-                false => Ok(()),
+                false => Err("the promotion does not finish".to_owned()),
+                true => Ok(()),
             };
         };
         self.count("promotions of the standby");
@@ -184,15 +190,13 @@ impl Site {
         }
         let has_stopped =
             |site: &Site, host: usize| is_healed && !is_down && site.hosts[host].volume.yielded_at.is_some();
-        if is_complete {
-            self.expect("the start of the other replica", 15 * SECOND, |site| {
-                STANDBY
-                    .into_iter()
-                    .all(|it| follows(site, it) || has_stopped(site, it))
-            })?;
-            if STANDBY.into_iter().all(|it| follows(self, it)) && !self.switch_to(STANDBY, 20)? {
-                return Err("the promoted site does not grow".to_owned());
-            }
+        self.expect("the start of the other replica", 15 * SECOND, |site| {
+            STANDBY
+                .into_iter()
+                .all(|it| follows(site, it) || has_stopped(site, it))
+        })?;
+        if STANDBY.into_iter().all(|it| follows(self, it)) && !self.switch_to(STANDBY, 20)? {
+            return Err("the promoted site does not grow".to_owned());
         }
         for host in STANDBY {
             if follows(self, host) {
@@ -224,11 +228,25 @@ impl Site {
         }
         self.checks.quiet_until = self.now + SECOND * self.rng.below(2) * 4;
         self.run_for(SECOND / 2)?;
-        let Some(promoted) = self.promote(true)?.filter(|_| is_undisturbed) else {
+        // Without the hold, it is like one that has restarted since.
+        let is_held = self.only_crash.is_none() && self.rng.percent(50);
+        for host in STANDBY.filter(|_| is_held) {
+            self.hosts[host].crashes.plan(None);
+            let mut request = PromoteRequest::default();
+            request.hold = true;
+            self.call(host, async move |node| {
+                Ok(node.promote_site(&request, &node.root()).await)
+            })?;
+        }
+        let Some(promoted) = self.promote(true, !is_held)?.filter(|_| is_undisturbed) else {
             return Ok(());
         };
         self.expect_old_site_to_stop("the stop of the old site")?;
         self.run_for(3 * SECOND)?;
+        let has_yielded = |it: usize| self.hosts[it].volume.yielded_at.is_some();
+        if is_held && STANDBY.into_iter().any(has_yielded) {
+            return Err("a replica that has held its log does not follow".to_owned());
+        }
         // The other replica follows if its log allows that, and otherwise keeps its data.
         let has_outcome =
             |it: usize| self.hosts[it].serving().is_some() || self.hosts[it].volume.yielded_at.is_some();

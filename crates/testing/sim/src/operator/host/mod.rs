@@ -116,7 +116,7 @@ impl Host {
     pub fn serving(&self) -> Option<&Handle> {
         let (node, member) = self.node().zip(self.member.as_ref())?;
         let is_cleared = self.flags.is_earlier || ready(member.started.supervisor.cleared()).is_some();
-        (is_cleared && ready(node.ready()).is_some()).then_some(node)
+        (is_cleared && ready(node.ready()).or(ready(node.stranded())).is_some()).then_some(node)
     }
 
     fn settings(&self) -> Settings {
