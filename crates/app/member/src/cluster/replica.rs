@@ -28,7 +28,8 @@ pub async fn add(config: &Config, replica: &NewReplica) -> Addition {
         Addition::Retry(format!(
             "cannot add this replica: {error}; check --trusted-ca-file and --client-cert-file, or {by_hand}"
         ))
-    } else if error.is_transient() {
+    } else if error.is_transient() || error.is(Rejection::MemberNotFound) {
+        // An ID depends on the URLs and the second of the addition, so it can be that of the removed predecessor.
         Addition::Retry(format!("cannot add this replica yet: {error}"))
     } else {
         Addition::Refused(format!(

@@ -63,7 +63,7 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
     grow(context, &client, newest, &request.replicas).await
 }
 
-/// Fails if the endpoints are no standby, or one that is not needed. The promoted member asks the voters too.
+/// Fails if the endpoints are not a standby, or if it is not needed. The promoted member asks the voters too.
 fn check(site: &[Standby<'_>], force: bool) -> Result {
     for Standby {
         id, endpoint, state, ..
