@@ -28,7 +28,7 @@ healthy() {
 # Ends the old cluster, and starts one from the restored directories.
 move() {
     local n
-    stop 1 2 3 4
+    stop 1 2 3
     for n in 2 3; do
         quorateutl snapshot restore backup.db --name "m$n" --data-dir "lib/quorate/m$n" --initial-cluster "$CLUSTER" \
             --initial-cluster-token moved --initial-advertise-peer-urls "http://10.0.0.$n:2380"

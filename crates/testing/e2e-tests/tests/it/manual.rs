@@ -198,15 +198,7 @@ fn the_page_on_migration_works() {
     follow(
         "migration",
         &["etcd", "etcdctl", "etcdutl"].map(|name| etcd_binary().with_file_name(name)),
-        &[
-            ("//etcd1:", "//10.0.0.2:"),
-            (
-                "etcdctl member",
-                "etcdctl --endpoints http://10.0.0.2:2379 member",
-            ),
-            (" ID", " $(awk '/^Member/ { print $2 }' added)"),
-            ("REVISION", "2"),
-        ],
+        &[("//etcd1:", "//10.0.0.2:"), ("REVISION", "2")],
         &[
             // The page shows etcd 3.7. Older versions get warnings.
             (
@@ -222,12 +214,6 @@ fn the_page_on_migration_works() {
             ),
             ("joining a cluster", logged),
             ("ready to serve", logged),
-            ("etcdctl member add", "eventually {} >added"),
-            (
-                "quorate --name m4",
-                "CLUSTER=$CLUSTER,m4=http://10.0.0.4:2380; start 4 {} $CLUSTER; CLUSTER=${CLUSTER%,*}",
-            ),
-            ("etcdctl member promote", "eventually {}"),
             (
                 "quorateutl revert",
                 "stop 1; {} 2>&1 | tail -n 1; start 1 etcd --data-dir lib/etcd; healthy 1",
