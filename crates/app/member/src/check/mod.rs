@@ -139,8 +139,9 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
         });
     }
     let has_member = directories::check(config, report);
-    // A member with data ignores the list, and one that replaces another need not be in it.
-    if !has_member && config.discovery == discover::Source::Flag && config.replacement.is_none() {
+    // A member with data ignores the list, and one that adds itself need not be in it.
+    let adds_itself = config.replica || config.replacement.is_some();
+    if !has_member && config.discovery == discover::Source::Flag && !adds_itself {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let members = runtime.map_err(anyhow::Error::from).and_then(|runtime| {
             runtime

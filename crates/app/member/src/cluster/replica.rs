@@ -17,8 +17,12 @@ pub async fn add(config: &Config, replica: &NewReplica) -> Addition {
         Err(error) => error,
         Ok(()) => return Addition::Done,
     };
+    let removal = replica
+        .predecessor
+        .map(|id| format!("run `quoratectl member remove {id}` if that is listed, and "));
     let by_hand = format!(
-        "add it with `quoratectl member add {} --learner --peer-urls {}`",
+        "{}add it with `quoratectl member add {} --learner --peer-urls {}`",
+        removal.unwrap_or_default(),
         config.name,
         texts(&config.advertise_peer).join(",")
     );

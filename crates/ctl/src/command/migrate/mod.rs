@@ -11,6 +11,7 @@ use clap::Subcommand;
 use client::pb::etcdserverpb::{
     AlarmMember, HashKvRequest, HashKvResponse, Member, MemberListRequest, StatusResponse,
 };
+use client::pb::quorate::sites::v1::StateRequest;
 
 /// Documentation of the commands.
 pub const PAGES: &[Page] = &[
@@ -59,6 +60,8 @@ struct ClusterState {
     alarms: Vec<AlarmMember>,
     /// One for each member: its program and version, such as `quorate/0.1.0`. `None` for etcd.
     programs: Vec<Option<String>>,
+    /// IDs of the learners that are not meant to vote.
+    replicas: Vec<u64>,
 }
 
 /// Asks all members.
@@ -80,6 +83,14 @@ async fn observe(context: &Context) -> Result<ClusterState> {
         let status = match context.client_at(endpoint, Purpose::Any).await? {
             Ok(client) => {
                 let status = client.status_and_program().await;
+                if member.is_learner
+                    && client
+                        .state(StateRequest::default())
+                        .await
+                        .is_ok_and(|it| it.is_replica)
+                {
+                    cluster.replicas.push(member.id);
+                }
                 clients.push(client);
                 status
             }

@@ -38,6 +38,7 @@ enum Role {
     Leader,
     Follower,
     Learner,
+    Replica,
     Unreachable,
 }
 
@@ -76,15 +77,16 @@ fn members(cluster: &ClusterState) -> Vec<MemberStatus> {
             program: program
                 .clone()
                 .unwrap_or_else(|| format!("etcd/{}", status.version)),
-            role: role(member.id, status),
+            role: role(member.id, status, &cluster.replicas),
             behind: newest.unwrap_or(0).saturating_sub(status.raft_applied_index),
         },
     });
     found.collect()
 }
 
-fn role(member: u64, status: &StatusResponse) -> Role {
+fn role(member: u64, status: &StatusResponse, replicas: &[u64]) -> Role {
     match status.is_learner {
+        true if replicas.contains(&member) => Role::Replica,
         true => Role::Learner,
         false if status.leader == member => Role::Leader,
         false => Role::Follower,

@@ -164,6 +164,36 @@ async fn a_replica_adds_itself_with_tls_and_again_after_the_loss_of_its_disk() {
     );
 }
 
+/// Catches: `quorate check` rejects the settings of the manual, with which a replica starts.
+#[test]
+fn the_settings_of_a_new_replica_pass_a_strict_check() {
+    let (authority, work) = (Authority::new(), tempfile::tempdir().expect("a directory"));
+    let root = authority.issue("root", 2);
+    let output = std::process::Command::new(e2e_tests::server_binary())
+        .env_clear()
+        .current_dir(work.path())
+        .args([
+            "check",
+            "--replica",
+            "--strict-config",
+            "--name=b1",
+            "--initial-cluster=a1=http://127.0.0.1:1",
+        ])
+        .args([
+            "--client-cert-file",
+            &root.certificate,
+            "--client-key-file",
+            &root.key,
+        ])
+        .output()
+        .expect("the server");
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stdout)
+    );
+}
+
 /// Catches: a replica gets around authentication when it adds itself, or cannot serve logins.
 #[tokio::test(flavor = "multi_thread")]
 async fn with_authentication_root_adds_the_replica() {
@@ -218,6 +248,11 @@ async fn a_replica_serves_beside_etcd_and_can_be_removed() {
         Ok(())
     })
     .await;
+    let (_, status) = ctl(&cluster.endpoints()[..1], &["migrate", "status"]);
+    assert!(
+        status.contains("replica") && status.contains("Next: stop etcd on"),
+        "{status}"
+    );
     cluster.remove_member(replica).await;
     cluster
         .client()
