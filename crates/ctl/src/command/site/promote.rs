@@ -7,13 +7,15 @@ use crate::output::print_line;
 use client::Client;
 use client::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The number of voters to which the site grows.
 const VOTERS: usize = 3;
 /// Time for which the promoted member may start again, and the interval at which it is asked.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// Time in which a replica that was left out must respond, or counts as lost.
+const LEFT_OUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A member of the standby.
 struct Standby<'a> {
@@ -29,6 +31,9 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
         return continue_promotion(context, leader, &site, dry_run).await;
     }
     check(&site, force)?;
+    if let Some(newest) = site.first().filter(|it| it.state.leader == 0) {
+        check_left_out(context, newest, &site, force).await?;
+    }
     if force && !dry_run && site.len() > 1 {
         hold(&site).await?;
         site = survey(context).await?;
@@ -91,6 +96,46 @@ fn check(site: &[Standby<'_>], force: bool) -> Result {
     Ok(())
 }
 
+/// Fails if a learner that the endpoints lack responds with a longer log. The promotion would lose its writes.
+async fn check_left_out(
+    context: &Context,
+    newest: &Standby<'_>,
+    site: &[Standby<'_>],
+    force: bool,
+) -> Result {
+    let members = &newest.state.members;
+    let left_out = members
+        .iter()
+        .filter(|it| it.is_learner && site.iter().all(|named| named.id != it.id));
+    let asked = left_out.map(|member| async move {
+        let url = member.client_urls.first()?;
+        let (_, state) = timeout(LEFT_OUT_TIMEOUT, state_at(context, url))
+            .await
+            .ok()?
+            .ok()?;
+        let is_newer = state.header?.member_id == member.id && log_end(&state) > log_end(&newest.state);
+        is_newer.then(|| {
+            format!(
+                "{} at {url} has newer data, but is not among the endpoints",
+                member.name
+            )
+        })
+    });
+    for found in futures::future::join_all(asked).await.into_iter().flatten() {
+        if !force {
+            return Err(Failure::error(format!(
+                "{found}. Add it, or accept the loss with --force"
+            )));
+        }
+        eprintln!("Warning: {found}.");
+    }
+    Ok(())
+}
+
+fn log_end(state: &StateResponse) -> (u64, u64) {
+    (state.last_term, state.last_index)
+}
+
 /// Stops the logs of all replicas from growing, so that the longest one stays the longest.
 async fn hold(site: &[Standby<'_>]) -> Result {
     let mut request = PromoteRequest::default();
@@ -128,7 +173,7 @@ async fn survey(context: &Context) -> Result<Vec<Standby<'_>>> {
             });
         }
     }
-    site.sort_by_key(|it| std::cmp::Reverse((it.state.last_term, it.state.last_index)));
+    site.sort_by_key(|it| std::cmp::Reverse(log_end(&it.state)));
     Ok(site)
 }
 

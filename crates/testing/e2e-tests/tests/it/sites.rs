@@ -151,15 +151,26 @@ async fn the_standby_continues_and_the_old_site_becomes_the_standby() {
     cluster.assert_same_hash().await;
 }
 
-/// Catches: replicas that have restarted wait for the lost voters, and do not respond to the promotion.
+/// Catches: replicas that have restarted wait for the lost voters, and do not respond to the promotion. Or the command
+/// removes a replica with newer data, because the operator has left it out.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_that_has_restarted_can_be_promoted() {
     let mut cluster = two_sites(Setup::default()).await;
     let standby = cluster.endpoints().split_off(3);
+    cluster.members[5].stop().await;
     run(&standby[..1], "put kept 1");
     cluster.members[3].stop().await;
     cluster.members.iter_mut().for_each(|it| it.kill());
     cluster.members[3..].iter_mut().for_each(|it| it.start());
+    eventually(TIMEOUT, async || {
+        let (is_ok, output) = ctl(&standby[2..], &["site", "promote", "--dry-run"]);
+        ensure!(
+            !is_ok && output.contains("has newer data, but is not among the endpoints"),
+            "{output}"
+        );
+        Ok(())
+    })
+    .await;
     promote(&standby, "").await;
     assert_eq!(voters(&standby, ""), ["m3", "m4", "m5"]);
     assert_eq!(run(&standby, "get kept --print-value-only"), "1\n");
