@@ -197,7 +197,7 @@ fn the_settings_of_a_new_replica_pass_a_strict_check() {
 /// Catches: a replica gets around authentication when it adds itself, or cannot serve logins.
 #[tokio::test(flavor = "multi_thread")]
 async fn with_authentication_root_adds_the_replica() {
-    let mut cluster = Cluster::start(1).await;
+    let mut cluster = Setup::default().flag("--bcrypt-cost=4").start(1).await;
     let voter = cluster.endpoints();
     for command in ["user add root:secret", "user grant-role root root", "auth enable"] {
         assert!(

@@ -200,7 +200,11 @@ async fn a_forced_promotion_under_writes_keeps_all_replicas() {
 async fn the_backup_stops_an_old_site_that_cannot_reach_the_new_one() {
     let destination = tempfile::tempdir().expect("a directory");
     let flag = format!("--backup-destination={}", destination.path().display());
-    let mut cluster = Setup::default().flag(&flag).start(1).await;
+    let mut cluster = Setup::default()
+        .flag(&flag)
+        .flag("--bcrypt-cost=4")
+        .start(1)
+        .await;
     cluster.start_replica().await;
     let endpoints = cluster.endpoints();
     for command in [
