@@ -33,9 +33,10 @@ pub(super) struct Rewrite {
 /// Returns the rewrites, with the oldest records last.
 pub(super) fn rewrites(retained: &Retained, mut extents: Vec<Extent>, tolerance: Tolerance) -> Vec<Rewrite> {
     extents.sort_by(|one, other| one.keys.start().cmp(other.keys.start()));
+    let compression = compression(retained, &extents);
     let shares: Vec<f64> = extents
         .iter()
-        .map(|extent| retained_share(retained, extent))
+        .map(|extent| retained_share(retained, extent, compression))
         .collect();
     let obsolete_in = |index: usize| extents[index].bytes as f64 * (1.0 - shares[index]);
     let mut obsolete: f64 = (0..extents.len()).map(obsolete_in).sum();
@@ -99,9 +100,22 @@ fn may_keep_some(retained: &Retained, keys: &RangeInclusive<Bytes>) -> bool {
         .is_none_or(|(first, last)| last >= retained.from || retained.older.measure(first, last).0 > 0)
 }
 
+/// Estimates the factor by which the engine compresses, from the extents whose number of rows is known. After a start, most
+/// lack that number, and would seem to be full as long as their retained bytes exceed their size on disk.
+fn compression(retained: &Retained, extents: &[Extent]) -> f64 {
+    let sizes = extents.iter().filter_map(|extent| {
+        let (first, last) = positions(&extent.keys).filter(|(first, _)| *first < retained.from)?;
+        let (rows, bytes) = retained.older.measure(first, last);
+        let all = extent.rows.filter(|_| rows > 0)?;
+        Some((bytes as f64 / rows as f64 * all as f64, extent.bytes as f64))
+    });
+    let (plain, stored) = sizes.fold((0.0, 0.0), |sum, size| (sum.0 + size.0, sum.1 + size.1));
+    (plain / f64::max(stored, 1.0)).max(1.0)
+}
+
 /// Estimates the retained share of an extent. The share of rows overstates it if the obsolete ones are larger, and the
 /// share of bytes if the extent is compressed.
-fn retained_share(retained: &Retained, extent: &Extent) -> f64 {
+fn retained_share(retained: &Retained, extent: &Extent, compression: f64) -> f64 {
     let Some((first, last)) = positions(&extent.keys).filter(|(first, _)| *first < retained.from) else {
         return 1.0;
     };
@@ -117,7 +131,8 @@ fn retained_share(retained: &Retained, extent: &Extent) -> f64 {
     match extent.rows {
         Some(all) if rows + recent as u64 >= all => 1.0,
         Some(all) => by_bytes.min(rows as f64 / all as f64) + recent as f64 / all as f64,
-        None => (by_bytes + recent as f64 / (last.main.0.abs_diff(first.main.0) as f64 + 1.0)).min(1.0),
+        None => (by_bytes / compression + recent as f64 / (last.main.0.abs_diff(first.main.0) as f64 + 1.0))
+            .min(1.0),
     }
 }
 
@@ -158,6 +173,34 @@ mod tests {
         rewrites
             .map(|rewrite| (rewrite.keys, rewrite.keeps_some))
             .collect()
+    }
+
+    /// Catches a store of compressible values that frees no space after a start.
+    #[test]
+    fn compressed_extents_without_a_number_of_rows_are_rewritten() {
+        let (mut older, mut extents) = (RevisionSetBuilder::default(), Vec::new());
+        for (first, kept, rows) in [
+            (0, 25, None),
+            (100, 100, None),
+            (200, 25, None),
+            (300, 90, Some(100)),
+        ] {
+            (first..first + kept).for_each(|main| older.insert(at(main), 100).unwrap());
+            extents.push(Extent {
+                keys: keys(first, first + 99),
+                rows,
+                bytes: 2_000,
+            });
+        }
+        let retained = Retained {
+            from: at(10_000),
+            older: older.build(),
+        };
+        let planned = rewrites(&retained, extents, Tolerance::HalfOfRetained);
+        assert_eq!(
+            Vec::from_iter(planned.into_iter().map(|it| it.keys)),
+            [keys(0, 99)]
+        );
     }
 
     #[test]
