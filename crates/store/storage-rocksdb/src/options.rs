@@ -107,7 +107,8 @@ impl Settings {
         o.set_compaction_readahead_size(MIB);
 
         o.set_max_open_files(i32::from(self.options.open_files_max.max(64)));
-        o.set_skip_stats_update_on_db_open(true);
+        // A start reads the number of rows of up to 20 files. A purge estimates the compression of the others from them.
+        o.set_skip_stats_update_on_db_open(false);
         // The manifest is replaced at this size. It is replayed at startup.
         o.set_max_manifest_file_size(16 * MIB);
         o.set_manifest_preallocation_size(256 * KIB);

@@ -80,6 +80,21 @@ fn a_defragmentation_rewrites_the_log_only_if_that_frees_space() {
     }
 }
 
+/// Catches a purge that knows nothing about the files after a start, and so frees no space.
+#[test]
+fn rows_are_known_after_a_start() {
+    let scratch = tempfile::tempdir().unwrap();
+    write_files(&*open(scratch.path(), Options::default()).unwrap(), 3);
+    let store = open(scratch.path(), Options::default()).unwrap();
+    let rows = store
+        .extents(Log)
+        .unwrap()
+        .unwrap()
+        .into_iter()
+        .map(|file| file.rows);
+    assert_eq!(rows.sum::<Option<u64>>(), Some(300));
+}
+
 /// Catches a member that gains a file with each flush, for ever.
 #[test]
 #[expect(
