@@ -79,7 +79,7 @@ impl CompactionFilter for Purge {
 pub fn extents(db: &Db) -> Result<Vec<Extent>> {
     let extent = |file: &LiveFile| Extent {
         keys: keys_of(file),
-        // After a start, RocksDB reads this number from a few files at each flush.
+        // RocksDB reads this number from a few files at a start, and at each flush.
         rows: Some(file.num_entries).filter(|rows| *rows > 0),
         bytes: file.size as u64,
     };

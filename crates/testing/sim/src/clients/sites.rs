@@ -1,4 +1,4 @@
-//! Operator of a run with replicas: adds them, and switches between the sites while the faults go on.
+//! Operator of a run with replicas: adds them, and switches between the sites while the faults continue.
 
 use super::client::Client;
 use super::shared::{ClusterCommand, Outcome};

@@ -128,7 +128,7 @@ impl Site {
         })
     }
 
-    /// The first site is cut off, and goes on or fails. The operator promotes the standby, and later the old site returns.
+    /// The first site is cut off, and continues or fails. The operator promotes the standby, and later the old site returns.
     pub(super) fn lose_first_site(&mut self, host: usize) -> Result<(), Violation> {
         let is_undisturbed = self.is_undisturbed();
         if !self.add_replicas()? {
