@@ -51,13 +51,25 @@ async fn post(server: &Server, path: &str, body: &str) -> (StatusCode, String) {
 
 /// Sends a gRPC request in `frames` frames.
 async fn call(client: &mut RawClient, stream: u32, path: &str, message: &impl Message, frames: usize) {
+    call_with(client, stream, path, &[], message, frames).await;
+}
+
+async fn call_with(
+    client: &mut RawClient,
+    stream: u32,
+    path: &str,
+    metadata: &[(&str, &str)],
+    message: &impl Message,
+    frames: usize,
+) {
     let fields = [
         (":method", "POST"),
         (":scheme", "http"),
         (":path", path),
         ("content-type", "application/grpc"),
     ];
-    client.send(HEADERS, 4, stream, &block(&fields)).await;
+    let fields = block(&[&fields, metadata].concat());
+    client.send(HEADERS, 4, stream, &fields).await;
     let message = message.encode_to_vec();
     let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
     let parts: Vec<&[u8]> = framed.chunks(framed.len().div_ceil(frames)).collect();
@@ -117,6 +129,38 @@ async fn requests_that_need_a_quorum_are_refused_as_not_processed() {
     refused.sort_unstable();
     assert_eq!(refused, [1, 3, 5, 7, 9, 11, 13, 15, 17]);
     drop(client);
+    server.stop().await;
+}
+
+/// Catches: a watch that requires a leader is repeated for ever. Or its client stays at the member, and loses its leases.
+#[tokio::test]
+async fn calls_that_require_a_leader_get_its_error_and_are_sent_away() {
+    let server = refusing().await;
+    let mut clients = Vec::new();
+    for _ in 0..4 {
+        let mut client = RawClient::connect(&server).await;
+        client.receive(&[SETTINGS]).await;
+        clients.push(client);
+    }
+    let calls = [
+        ("/etcdserverpb.KV/Put", 1),
+        ("/etcdserverpb.KV/Put", 2),
+        ("/etcdserverpb.Watch/Watch", 1),
+        ("/etcdserverpb.Lease/LeaseKeepAlive", 1),
+    ];
+    for (mut client, (path, frames)) in clients.into_iter().zip(calls) {
+        let metadata = [("hasleader", "true")];
+        call_with(&mut client, 1, path, &metadata, &put("a", "2"), frames).await;
+        let kinds = [HEADERS, RST_STREAM, GOAWAY];
+        assert_eq!(client.receive(&kinds).await.kind, GOAWAY, "{path}");
+        assert_eq!(client.receive(&kinds).await.kind, HEADERS, "{path}");
+    }
+    let mut request = tonic::Request::new(put("a", "2"));
+    request
+        .metadata_mut()
+        .insert("hasleader", "true".parse().unwrap());
+    let error = within(server.kv().await.put(request)).await.unwrap_err();
+    assert_eq!(error.message(), model::Rejection::NoLeader.message());
     server.stop().await;
 }
 
