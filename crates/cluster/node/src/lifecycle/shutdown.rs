@@ -2,7 +2,7 @@
 
 use crate::error::fault;
 use crate::state::inner::NodeInner;
-use model::MemberId;
+use model::{MemberId, Rejection};
 use std::sync::Arc;
 
 impl NodeInner {
@@ -53,12 +53,25 @@ impl NodeInner {
             return;
         };
         let term = self.engine.term();
-        match self.transfer_leader(transferee).await {
+        let result = tokio::select! {
+            biased;
+            result = self.transfer_leader(transferee) => result,
+            // Members that stop together would wait for each other.
+            () = self.disconnection(transferee) => Err(Rejection::LeaderTransferTimeout),
+        };
+        match result {
             Ok(()) => {
                 tracing::info!(to = %transferee, "transferred leadership before shutdown");
                 self.hand_over_leases(term, transferee).await;
             }
             Err(_) => tracing::warn!(to = %transferee, "leadership transfer failed; continuing shutdown"),
+        }
+    }
+
+    /// Resolves when `member` is no longer connected.
+    async fn disconnection(&self, member: MemberId) {
+        while self.options.peers.connected_for(member).is_some() {
+            tokio::time::sleep(self.options.heartbeat / 4).await;
         }
     }
 }
