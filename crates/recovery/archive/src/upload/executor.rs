@@ -151,6 +151,7 @@ impl Executor {
                     Access::Threads(_) => read_snapshot(snapshot, layout),
                     Access::Inline(_) => read_snapshot_inline(snapshot, &layout),
                 };
+                tracing::info!(%timeline, revision = name.revision, "uploading a base snapshot");
                 let bytes = destination.upload(&object, read, progress).await?;
                 self.metrics.snapshot_bytes.inc_by(bytes);
                 self.metrics.snapshot_time.set((name.time_ms / 1000) as i64);
