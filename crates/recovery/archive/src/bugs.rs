@@ -51,5 +51,7 @@ seeded_bugs::declare! {
         RepeatsRefusedWrite,
         /// The file of an upload that is still running is deleted.
         DeletesRunningUpload,
+        /// A stopping member assumes that another one uploads the rest.
+        StopReliesOnOthers,
     }
 }

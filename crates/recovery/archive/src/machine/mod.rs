@@ -24,7 +24,7 @@ mod takeover;
 pub(crate) use operation::{Action, Lane, Operation, Outcome, View};
 
 use crate::applied::state::{INCOMPLETE, State};
-use crate::bugs::UploadBug;
+use crate::bugs::{HistoryBug, UploadBug};
 use crate::catalog::inventory::{Inventory, Verdict};
 use crate::format::claim::Claim;
 use crate::format::item::{Item, Kind, Listed};
@@ -204,7 +204,7 @@ impl Machine {
     #[seeded_bug(UploadBug::StopsAtOnce, self.facts.now < stopped + STOP_TIMEOUT => false)]
     pub fn stop_result(&self) -> Option<Result<(), String>> {
         let stopped = self.facts.stopped?;
-        let is_pending = self.facts.pending_since().is_some();
+        let is_pending = self.facts.pending_since().is_some() && !self.is_overtaken();
         let health = self.facts.state.health.lock();
         let is_broken = health.broken_since.is_some();
         let can_heal = is_broken && self.lanes.is_running(Lane::Snapshot);
@@ -218,6 +218,15 @@ impl Machine {
             true => Err(health.error.clone().unwrap_or_else(|| INCOMPLETE.to_owned())),
             false => Ok(()),
         })
+    }
+
+    /// Returns whether another member has uploaded the log beyond the last entry of this one. A stopped member can neither
+    /// prove that these are its entries, because it lacks the segment's last one, nor upload them itself.
+    #[seeded_bug(HistoryBug::StopReliesOnOthers, return true)]
+    fn is_overtaken(&self) -> bool {
+        let contents = self.history.contents(&self.facts);
+        let range = contents.and_then(|contents| contents.range);
+        range.is_some_and(|range| range.last_index > self.facts.view.applied)
     }
 
     /// Returns the number of failures since the last call.

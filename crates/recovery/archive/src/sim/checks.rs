@@ -26,6 +26,8 @@ pub struct Checks {
     cut_merge: Option<Duration>,
     pub has_wrong_clock: bool,
     pub was_locked: bool,
+    /// A stopping member has reported that the destination lacks its last writes.
+    pub has_warned_at_stop: bool,
     /// Timelines whose claims were deleted from outside, or to which an old member has uploaded.
     pub unclaimed: BTreeSet<Timeline>,
     /// Merged segments of running members that are not stored yet.

@@ -70,6 +70,7 @@ seeded_bugs::test_detection!(the_operator_finds_seeded_bugs, HistoryBug, || {
 
 fn first_history_seed(bug: HistoryBug) -> u64 {
     match bug {
+        HistoryBug::StopReliesOnOthers => 3,
         HistoryBug::DeletesRunningUpload => 4,
         HistoryBug::IndexMeansSameHistory => 8,
         HistoryBug::LateEntriesKeepTimes => 10,
@@ -116,4 +117,27 @@ fn another_member_takes_over_within_ten_seconds() {
     }
     println!("worst lag: {worst:?}");
     assert!(worst <= seconds(10), "{worst:?}");
+}
+
+/// Fault: in a busy cluster, a member that does not upload waits for its timeout when it stops, and reports lost writes.
+#[test]
+fn a_stopping_member_reports_only_writes_that_are_missing() {
+    for (phase, is_down) in (0..24).flat_map(|phase| [(phase, false), (phase, true)]) {
+        let mut world = World::new(phase, 3, Some(1), options(1, 5000, 5000));
+        (world.step, world.write_percent) = (Duration::from_millis(250), 100);
+        world.run(seconds(25) + world.step * phase as u32).unwrap();
+        if is_down {
+            world.conditions.down = (Duration::MAX, None);
+            world.step().unwrap();
+        }
+        let at = phase as usize % 3;
+        let applied = world.clusters[0].members[at].applied;
+        world.clusters[0].members[at].restart = Duration::MAX;
+        world.stop((0, at));
+        while world.clusters[0].members[at].process.is_some() {
+            world.step().unwrap();
+        }
+        let outcome = (world.checks.has_warned_at_stop, world.reach(0) < applied);
+        assert_eq!(outcome, (is_down, is_down), "phase {phase}");
+    }
 }

@@ -136,14 +136,15 @@ impl World {
         // The members change with every hundredth entry.
         machine.set_members(Some(vec![(view.applied / 100) as u8].into()));
         let actions = machine.poll(self.now - process.started, view);
-        let has_stopped = machine.stop_result().is_some();
+        let stop_result = machine.stop_result();
         for action in actions {
             match action {
                 Action::Start(lane, operation) => self.send(who, lane, operation),
                 Action::Cancel(lane) => self.abandon(who, Some(lane)),
             }
         }
-        if has_stopped {
+        if let Some(result) = stop_result {
+            self.checks.has_warned_at_stop |= result.is_err();
             self.kill(who);
         }
     }
