@@ -7,6 +7,7 @@ use ctl::go::{self, Array, Object as JsonObject};
 use ctl::print::Format;
 use ctl::{Failure, write_out};
 use restore::{Depth, format_time as time};
+use std::collections::BTreeSet;
 
 /// Prints the restorable ranges of each timeline, oldest first.
 pub fn list(source: &Source, format: Format) -> Result {
@@ -54,7 +55,7 @@ struct Row {
     /// Size of the whole timeline.
     bytes: u64,
     /// Spans within it whose writes have unknown times.
-    untimed: Vec<(u64, u64)>,
+    untimed: BTreeSet<(u64, u64)>,
 }
 
 impl Row {
@@ -124,6 +125,28 @@ impl Row {
     }
 }
 
+/// Returns the message for a failed check. `has_state` is whether it has found a state to restore.
+fn explain(problems: &[String], has_state: bool) -> String {
+    let (locked, others): (Vec<&str>, Vec<&str>) = problems
+        .iter()
+        .map(String::as_str)
+        .partition(|text| text.contains("--encryption-key-file"));
+    if let Some(first) = locked.first() {
+        // Each object has this problem, and none of them is damaged for it.
+        let listed = [&[*first], &others[..]].concat().join("\n- ");
+        return format!("the backup cannot be checked without its key:\n- {listed}");
+    }
+    // A new base snapshot does not replace a choice.
+    let advice = match !has_state && others.iter().any(|text| text.contains("--timeline")) {
+        true => "",
+        false => "\nKeep the cluster running until it has uploaded a new base snapshot.",
+    };
+    format!(
+        "the backup is incomplete or damaged:\n- {}{advice}",
+        others.join("\n- ")
+    )
+}
+
 /// Checks the backup, and prints the newest state that it restores.
 pub fn verify(flags: &Verify) -> Result {
     let reader = source::open(&flags.source)?;
@@ -144,16 +167,7 @@ pub fn verify(flags: &Verify) -> Result {
         }
     }
     let Some(newest) = verified.newest.filter(|_| problems.is_empty()) else {
-        // A new base snapshot does not replace a choice.
-        let advice =
-            match verified.newest.is_none() && problems.iter().any(|text| text.contains("--timeline")) {
-                true => "",
-                false => "\nKeep the cluster running until it has uploaded a new base snapshot.",
-            };
-        return Err(Failure::error(format!(
-            "the backup is incomplete or damaged:\n- {}{advice}",
-            problems.join("\n- ")
-        )));
+        return Err(Failure::error(explain(&problems, verified.newest.is_some())));
     };
     let (time, revision) = (time(newest.time_ms), newest.revision);
     let text = match verified.hash {

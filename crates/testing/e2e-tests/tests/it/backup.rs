@@ -218,7 +218,10 @@ async fn verify_finds_damaged_objects() {
         text(&key),
     ];
     assert!(ok(&verify).contains("The backup is valid up to"));
-    assert!(refused(&verify[..4]).1.contains("it is encrypted"));
+    let (_, output) = refused(&verify[..4]);
+    let (_, message) = output.split_once("Error:").unwrap();
+    assert_eq!(message.matches("it is encrypted").count(), 1, "{message}");
+    assert!(!message.contains("damaged"), "{message}");
     let all = [objects(&storage, "snapshot"), objects(&storage, "log")].concat();
     for object in &all {
         let content = std::fs::read(object).unwrap();
