@@ -34,8 +34,8 @@ impl Listings {
             return;
         };
         let due = match facts.pending_since() {
-            _ if is_uploading => last + UPLOADER_INTERVAL,
             Some(_) if facts.stopped.is_some() => last + STOP_RETRY,
+            _ if is_uploading => last + UPLOADER_INTERVAL,
             Some(since) => (since + takeover::delay(facts, position)).max(last + facts.stall_time()),
             None => return,
         };

@@ -141,3 +141,22 @@ fn a_stopping_member_reports_only_writes_that_are_missing() {
         assert_eq!(outcome, (is_down, is_down), "phase {phase}");
     }
 }
+
+/// Fault: a stopping member loses its claim to the next uploader, and does not list the segment of the winner.
+#[test]
+fn a_stop_during_a_takeover_reports_no_missing_writes() {
+    for (phase, after) in (0..32).flat_map(|phase| [(phase, 1), (phase, 2)]) {
+        let mut world = World::new(phase, 5, Some(1), options(1, 5000, 5000));
+        (world.step, world.write_percent) = (Duration::from_millis(250), 100);
+        world.run(seconds(25)).unwrap();
+        let uploader = world.uploaders(0)[0];
+        world.clusters[0].members[uploader].restart = Duration::MAX;
+        world.kill((0, uploader));
+        world.run(world.step * phase as u32).unwrap();
+        let at = (uploader + 2 * after) % 5;
+        world.clusters[0].members[at].restart = Duration::MAX;
+        world.stop((0, at));
+        world.run(seconds(6)).unwrap();
+        assert!(!world.checks.has_warned_at_stop, "phase {phase}, member {at}");
+    }
+}
