@@ -288,16 +288,10 @@ impl Connection {
     /// Refuses a request that was not processed, and asks the client to send this and all further requests on another
     /// connection. Open requests can finish. Returns false if the client has been asked before.
     pub fn refuse(&mut self, stream: StreamId) -> bool {
-        // Precedes the reset, so that the client does not repeat the request here.
-        let is_first = self.send_away();
-        self.reset(stream, Reason::REFUSED_STREAM);
-        is_first
-    }
-
-    /// Asks the client to send all further requests on another connection. Returns false if it has been asked before.
-    pub fn send_away(&mut self) -> bool {
         let is_first = self.shutdown == Shutdown::No;
+        // Precedes the reset, so that the client does not repeat the request here.
         self.shut_down();
+        self.reset(stream, Reason::REFUSED_STREAM);
         is_first
     }
 

@@ -4,7 +4,7 @@ use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
 use crate::shared::caller::is_status_login;
 use crate::status::rejected;
-use crate::transport::refusal::{dismissal, refusal};
+use crate::transport::refusal::refusal;
 use admission::memory::CallCharge;
 use api::methods::{Learners, Method};
 use http::{HeaderMap, HeaderValue};
@@ -50,7 +50,7 @@ pub(super) struct Admitted {
     pub delay: Duration,
 }
 
-/// Runs the checks that precede every handler, in etcd's order: learner, client version, leader, quorum. Then come the
+/// Runs the checks that precede every handler, in etcd's order: learner, client version, quorum, leader. Then come the
 /// limits of the client, and its memory. etcd first checks whether its API is enabled, which mattered only for clusters
 /// that mixed versions 2 and 3.
 pub(super) fn admit(
@@ -65,12 +65,11 @@ pub(super) fn admit(
         return Err(rejected(Rejection::NotSupportedForLearner));
     }
     connection.version.count(rpc_thread, method, headers.version)?;
-    let is_refused = rpc_thread.shared.quorum_loss.refuses(method) && !headers.is_status_login;
-    match (headers.needs_leader && node.leader().is_none(), is_refused) {
-        (true, true) => return Err(dismissal()),
-        (true, false) => return Err(rejected(Rejection::NoLeader)),
-        (false, true) => return Err(refusal()),
-        (false, false) => {}
+    if rpc_thread.shared.quorum_loss.refuses(method) && !headers.is_status_login {
+        return Err(refusal());
+    }
+    if headers.needs_leader && node.leader().is_none() {
+        return Err(rejected(Rejection::NoLeader));
     }
     let delay = match &call.account {
         Some(account) => account.admit(call.started)?,

@@ -7,7 +7,6 @@
 //! - **gRPC:** the stream is reset with `REFUSED_STREAM`, which guarantees that the request was not processed
 //!   (RFC 9113, section 8.7). gRPC clients repeat such a request, even a write. The connection gets a GOAWAY, so that
 //!   the repetition goes to another member.
-//! - **gRPC with `hasleader`:** etcd's error `no leader`, and the same GOAWAY.
 //! - **JSON:** status 503 with gRPC code 14 (`Unavailable`).
 //!
 //! Requests that already wait for a leader fail in the same way, unless they are in the log or on their way to a leader.

@@ -21,13 +21,7 @@ const EARLY_BYTES_MAX: usize = 16 << 10;
 
 /// Refuses a request that was not processed, and sends its client to another member.
 pub(crate) fn refuse(stream: StreamId, http2: &mut http2::Connection, client: &Client) {
-    send_away(http2, client);
-    http2.refuse(stream);
-}
-
-/// Sends a client to another member for its further requests.
-pub(crate) fn send_away(http2: &mut http2::Connection, client: &Client) {
-    if http2.send_away() {
+    if http2.refuse(stream) {
         let departures = &client.transport.departures;
         departures.lock().add(client.memory.client(), Instant::now());
     }
@@ -92,24 +86,6 @@ pub(crate) fn refusal() -> Status {
 /// Returns whether a status comes from [`refusal`].
 pub(crate) fn is_refusal(status: &Status) -> bool {
     status.source().is_some_and(|source| source.is::<NotProcessed>())
-}
-
-/// Marks the status of a request whose client gets it, and is sent away.
-#[derive(Debug, thiserror::Error)]
-#[error("the client should use another member")]
-struct Dismissed;
-
-/// Returns the status of a request with `hasleader` at a member that is cut off. Its client has asked for this error, and
-/// would repeat a refused watch for ever.
-pub(crate) fn dismissal() -> Status {
-    let mut status = rejected(Rejection::NoLeader);
-    status.set_source(Arc::new(Dismissed));
-    status
-}
-
-/// Returns whether a status comes from [`dismissal`].
-pub(crate) fn is_dismissal(status: &Status) -> bool {
-    status.source().is_some_and(|source| source.is::<Dismissed>())
 }
 
 /// Marks the status of a request whose framing is invalid. Its client cannot be expected to end it.

@@ -132,9 +132,9 @@ async fn requests_that_need_a_quorum_are_refused_as_not_processed() {
     server.stop().await;
 }
 
-/// Catches: a watch that requires a leader is repeated for ever. Or its client stays at the member, and loses its leases.
+/// Catches: a watch that requires a leader ends with `no leader`, although its client has another member.
 #[tokio::test]
-async fn calls_that_require_a_leader_get_its_error_and_are_sent_away() {
+async fn calls_that_require_a_leader_are_refused_too() {
     let server = refusing().await;
     let mut clients = Vec::new();
     for _ in 0..4 {
@@ -153,14 +153,8 @@ async fn calls_that_require_a_leader_get_its_error_and_are_sent_away() {
         call_with(&mut client, 1, path, &metadata, &put("a", "2"), frames).await;
         let kinds = [HEADERS, RST_STREAM, GOAWAY];
         assert_eq!(client.receive(&kinds).await.kind, GOAWAY, "{path}");
-        assert_eq!(client.receive(&kinds).await.kind, HEADERS, "{path}");
+        assert_eq!(client.receive(&kinds).await.kind, RST_STREAM, "{path}");
     }
-    let mut request = tonic::Request::new(put("a", "2"));
-    request
-        .metadata_mut()
-        .insert("hasleader", "true".parse().unwrap());
-    let error = within(server.kv().await.put(request)).await.unwrap_err();
-    assert_eq!(error.message(), model::Rejection::NoLeader.message());
     server.stop().await;
 }
 

@@ -116,9 +116,6 @@ impl Responses<'_> {
 
     /// Writes the response to a failed call.
     pub fn respond_error(&mut self, stream: StreamId, status: &Status, outcome: Option<Outcome>) {
-        if refusal::is_dismissal(status) {
-            refusal::send_away(self.http2, self.client);
-        }
         let field = outcome.map(|outcome| (Outcome::HEADER, outcome.name()));
         self.http2
             .respond_error_with(stream, status.code() as u32, status.message(), field);

@@ -25,9 +25,6 @@ pub(super) async fn send(
         refusal::refuse(stream, &mut connection.lock().http2, client);
         return connection.task.wake();
     }
-    if parts.extensions.get().is_some_and(refusal::is_dismissal) {
-        refusal::send_away(&mut connection.lock().http2, client);
-    }
     let mut body = pin!(body);
     if let Some(len) = body.size_hint().exact().filter(|len| *len > 0) {
         let headers = &mut parts.headers;
