@@ -9,6 +9,7 @@ mod tests;
 use crate::budget::{self, Budget};
 use crate::error::{Error, Reason};
 use crate::event::Event;
+use crate::fingerprint::Fingerprint;
 use crate::frame::{self, FrameHeader, HEADER_LEN, PAYLOAD_MAX, PREFACE, setting};
 use crate::head_cache::HeadCache;
 use crate::hpack::Decoder;
@@ -62,7 +63,7 @@ enum Progress {
     Preface,
     /// The next frame must contain the client's settings.
     Settings,
-    Open,
+    Open(Fingerprint),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -165,7 +166,7 @@ impl Connection {
                 return Ok(None);
             };
             *input = &frame[HEADER_LEN + header.len..];
-            self.check_order(&header)?;
+            self.check_order(&header, payload)?;
             let event = match header.kind {
                 frame::DATA => match self.data(&header, payload, input)? {
                     requests::Data::Event(event) => event,
@@ -197,6 +198,14 @@ impl Connection {
         Ok(None)
     }
 
+    /// Returns the fingerprint of the client, once its settings have arrived.
+    pub fn fingerprint(&self) -> Option<Fingerprint> {
+        match self.progress {
+            Progress::Open(fingerprint) => Some(fingerprint),
+            Progress::Preface | Progress::Settings => None,
+        }
+    }
+
     fn take_preface(&mut self, input: &mut &[u8]) -> Result<bool, Error> {
         let len = input.len().min(PREFACE.len());
         if input[..len] != PREFACE[..len] {
@@ -210,12 +219,12 @@ impl Connection {
         Ok(true)
     }
 
-    fn check_order(&mut self, header: &FrameHeader) -> Result<(), Error> {
+    fn check_order(&mut self, header: &FrameHeader, payload: &[u8]) -> Result<(), Error> {
         if self.progress == Progress::Settings {
             if header.kind != frame::SETTINGS || header.has(frame::flag::ACK) {
                 return Err(Error::protocol("first frame is not SETTINGS"));
             }
-            self.progress = Progress::Open;
+            self.progress = Progress::Open(Fingerprint::of(payload));
         }
         match &self.partial_block {
             Some(block) if header.kind != frame::CONTINUATION || header.stream != block.stream.0 => {

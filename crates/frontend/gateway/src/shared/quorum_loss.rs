@@ -19,7 +19,8 @@
 //! A client that was sent away connects again at once, to the same member first if it prefers that. This connection is
 //! closed before it can be used, like one to a closed port, so that the client tries the next member. A client that has
 //! no other member can connect after that. Clients in Rust send a request before they know that the connection works, and
-//! would lose it, so they are served, and refused again.
+//! would lose it, so they are served, and refused again. A client is recognized by its address and its HTTP/2 settings, so
+//! that one in Rust does not lock out `etcdctl` on the same machine.
 //!
 //! [`Options::leader_loss_timeout`]: crate::Options::leader_loss_timeout
 

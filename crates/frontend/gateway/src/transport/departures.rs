@@ -1,5 +1,6 @@
 //! Clients that were sent to other servers a moment ago.
 
+use http2::Fingerprint;
 use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -8,26 +9,48 @@ use tokio::time::Instant;
 /// Time within which a client that was sent away connects again. Includes a TLS handshake.
 const RECONNECT_TIME: Duration = Duration::from_secs(1);
 
-/// Clients that were sent away and have not connected again, by their address (`None` for Unix sockets), with the time.
+/// A client that was sent away.
+struct Departure {
+    /// `None` for Unix sockets.
+    address: Option<IpAddr>,
+    /// Tells it from other programs at that address.
+    fingerprint: Option<Fingerprint>,
+    time: Instant,
+}
+
+/// Clients that were sent away and have not connected again.
 #[derive(Default)]
-pub(super) struct Departures(VecDeque<(Option<IpAddr>, Instant)>);
+pub(super) struct Departures(VecDeque<Departure>);
 
 impl Departures {
-    pub fn add(&mut self, client: Option<IpAddr>, now: Instant) {
+    pub fn add(&mut self, address: Option<IpAddr>, fingerprint: Option<Fingerprint>, now: Instant) {
         self.expire(now);
-        self.0.push_back((client, now));
+        self.0.push_back(Departure {
+            address,
+            fingerprint,
+            time: now,
+        });
     }
 
-    /// Returns whether a new connection comes from a client that was sent away. True once for each time.
-    pub fn take(&mut self, client: Option<IpAddr>, now: Instant) -> bool {
+    /// Returns whether any client at this address was sent away.
+    pub fn has(&mut self, address: Option<IpAddr>, now: Instant) -> bool {
         self.expire(now);
-        let found = self.0.iter().position(|(departed, _)| *departed == client);
+        self.0.iter().any(|departure| departure.address == address)
+    }
+
+    /// Returns whether a new connection comes from a client that was sent away. True once for each time. A connection
+    /// without a fingerprint may be that of any client at its address.
+    pub fn take(&mut self, address: Option<IpAddr>, fingerprint: Option<Fingerprint>, now: Instant) -> bool {
+        self.expire(now);
+        let found = self.0.iter().position(|departure| {
+            departure.address == address && (fingerprint.is_none() || departure.fingerprint == fingerprint)
+        });
         found.and_then(|index| self.0.remove(index)).is_some()
     }
 
     fn expire(&mut self, now: Instant) {
         self.0
-            .retain(|(_, since)| now.duration_since(*since) <= RECONNECT_TIME);
+            .retain(|departure| now.duration_since(departure.time) <= RECONNECT_TIME);
     }
 }
 
@@ -44,13 +67,13 @@ mod tests {
             Some(IpAddr::from([10, 0, 0, 2])),
         );
         let mut departures = Departures::default();
-        departures.add(one, now);
-        departures.add(one, now);
-        assert!(!departures.take(two, now));
-        assert!(departures.take(one, now));
-        assert!(departures.take(one, now));
-        assert!(!departures.take(one, now));
-        departures.add(one, now);
-        assert!(!departures.take(one, now + 2 * RECONNECT_TIME));
+        departures.add(one, None, now);
+        departures.add(one, None, now);
+        assert!(!departures.take(two, None, now));
+        assert!(departures.take(one, None, now));
+        assert!(departures.take(one, None, now));
+        assert!(!departures.take(one, None, now));
+        departures.add(one, None, now);
+        assert!(!departures.take(one, None, now + 2 * RECONNECT_TIME));
     }
 }

@@ -3,7 +3,7 @@
 
 use super::client::Client;
 use crate::status::rejected;
-use http2::StreamId;
+use http2::{Fingerprint, StreamId};
 use model::Rejection;
 use std::error::Error;
 use std::fmt;
@@ -23,7 +23,9 @@ const EARLY_BYTES_MAX: usize = 16 << 10;
 pub(crate) fn refuse(stream: StreamId, http2: &mut http2::Connection, client: &Client) {
     if http2.refuse(stream) {
         let departures = &client.transport.departures;
-        departures.lock().add(client.memory.client(), Instant::now());
+        departures
+            .lock()
+            .add(client.memory.client(), http2.fingerprint(), Instant::now());
     }
 }
 
@@ -34,19 +36,35 @@ pub(crate) async fn rejects_connection(
     socket: &mut (impl AsyncRead + Unpin),
     received: &mut Vec<u8>,
 ) -> bool {
-    let departures = &client.transport.departures;
-    let was_sent_away = departures.lock().take(client.memory.client(), Instant::now());
-    if !was_sent_away {
+    let (departures, address) = (&client.transport.departures, client.memory.client());
+    let arrival = Instant::now();
+    if !departures.lock().has(address, arrival) {
         return false;
     }
-    let request = async {
-        while !has_request(received) {
+    let deadline = arrival + EARLY_REQUEST_TIME;
+    let has_settings = |received: &[u8]| Fingerprint::parse(received).is_some() || has_request(received);
+    times_out_reading(has_settings, deadline, socket, received).await;
+    let was_sent_away = departures
+        .lock()
+        .take(address, Fingerprint::parse(received), arrival);
+    was_sent_away && times_out_reading(has_request, deadline, socket, received).await
+}
+
+/// Reads until `is_complete` holds, or the connection ends. Returns true if the deadline has come first.
+async fn times_out_reading(
+    is_complete: impl Fn(&[u8]) -> bool,
+    deadline: Instant,
+    socket: &mut (impl AsyncRead + Unpin),
+    received: &mut Vec<u8>,
+) -> bool {
+    let reading = async {
+        while !is_complete(received) {
             if !matches!(socket.read_buf(received).await, Ok(1..)) {
                 return;
             }
         }
     };
-    tokio::time::timeout(EARLY_REQUEST_TIME, request).await.is_err()
+    tokio::time::timeout_at(deadline, reading).await.is_err()
 }
 
 /// Returns whether the first bytes of a connection contain a request, or more than a client sends before one.

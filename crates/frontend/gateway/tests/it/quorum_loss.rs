@@ -181,6 +181,31 @@ async fn a_client_that_was_sent_away_tries_the_next_member() {
     server.stop().await;
 }
 
+/// Catches: while `quoratectl watch` is refused again and again, `etcdctl` on its machine cannot save a snapshot.
+#[tokio::test]
+async fn another_program_at_the_address_of_a_departed_client_connects() {
+    let server = refusing().await;
+    let mut client = RawClient::connect(&server).await;
+    // Settings after the first ones follow the traffic, and say nothing about the program.
+    client.send(SETTINGS, 0, 0, b"\0\x04\0\x10\0\0").await;
+    call(&mut client, 1, "/etcdserverpb.KV/Put", &put("a", "2"), 1).await;
+    client.receive(&[GOAWAY]).await;
+
+    for (settings, is_served) in [
+        (&b"\0\0\x06\x04\0\0\0\0\0\0\x04\0\x10\0\0"[..], true),
+        (b"\0\0\0\x04\0\0\0\0\0", false),
+    ] {
+        let mut stream = TcpStream::connect(server.address).await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        let start = [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", settings].concat();
+        stream.write_all(&start).await.unwrap();
+        let received = within(stream.read(&mut [0; 1])).await;
+        assert_eq!(matches!(received, Ok(1)), is_served, "{received:?}");
+    }
+    drop(client);
+    server.stop().await;
+}
+
 /// Catches: requests that arrive before the loss is certain wait for their timeout.
 #[tokio::test]
 async fn waiting_requests_are_refused_when_the_quorum_is_lost() {
