@@ -11,15 +11,17 @@ use crate::messages::grpc_body::GrpcBody;
 use crate::messages::request_body::{RequestBody, RequestSource};
 use crate::messages::unary;
 use crate::services::SiteCall;
+use crate::shared::accounting::Accounting;
 use crate::shared::caller::Credentials;
 use crate::status::status;
 use crate::transport::body::limited_body::LimitedBody;
-use api::methods::{Kind, Method, Recheck, Service};
+use crate::transport::refusal::is_refusal;
+use api::methods::{Kind, Method, Permission, Recheck, Service};
 use api::outcome::Outcome;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body_util::{BodyExt, Full};
-use node::RequestStats;
+use node::{Caller, RequestStats};
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
@@ -27,7 +29,7 @@ use tonic::Status;
 /// Handles a gRPC call.
 pub(crate) async fn call(connection: &Connection, request: Request<RequestSource>) -> Response<ResponseBody> {
     let rpc_thread = &connection.rpc_thread;
-    let (identity, memory) = (&connection.client.identity, &connection.client.memory);
+    let memory = &connection.client.memory;
     let method = match Method::find(request.uri().path()) {
         Ok(method) => method,
         Err(unknown) => match SiteCall::find(request.uri().path()) {
@@ -41,20 +43,25 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
     }
     let trace_parent = || request.headers().get("traceparent").map(HeaderValue::as_bytes);
     let mut call = RpcMetricsGuard::start(Arc::clone(rpc_thread), method, trace_parent);
-    if let Some(accounting) = &rpc_thread.shared.accounting {
-        let credentials = Credentials::from_headers(request.headers(), request.extensions());
-        // Boxed, because the state of all other calls would grow. Invalid credentials are reported by the handler.
-        let caller = Box::pin(rpc_thread.shared.identify_for(method, &credentials)).await;
-        let user = caller.map(|caller| caller.username).unwrap_or_default();
-        call.account = accounting.open(identity, method, &user, call.started);
-        let audited = call.account.as_ref().and_then(|account| account.audited.as_ref());
-        if let (Some(audited), Some(site_call)) = (audited, SiteCall::find(request.uri().path())) {
-            audited.set_names(SiteCall::SERVICE, site_call.name());
+    let accounted = match &rpc_thread.shared.accounting {
+        Some(accounting) => {
+            let credentials = Credentials::from_headers(request.headers(), request.extensions());
+            let site_call = SiteCall::find(request.uri().path());
+            // Boxed, because the state of all other calls would grow.
+            Box::pin(open_account(
+                connection,
+                accounting,
+                &mut call,
+                credentials,
+                site_call,
+            ))
+            .await
         }
-    }
+        None => Ok(()),
+    };
     let headers = AdmissionHeaders::of(method, request.headers());
     let needs_leader = headers.needs_leader;
-    let Admitted { charge, delay } = match admit(connection, &call, headers) {
+    let Admitted { charge, delay } = match accounted.and_then(|()| admit(connection, &call, headers)) {
         Ok(admitted) => admitted,
         Err(status) => {
             Box::pin(describe_rejected(connection, &call, request)).await;
@@ -91,6 +98,35 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
         RpcBody::response(call, memory, Some(charge), response, Some(checks), None)
     };
     response.map(ResponseBody::Rpc)
+}
+
+/// Opens the account of a call under the name of its user. Fails if the call is refused before the user is known, because
+/// it must not run under another name. Invalid credentials are reported by the handler.
+async fn open_account(
+    connection: &Connection,
+    accounting: &Accounting,
+    call: &mut RpcMetricsGuard,
+    credentials: Credentials,
+    site_call: Option<SiteCall>,
+) -> Result<(), Status> {
+    let (shared, method) = (&connection.rpc_thread.shared, call.method);
+    let caller = match method {
+        // The old token of a client can be from before a restore, and name an index that is far away.
+        Method::Authenticate => shared
+            .identify_now(&credentials)
+            .unwrap_or(Ok(Caller::anonymous())),
+        _ => shared.identify_for(method, &credentials).await,
+    };
+    let user = caller.as_ref().map_or("", |caller| &caller.username);
+    call.account = accounting.open(&connection.client.identity, method, user, call.started);
+    let audited = call.account.as_ref().and_then(|account| account.audited.as_ref());
+    if let (Some(audited), Some(site_call)) = (audited, site_call) {
+        audited.set_names(SiteCall::SERVICE, site_call.name());
+    }
+    match caller {
+        Err(status) if is_refusal(&status) && method.rules().permission != Permission::Anyone => Err(status),
+        _ => Ok(()),
+    }
 }
 
 /// Receives the request of an admitted call, checks its permission, and runs its handler. Sets `permission` if the

@@ -23,10 +23,6 @@ use tonic::{Request, Response, Status, async_trait};
 pub(crate) struct Election(pub Arc<Shared>);
 
 impl Election {
-    async fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
-        self.0.caller(request).await.map_err(as_client)
-    }
-
     fn queue(&self, caller: Caller, name: &[u8]) -> Arc<WaitQueue> {
         Arc::new(WaitQueue::new(Arc::clone(&self.0), caller, name))
     }
@@ -38,7 +34,7 @@ impl election_server::Election for Election {
         &self,
         request: Request<CampaignRequest>,
     ) -> Result<Response<CampaignResponse>, Status> {
-        let caller = self.caller(&request).await?;
+        let caller = queue::caller(&self.0, &request).await?;
         let request = request.into_inner();
         let queue = self.queue(caller, &request.name);
         campaign(queue, request)
@@ -51,7 +47,7 @@ impl election_server::Election for Election {
         &self,
         request: Request<ProclaimRequest>,
     ) -> Result<Response<ProclaimResponse>, Status> {
-        let caller = self.caller(&request).await?;
+        let caller = queue::caller(&self.0, &request).await?;
         let ProclaimRequest { leader, value } = request.into_inner();
         let leader = leader.ok_or_else(missing_leader)?;
         let queue = self.queue(caller, &leader.name);
@@ -65,7 +61,7 @@ impl election_server::Election for Election {
     }
 
     async fn leader(&self, request: Request<LeaderRequest>) -> Result<Response<LeaderResponse>, Status> {
-        let caller = self.caller(&request).await?;
+        let caller = queue::caller(&self.0, &request).await?;
         let queue = self.queue(caller, &request.get_ref().name);
         match queue.first().await.map_err(as_client)? {
             (header, Some(kv)) => Ok(Response::new(response(header, kv))),
@@ -79,7 +75,7 @@ impl election_server::Election for Election {
         &self,
         request: Request<LeaderRequest>,
     ) -> Result<Response<Self::ObserveStream>, Status> {
-        let caller = self.caller(&request).await?;
+        let caller = queue::caller(&self.0, &request).await?;
         let observer = Observer {
             queue: self.queue(caller, &request.get_ref().name),
             leader: None,
@@ -93,7 +89,7 @@ impl election_server::Election for Election {
     }
 
     async fn resign(&self, request: Request<ResignRequest>) -> Result<Response<ResignResponse>, Status> {
-        let caller = self.caller(&request).await?;
+        let caller = queue::caller(&self.0, &request).await?;
         let leader = request.into_inner().leader.ok_or_else(missing_leader)?;
         let queue = self.queue(caller, &leader.name);
         let entry = Entry {

@@ -1,6 +1,6 @@
 //! Lock service.
 
-use super::queue::{LeaveOnDrop, WaitQueue, as_client, malformed};
+use super::queue::{LeaveOnDrop, WaitQueue, as_client, caller, malformed};
 use crate::shared::Shared;
 use api::v3lockpb::lock_server;
 use model::pb::etcdserverpb as pb;
@@ -13,7 +13,7 @@ pub(crate) struct Lock(pub Arc<Shared>);
 #[async_trait]
 impl lock_server::Lock for Lock {
     async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
-        let caller = self.0.caller(&request).await.map_err(as_client)?;
+        let caller = caller(&self.0, &request).await?;
         let LockRequest { name, lease } = request.into_inner();
         let queue = WaitQueue::new(Arc::clone(&self.0), caller, &name);
         lock(Arc::new(queue), lease)
@@ -23,7 +23,7 @@ impl lock_server::Lock for Lock {
     }
 
     async fn unlock(&self, request: Request<UnlockRequest>) -> Result<Response<UnlockResponse>, Status> {
-        let caller = self.0.caller(&request).await.map_err(as_client)?;
+        let caller = caller(&self.0, &request).await?;
         let key = request.into_inner().key;
         let delete = pb::DeleteRangeRequest {
             key,

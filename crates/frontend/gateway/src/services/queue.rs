@@ -2,6 +2,7 @@
 
 use crate::shared::Shared;
 use crate::status::{rejected, status};
+use crate::transport::refusal::is_refusal;
 use bytes::Bytes;
 use futures::future::poll_fn;
 use lease::lock::{self, Entry, Joined, Malformed, Queue};
@@ -13,7 +14,7 @@ use node::Caller;
 use prost::Message;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tonic::{Code, Status};
+use tonic::{Code, Request, Status};
 
 /// TTL in seconds of a lease granted for a caller without one. It is not kept alive.
 const LEASE_SECONDS: i64 = 60;
@@ -34,6 +35,17 @@ pub(super) fn as_client(status: Status) -> Status {
         Code::Cancelled | Code::DeadlineExceeded => status,
         _ => Status::unknown(status.message()),
     }
+}
+
+/// Returns the caller of a request. A refusal stays one, because no step has been taken yet.
+pub(super) async fn caller<T>(shared: &Shared, request: &Request<T>) -> Result<Caller, Status> {
+    shared
+        .caller(request)
+        .await
+        .map_err(|status| match is_refusal(&status) {
+            true => status,
+            false => as_client(status),
+        })
 }
 
 impl WaitQueue {

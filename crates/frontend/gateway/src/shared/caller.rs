@@ -2,8 +2,9 @@
 
 use super::Shared;
 use crate::status::{rejected, status};
+use crate::transport::refusal::refusal;
 use admission::client_identity::CertificateName;
-use api::methods::Method;
+use api::methods::{Method, Quorum};
 use api::status_login;
 use model::Rejection;
 use node::Caller;
@@ -59,13 +60,14 @@ pub(crate) fn is_status_login(headers: &http::HeaderMap) -> bool {
 }
 
 impl Shared {
-    /// Returns the caller of a request.
+    /// Returns the caller of a request. May refuse it, so call this before any part of it has been proposed.
     pub async fn caller<T>(&self, request: &tonic::Request<T>) -> Result<Caller, Status> {
         // Fast path for nearly all calls: authentication is disabled.
         if !self.node.auth().is_enabled() {
             return Ok(Caller::anonymous());
         }
-        self.identify(&Credentials::of(request)).await
+        self.identify_or_refuse(&Credentials::of(request), Quorum::None)
+            .await
     }
 
     /// Like [`caller`](Self::caller), but also accepts a status token if that suffices for the method.
@@ -73,7 +75,7 @@ impl Shared {
         self.identify_for(method, &Credentials::of(request)).await
     }
 
-    /// Like [`identify`](Self::identify), but also accepts a status token if that suffices for the method.
+    /// Like [`caller_of`](Self::caller_of), for credentials.
     pub async fn identify_for(&self, method: Method, credentials: &Credentials) -> Result<Caller, Status> {
         match credentials {
             Credentials::Token(token)
@@ -83,8 +85,25 @@ impl Shared {
             {
                 self.node.identify_for_status(token).map_err(status)
             }
-            _ => self.identify(credentials).await,
+            _ => self.identify_or_refuse(credentials, method.rules().quorum).await,
         }
+    }
+
+    /// Like [`identify`](Self::identify), but refuses the request instead of waiting for a new token while this member
+    /// sends its clients away. The member that issued the token can serve it.
+    async fn identify_or_refuse(&self, credentials: &Credentials, quorum: Quorum) -> Result<Caller, Status> {
+        if let Some(result) = self.identify_now(credentials) {
+            return result;
+        }
+        // Boxed, because the state of all calls would grow.
+        Box::pin(async {
+            tokio::select! {
+                biased;
+                result = self.identify(credentials) => result,
+                () = self.quorum_loss.wait_until_lost(quorum) => Err(refusal()),
+            }
+        })
+        .await
     }
 
     /// Returns whether a request promotes a replica that has lost its voters. Its own users are then the only ones left.
@@ -136,7 +155,10 @@ impl Shared {
         match credentials {
             Credentials::None if is_login && len <= LOGIN_BYTES_MAX => Ok(()),
             Credentials::None => Err(rejected(Rejection::UserEmpty)),
-            credentials => self.identify(&credentials).await.map(drop),
+            credentials => self
+                .identify_or_refuse(&credentials, Quorum::Request)
+                .await
+                .map(drop),
         }
     }
 

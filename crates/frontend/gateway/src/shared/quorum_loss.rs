@@ -9,7 +9,8 @@
 //!   the repetition goes to another member.
 //! - **JSON:** status 503 with gRPC code 14 (`Unavailable`).
 //!
-//! Requests that already wait for a leader fail in the same way, unless they are in the log or on their way to a leader.
+//! Requests that already wait for a leader fail in the same way, unless they are in the log or on their way to a leader. So does
+//! any request with a token that this member has not learned: its client has logged in at another member.
 //!
 //! A member that [lags](node::Handle::lag_watch) does the same, without a further delay. It still renews leases, because that
 //! needs neither its log nor its store, and the lease of a client without another member would end.
@@ -83,6 +84,16 @@ impl QuorumLoss {
             true => self.is_cut_off.subscribe(),
             false => self.changes.subscribe(),
         }
+    }
+
+    /// Waits until this member is cut off, or until it lags if that can stop a request with this need.
+    pub async fn wait_until_lost(&self, quorum: Quorum) {
+        let changes = match quorum {
+            Quorum::Always | Quorum::Request => &self.changes,
+            _ => &self.is_cut_off,
+        };
+        // Fails only without the sender, which is borrowed.
+        let _ = changes.subscribe().wait_for(|is_lost| *is_lost).await;
     }
 
     /// Returns whether [`is_lost`](Self::is_lost) has changed.
@@ -216,6 +227,7 @@ mod tests {
     use crate::status::rejected;
     use crate::transport::refusal::is_refusal;
     use api::methods::Service;
+    use futures::FutureExt;
 
     const fn secs(seconds: u64) -> Duration {
         Duration::from_secs(seconds)
@@ -259,6 +271,22 @@ mod tests {
                     (expected, expected)
                 );
             }
+        }
+    }
+
+    /// Catches: a member that only lags refuses the status or a renewal to a client that has just logged in.
+    #[test]
+    fn a_lag_ends_the_wait_only_for_requests_that_it_can_stop() {
+        let loss = QuorumLoss::new();
+        for (is_cut_off, is_lagging, expected) in [
+            (false, false, [false; 4]),
+            (false, true, [false, false, true, true]),
+            (true, false, [true; 4]),
+        ] {
+            loss.set(is_cut_off, is_lagging);
+            let has_ended = [Quorum::None, Quorum::Leader, Quorum::Request, Quorum::Always]
+                .map(|quorum| loss.wait_until_lost(quorum).now_or_never().is_some());
+            assert_eq!(has_ended, expected);
         }
     }
 

@@ -9,6 +9,7 @@ use gateway::client_limits::{self, Limits};
 use http::{Request, StatusCode};
 use model::pb::etcdserverpb as pb;
 use prost::Message;
+use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Code;
 
@@ -198,5 +199,24 @@ async fn open_watches_are_limited() {
         }
     }
     drop((requests, responses, watch));
+    server.stop().await;
+}
+
+/// Catches: with limits or an audit log, a client with a token from before a restore cannot log in again.
+#[tokio::test]
+async fn a_login_does_not_wait_for_the_old_token() {
+    // The wait for a token ends only after two election timeouts.
+    let server = Server::with_node(limited(FEW_REQUESTS), |node| {
+        node.election_timeout = Duration::from_secs(60)
+    })
+    .await;
+    enable_auth(&server).await;
+    let mut login = tonic::Request::new(pb::AuthenticateRequest {
+        name: "ada".into(),
+        password: "ada's".into(),
+    });
+    login.metadata_mut().insert("token", "old.1000".parse().unwrap());
+    let response = within(server.auth().await.authenticate(login)).await;
+    assert_ne!(response.unwrap().into_inner().token, "");
     server.stop().await;
 }

@@ -1,7 +1,7 @@
 //! A member without a leader.
 
 use crate::http2::{GOAWAY, HEADERS, RST_STREAM, RawClient, block};
-use crate::support::{Server, get, put, within};
+use crate::support::{Server, enable_auth, get, put, within};
 use gateway::Options;
 use http::{Request, StatusCode};
 use model::pb::etcdserverpb as pb;
@@ -228,6 +228,95 @@ async fn waiting_requests_are_refused_when_the_quorum_is_lost() {
     }
     drop(client);
     server.stop().await;
+}
+
+/// Starts a member with authentication that loses its quorum. Returns a token that the other members have issued since.
+async fn behind_a_login(options: Options) -> (Server, String) {
+    let server = Server::with(options).await;
+    enable_auth(&server).await;
+    let login = pb::AuthenticateRequest {
+        name: "root".into(),
+        password: "root's".into(),
+    };
+    let token = server
+        .auth()
+        .await
+        .authenticate(login)
+        .await
+        .unwrap()
+        .into_inner()
+        .token;
+    let mut second = tonic::Request::new(pb::MemberAddRequest {
+        peer_urls: vec!["http://127.0.0.1:1".into()],
+        is_learner: false,
+    });
+    second.metadata_mut().insert("token", token.parse().unwrap());
+    server.cluster().await.member_add(second).await.unwrap();
+    let mut leader = server.node.leader_watch();
+    within(leader.wait_for(Option::is_none)).await.unwrap();
+    let (secret, _index) = token.split_once('.').unwrap();
+    (server, format!("{secret}.1000"))
+}
+
+/// Catches: a request waits for a token that the member cannot learn, before its account is opened, before its large body is
+/// received, or in a handler that has begun before the loss was certain.
+#[tokio::test]
+async fn requests_with_a_token_from_after_the_loss_are_refused() {
+    let large = pb::TxnRequest {
+        success: vec![pb::RequestOp {
+            request: Some(pb::request_op::Request::RequestPut(pb::PutRequest {
+                value: vec![0; 20_000].into(),
+                ..put("a", "")
+            })),
+        }],
+        ..Default::default()
+    };
+    let serializable = pb::RangeRequest {
+        serializable: true,
+        ..get("a")
+    };
+    for requests_per_second in [0, 1000] {
+        let mut options = Options {
+            leader_loss_timeout: Some(Duration::from_millis(500)),
+            ..Default::default()
+        };
+        options.client_limits.default.requests_per_second = requests_per_second;
+        let (server, token) = behind_a_login(options).await;
+        let metadata = [("token", token.as_str())];
+        let mut early = RawClient::connect(&server).await;
+        let mut late = RawClient::connect(&server).await;
+        late.receive(&[SETTINGS]).await;
+        for client in [&mut early, &mut late] {
+            call_with(client, 1, "/etcdserverpb.KV/Put", &metadata, &put("a", "2"), 1).await;
+            call_with(client, 3, "/etcdserverpb.KV/Range", &metadata, &get("a"), 1).await;
+            call_with(client, 5, "/etcdserverpb.KV/Range", &metadata, &serializable, 1).await;
+            call_with(client, 7, "/etcdserverpb.KV/Txn", &metadata, &large, 2).await;
+            call_with(client, 9, "/v3lockpb.Lock/Lock", &metadata, &get("l"), 1).await;
+            call_with(
+                client,
+                11,
+                "/v3electionpb.Election/Campaign",
+                &metadata,
+                &get("e"),
+                1,
+            )
+            .await;
+            for _ in 0..6 {
+                let reset = client.receive(&[HEADERS, RST_STREAM]).await;
+                assert_eq!(
+                    (reset.kind, &reset.payload[..]),
+                    (RST_STREAM, &REFUSED_STREAM[..]),
+                    "stream {} with a limit of {requests_per_second}",
+                    reset.stream
+                );
+            }
+        }
+        let json = Request::post("/v3/kv/put").header("authorization", &token);
+        let (status, ..) = crate::http::send(&server, json, r#"{"key":"YQ=="}"#).await;
+        assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
+        drop((early, late));
+        server.stop().await;
+    }
 }
 
 /// Catches: operators cannot read from a member that is cut off, or Kubernetes restarts it.
