@@ -17,7 +17,7 @@ use bytes::Bytes;
 use model::Revision;
 use mvcc::{ChangesLimit, Read};
 use seeded_bugs::{SeededBug, seeded_bug};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -169,14 +169,15 @@ impl Shared {
                     });
                 }
             }
+            state.deferred_progress = Some(BTreeSet::new());
             (watchers, state.revision)
         })
     }
 
-    /// Returns the watchers to the hub, at their new positions.
+    /// Returns the watchers to the hub, at their new positions. Then answers the requests for progress that came meanwhile.
     #[seeded_bug(SeededBug::WatchSkipsRevision, batch.last_revision.next() => _.next())]
     fn return_watchers(&self, batch: &HistoryBatch, watchers: Vec<UnsyncedWatcher>) {
-        self.with_state(|state, _| {
+        self.with_state(|state, wakers| {
             for unsynced in watchers {
                 // The watcher may have been canceled meanwhile, and its id reused.
                 let same = |entry: &&mut crate::state::watcher::Entry| {
@@ -195,6 +196,9 @@ impl Shared {
                 }
                 entry.next = batch.last_revision.next();
                 state.schedule_watcher(unsynced.id);
+            }
+            for stream_id in state.deferred_progress.take().unwrap_or_default() {
+                state.report_progress(stream_id, wakers);
             }
         });
     }

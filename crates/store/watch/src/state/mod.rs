@@ -39,6 +39,8 @@ pub(crate) struct State {
     /// Ordered, so that streams are woken and closed in the same order every time.
     pub streams: BTreeMap<u64, Stream>,
     pub progress_timer: ProgressTimer,
+    /// While watchers are [`SyncState::CatchingUp`]: the streams that have requested their progress meanwhile.
+    pub deferred_progress: Option<BTreeSet<u64>>,
     /// Watchers of closed streams that are still to be removed.
     closed: Vec<btree_map::IntoValues<i64, Id>>,
     pub(super) index: Index,
@@ -75,6 +77,7 @@ impl State {
             unsynced: BTreeSet::new(),
             streams: BTreeMap::new(),
             progress_timer: ProgressTimer::new(options.progress_interval),
+            deferred_progress: None,
             closed: Vec::new(),
             index: Index::large(),
             synced: 0,

@@ -131,6 +131,10 @@ impl State {
         };
         let has_unsynced = stream.synced < stream.ids.len();
         if stream.ids.is_empty() || has_unsynced {
+            // The client can receive the last events of a batch before its watcher counts as synced.
+            if let Some(deferred) = &mut self.deferred_progress {
+                deferred.insert(stream_id);
+            }
             return;
         }
         while stream

@@ -84,6 +84,44 @@ fn unread_progress_responses_are_merged() {
     assert_eq!(responses[0].header.as_ref().unwrap().revision, 101);
 }
 
+/// The fault: a client that asks for progress as soon as it has the last past event waits for ever.
+#[test]
+fn progress_is_reported_right_after_the_last_past_event() {
+    struct AsksForProgress(watch::WatchSender);
+    impl Wake for AsksForProgress {
+        fn wake(self: Arc<Self>) {
+            self.0.request_progress();
+        }
+    }
+    let mut world = World::new(Options::default());
+    world.write(&[Op::Put("a".into(), "1".into())]);
+    world.write(&[Op::Put("b".into(), "1".into())]);
+    let (sender, mut responses) = world.hub.open(StreamOptions::default());
+    sender.create(&WatchCreateRequest {
+        start_revision: 2,
+        ..create("a".into(), "")
+    });
+    assert_eq!(world::drain(&mut responses).len(), 1);
+    let client = Waker::from(Arc::new(AsksForProgress(sender)));
+    assert!(
+        responses
+            .poll_next(&mut Context::from_waker(&client))
+            .is_pending()
+    );
+    world.settle();
+    let received: Vec<_> = world::drain(&mut responses)
+        .iter()
+        .map(|response| {
+            (
+                response.watch_id,
+                response.events.len(),
+                response.header.as_ref().unwrap().revision,
+            )
+        })
+        .collect();
+    assert_eq!(received, [(0, 1, 3), (-1, 0, 3)]);
+}
+
 #[test]
 fn canceled_watchers_are_removed() {
     let world = World::new(Options::default());
