@@ -3,7 +3,7 @@
 use crate::codec::headers::{self, Sender, TO_MISMATCH};
 use crate::codec::message::Message;
 use crate::codec::stream::{FRAME_BYTES_MAX, StreamKind};
-use crate::remote_member::{SUPPORTED_ETCD, is_supported};
+use crate::remote_member::{Program, SUPPORTED_ETCD, is_supported};
 use crate::requests::{HashHeader, HashRequest, HashResponse, LeaseInternalRequest, LeaseInternalResponse};
 use crate::send::stream_body;
 use crate::shared::Shared;
@@ -106,6 +106,10 @@ async fn route(shared: &Arc<Shared>, requests: &Arc<dyn Requests>, request: Requ
                 tracing::warn!(peer = %sender.member, reason, "rejected raft message");
                 Refusal::new(StatusCode::BAD_REQUEST, "error unmarshalling raft message")
             })?;
+            // Before raft answers, so that the answer takes etcd's protocol.
+            if let Some(member) = shared.peer(sender.member) {
+                member.set_program(Program::Etcd(sender.version));
+            }
             shared.step(sender.member, vec![message]);
             Ok(response(StatusCode::NO_CONTENT, TEXT, Bytes::new()))
         }

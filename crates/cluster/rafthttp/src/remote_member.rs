@@ -1,8 +1,8 @@
 //! Another member of the cluster: which program it runs, and the routes for messages to it.
 //!
 //! A member can run another program after each restart. So `GET /version` decides whenever it is not connected, and a
-//! request for one of etcd's streams decides at once. Until then it counts as Quorate, so that a cluster without etcd
-//! does not depend on these requests.
+//! message or a request for a stream in etcd's protocol decides at once. Until then it counts as Quorate, so that a cluster
+//! without etcd does not depend on these requests.
 
 use crate::codec::message::is_append;
 use crate::codec::stream::StreamKind;
@@ -270,7 +270,7 @@ impl RemoteMember {
         streams.append.is_some() || streams.message.is_some()
     }
 
-    fn set_program(&self, program: Program) {
+    pub fn set_program(&self, program: Program) {
         self.program.send_if_modified(|current| {
             let changed = *current != program;
             if changed {

@@ -1,11 +1,12 @@
 //! Tests of the small requests between members.
 
-use crate::util::pair;
+use crate::util::{FailingConnector, Node, heartbeat, pair};
 use model::pb::etcdserverpb as pb;
 use model::{MemberId, Rejection};
 use peer::Error;
+use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 
 #[tokio::test]
 async fn leases_are_renewed_and_found() {
@@ -98,6 +99,24 @@ async fn raw(url: &str, request: &[u8]) -> Vec<u8> {
     let mut response = Vec::new();
     stream.read_to_end(&mut response).await.expect("read");
     response
+}
+
+/// Raft answers a leader's first heartbeat at once. In Quorate's own protocol, that answer and waiting proposals would be lost.
+#[tokio::test]
+async fn a_single_message_shows_that_its_sender_runs_etcd() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind");
+    let node = Node::start_with(1, listener, Arc::new(FailingConnector), true);
+    node.peers.add(MemberId(2), vec!["http://127.0.0.1:1".into()]);
+    assert_eq!(node.peers.etcd_members(), 0);
+    let message = heartbeat(MemberId(2), node.id, 1);
+    let head = format!(
+        "POST /raft HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\nX-Server-From: 2\r\n\
+         X-Server-Version: 3.7.1\r\nX-Raft-To: 1\r\nX-Etcd-Cluster-ID: c1\r\n\r\n",
+        message.len()
+    );
+    let response = raw(&node.url, &[head.as_bytes(), &message].concat()).await;
+    assert!(response.starts_with(b"HTTP/1.1 204 "));
+    assert_eq!(node.peers.etcd_members(), 1);
 }
 
 /// Status 403 and 410 would stop an etcd for good, so only removed members may get them.
