@@ -20,6 +20,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use variation::{Expect, Outcome, Request, Variation};
 
 /// One request over one kind of connection.
@@ -100,8 +101,15 @@ impl Case {
     /// Runs the case against both products. The tables describe etcd 3.7: unless `is_current`, etcd may accept other requests,
     /// and only the contents of its successful responses count.
     pub fn compare(&self, etcd: &Servers, is_current: bool, quorate: &Servers) -> Result<(), String> {
-        let run = |servers: &Servers| (self.send)(&mut Link::open(servers, self.route, self.piece));
-        let (theirs, ours) = (run(etcd), run(quorate));
+        let run = |product: &str, servers: &Servers| {
+            let send = || (self.send)(&mut Link::open(servers, self.route, self.piece));
+            // The panic of a link that times out knows neither its case nor its server.
+            catch_unwind(AssertUnwindSafe(send))
+                .map_err(|_| format!("{}: no result from {product}", self.name))
+        };
+        // The gRPC proxy of etcd 3.5 sometimes leaves a keep-alive unanswered. Quorate gets no second attempt.
+        let theirs = (1..3).fold(run("etcd", etcd), |found, _| found.or_else(|_| run("etcd", etcd)))?;
+        let ours = run("Quorate", quorate)?;
         let expected = match self.expect {
             Expect::Fails => (false, false),
             Expect::Lenient => (false, true),
