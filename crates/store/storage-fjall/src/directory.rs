@@ -55,6 +55,17 @@ pub fn prepare(path: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Returns the numbers of the journals, oldest first.
+pub fn journal_numbers(path: &Path) -> io::Result<Vec<u64>> {
+    let number = |name: &str| name.strip_suffix(".jnl")?.parse::<u64>().ok();
+    let mut numbers = Vec::new();
+    for entry in fs::read_dir(path)? {
+        numbers.extend(entry?.file_name().to_str().and_then(number));
+    }
+    numbers.sort_unstable();
+    Ok(numbers)
+}
+
 /// Returns the disk space of the journals. They are preallocated, so their length says little.
 pub fn journal_bytes(path: &Path) -> io::Result<u64> {
     let mut bytes = 0;

@@ -6,6 +6,7 @@ use crate::error::{classify_open_error, open_error, runtime_error};
 use crate::integrity;
 use crate::key::{self, encode};
 use crate::long_keys;
+use crate::oldest_journal::OldestJournal;
 use crate::options::Options;
 use bytes::Bytes;
 use fjall::{Database, Keyspace, PersistMode, Readable};
@@ -25,6 +26,8 @@ use support::fs::sync_parent;
 struct Db {
     keyspaces: [Keyspace; ColumnFamily::ALL.len()],
     database: Database,
+    /// Dropped after `database`, whose workers delete journals.
+    oldest_journal: OldestJournal,
     damage: DamageRecord,
 }
 
@@ -78,6 +81,7 @@ impl Db {
         Ok(Db {
             keyspaces,
             database,
+            oldest_journal: OldestJournal::new(path),
             damage: DamageRecord::default(),
         })
     }
@@ -254,6 +258,7 @@ impl Backend for Engine {
     }
 
     fn flush(&self) -> Result<()> {
+        self.db.oldest_journal.update();
         self.fail_stop.guard(|| {
             self.db
                 .database

@@ -4,9 +4,10 @@
 //! continues without a missing journal, and cuts off a damaged one. Keyspaces write their tables at different times, so
 //! the result would be a state that the store never had.
 
-use crate::directory::{KEYSPACES, MARKER};
+use crate::directory::{KEYSPACES, MARKER, journal_numbers};
 use crate::error::open_error;
 use crate::journal::Journal;
+use crate::oldest_journal::remove_leftovers;
 use fjall::{AbstractTree, Database, Keyspace};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -17,6 +18,8 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// File in `keyspaces` with damage whose traces the opening has removed. fjall ignores files there.
 const VERDICT: &str = "corrupt";
+/// Advice for leftover journals that no record names, as in the stores of earlier versions.
+const IF_COPIED: &str = " (if this is a copy, repeat it with rsync --delete)";
 /// Keyspace with the names of the others.
 const META_KEYSPACE: &str = "0";
 
@@ -30,7 +33,7 @@ pub struct Found {
     journaled: Option<u64>,
 }
 
-/// Checks the files of a store that is not open. Cuts off an incomplete batch at the end, as fjall would.
+/// Checks the files of a store that is not open. Removes leftover journals, and cuts off an incomplete batch at the end.
 pub fn check_files(path: &Path) -> Result<Found> {
     let mut found = Found {
         path: path.to_owned(),
@@ -102,17 +105,10 @@ impl Found {
     }
 
     fn read_journals(&mut self) -> io::Result<Option<String>> {
-        let number = |file: &PathBuf| {
-            file.file_name()?
-                .to_str()?
-                .strip_suffix(".jnl")?
-                .parse::<u64>()
-                .ok()
-        };
-        let mut numbers = Vec::from_iter(list(&self.path)?.iter().filter_map(number));
-        numbers.sort_unstable();
+        remove_leftovers(&self.path)?;
+        let numbers = journal_numbers(&self.path)?;
         if numbers.is_empty() || numbers.windows(2).any(|pair| pair[0] + 1 != pair[1]) {
-            return Ok(Some("a journal is missing".to_owned()));
+            return Ok(Some(format!("a journal is missing{IF_COPIED}")));
         }
         for number in &numbers {
             let file = self.path.join(format!("{number}.jnl"));
@@ -120,7 +116,7 @@ impl Found {
             // A journal is synced before the next one begins, so only the last can have an incomplete write.
             let is_sealed = Some(number) != numbers.last();
             if journal.is_damaged || (is_sealed && (journal.has_rest || journal.last.is_none())) {
-                return Ok(Some(format!("the journal {number}.jnl is damaged")));
+                return Ok(Some(format!("the journal {number}.jnl is damaged{IF_COPIED}")));
             }
             self.has_rows |= journal.last.is_some();
             let before_rest = journal.rest_number.map(|number| number.saturating_sub(1));

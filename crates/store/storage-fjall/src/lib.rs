@@ -19,6 +19,7 @@ mod integrity;
 mod journal;
 mod key;
 mod long_keys;
+mod oldest_journal;
 mod options;
 
 pub use engine::open;

@@ -59,3 +59,45 @@ fn a_cut_journal_is_damage_only_if_tables_are_newer() {
     fs::remove_file(path.join("0.jnl")).unwrap();
     assert!(matches!(open(&path, Options::default()), Err(Error::Corrupt(_))));
 }
+
+/// Catches a directory that does not open, or has deleted rows again, after a second copy that has removed no files.
+#[test]
+fn journals_that_were_deleted_before_are_ignored() {
+    let scratch = tempfile::tempdir().unwrap();
+    let [path, early, image] = ["store", "early", "image"].map(|name| scratch.path().join(name));
+    put(&*open(&path, Options::default()).unwrap(), "old");
+    drop(open(&path, Options::default()).unwrap());
+    copy(&path, &early);
+    let leftover = fs::read(path.join("0.jnl")).unwrap();
+
+    let store = open(&path, Options::default()).unwrap();
+    let mut batch = Batch::new();
+    batch.delete(ColumnFamily::Current, "key");
+    batch.put(ColumnFamily::Meta, "key", "new");
+    store.write(batch).unwrap();
+    store.defragment().unwrap();
+    drop(store);
+    // fjall does this only after 64 MB for each journal.
+    fs::remove_file(path.join("0.jnl")).unwrap();
+    fs::write(path.join("2.jnl"), "").unwrap();
+    drop(open(&path, Options::default()).unwrap());
+
+    for name in ["0.jnl", "1.jnl"] {
+        for length in [0, 20, leftover.len()] {
+            copy(&path, &image);
+            fs::write(image.join(name), &leftover[..length]).unwrap();
+            let store = open(&image, Options::default()).unwrap();
+            assert_eq!(store.get(ColumnFamily::Meta, b"key").unwrap().unwrap(), "new");
+            assert_eq!(store.get(ColumnFamily::Current, b"key").unwrap(), None);
+            drop(store);
+            fs::remove_dir_all(&image).unwrap();
+        }
+    }
+
+    // Tables from before the record need the journals.
+    for name in ["2.jnl", "keyspaces/0/oldest-journal"] {
+        fs::copy(path.join(name), early.join(name)).unwrap();
+    }
+    assert!(matches!(open(&early, Options::default()), Err(Error::Corrupt(_))));
+    assert!(early.join("0.jnl").exists());
+}
