@@ -9,3 +9,11 @@ seeded_bugs::declare! {
         UncommittedMarkerUsed,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs that the tests with copied directories must find.
+    pub enum LeftoverBug {
+        /// An incomplete segment is ignored although it has entries after the snapshot marker.
+        NeededSegmentSkipped,
+    }
+}

@@ -12,7 +12,7 @@ use crate::error::read_with_retry;
 use crate::frame::{ALIGN, ChecksumSeed, Frame, FrameError, RecordType};
 use crate::replay::ReplayState;
 use crate::segment::{Index, SEGMENT_BYTES_MAX, Segment};
-use crate::{Entry, Error, Result, SnapshotMarker, WalBug, segment};
+use crate::{Entry, Error, LeftoverBug, Result, SnapshotMarker, WalBug, segment};
 use bytes::Bytes;
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::{Arc, OnceLock};
@@ -61,8 +61,52 @@ pub(crate) struct Replay {
 }
 
 /// Reads all segments. Returns `None` if there are none.
+///
+/// A directory that was copied twice can have the first part of a segment that was completed and released in between. So
+/// segments that cannot be read count as released if the same log continues after them, and needs none of their entries.
+#[seeded_bug(LeftoverBug::NeededSegmentSkipped, first <= rest.marker.index.saturating_add(1) => first > 0)]
 pub(crate) fn replay(dir: &dyn Dir) -> Result<Option<Replay>> {
-    let (names, obsolete) = list_segments(dir)?;
+    let (mut names, mut obsolete) = list_segments(dir)?;
+    let mut owner = None;
+    let whole = replay_segments(dir, &names, &obsolete, &mut owner);
+    let Err(Error::Corrupt { file, .. }) = &whole else {
+        return whole;
+    };
+    let mut failed = file.clone();
+    loop {
+        // A missing end shows only in the next segment, so that one gets a second try as the first.
+        let skipped = names
+            .iter()
+            .position(|(_, name)| *name == failed)
+            .unwrap_or(0)
+            .max(1);
+        obsolete.extend(names.drain(..skipped).map(|(_, name)| name));
+        match replay_segments(dir, &names, &obsolete, &mut None) {
+            Err(Error::Corrupt { file, .. }) => failed = file,
+            Ok(Some(replay)) => {
+                let (rest, first) = (&replay.recovered, segment::first_index(&names[0].1));
+                let is_complete = first.is_some_and(|first| first <= rest.marker.index.saturating_add(1));
+                if !is_complete || owner.as_ref() != Some(&rest.metadata) {
+                    return whole;
+                }
+                tracing::warn!(
+                    files = ?obsolete,
+                    "ignoring incomplete WAL segments that are no longer needed; check the disk, unless this is a copy"
+                );
+                return Ok(Some(replay));
+            }
+            Ok(None) | Err(_) => return whole,
+        }
+    }
+}
+
+/// Reads consecutive segments. Sets `owner` to their metadata, even if a later record is corrupt.
+fn replay_segments(
+    dir: &dyn Dir,
+    names: &[(u64, String)],
+    obsolete: &[String],
+    owner: &mut Option<Bytes>,
+) -> Result<Option<Replay>> {
     let Some(last) = names.len().checked_sub(1) else {
         return Ok(None);
     };
@@ -81,7 +125,9 @@ pub(crate) fn replay(dir: &dyn Dir) -> Result<Option<Replay>> {
             sequence: *sequence,
             last: position == last,
         };
-        tail = scan.run(file, tail.running_crc, &mut log)?;
+        let scanned = scan.run(file, tail.running_crc, &mut log);
+        owner.clone_from(&log.metadata);
+        tail = scanned?;
     }
     let (first, last) = (&names[0].1, &names[last].1);
     let (Some(metadata), Some(marker)) = (log.metadata, log.marker) else {
@@ -124,7 +170,7 @@ pub(crate) fn replay(dir: &dyn Dir) -> Result<Option<Replay>> {
         end: tail.end,
         running_crc: tail.running_crc.unwrap_or_default(),
         torn_end,
-        obsolete_segments: obsolete,
+        obsolete_segments: obsolete.to_vec(),
     }))
 }
 

@@ -46,6 +46,11 @@ pub fn is_segment_name(name: &str) -> bool {
     parse_name(name).is_some()
 }
 
+/// Returns the index in the name of a segment. All earlier segments together end before it.
+pub(crate) fn first_index(name: &str) -> Option<u64> {
+    u64::from_str_radix(name.strip_suffix(".wal")?.split_once('-')?.1, 16).ok()
+}
+
 /// Returns the segment number in a file name, or `None` if it is not a segment.
 pub(crate) fn parse_name(name: &str) -> Option<u64> {
     let (sequence, index) = name.strip_suffix(".wal")?.split_once('-')?;

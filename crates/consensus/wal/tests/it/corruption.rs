@@ -197,3 +197,47 @@ fn random_files_are_rejected_without_panic() {
         }
     }
 }
+
+/// Copies a growing log after each entry, and copies its final files over each copy. Returns whether all those have the
+/// final contents, and whether a copy that skips the changed files is refused unless it has them too.
+fn copies_are_whole(marked: u64) -> bool {
+    let dir = MemoryDir::new();
+    let mut wal = create(&dir);
+    let mut copies = Vec::new();
+    for index in 1..=150 {
+        commit(&mut wal, &entries(index, index, 1), b"state").expect("commit");
+        if index == marked + 1 {
+            wal.save_snapshot_marker(marker(marked, 1)).expect("marker");
+        }
+        copies.push(dir.crash(0));
+    }
+    // The last segment has no entry, so only its name shows the need for earlier ones.
+    let rotations = wal.stats().rotations;
+    while wal.stats().rotations == rotations {
+        commit(&mut wal, &[], b"state").expect("commit");
+    }
+    wal.release(marked).expect("release");
+    let is_whole = |log: wal::Recovered| log.entries == entries(marked + 1, 150, 1);
+    copies.iter().all(|copy| {
+        let partial = copy.crash(0);
+        for name in dir.list().expect("list") {
+            copy.write(&name, dir.read(&name).expect("read"));
+            if partial.read(&name).is_none() {
+                partial.write(&name, dir.read(&name).expect("read"));
+            }
+        }
+        open(copy).is_ok_and(|(_, log)| is_whole(log))
+            && open(&partial).ok().is_none_or(|(_, log)| is_whole(log))
+    })
+}
+
+#[test]
+fn first_part_of_a_released_segment_is_ignored() {
+    for marked in [10, 60, 110, 149] {
+        assert!(copies_are_whole(marked), "marker at {marked}");
+    }
+}
+
+seeded_bugs::test_detection!(bugs_about_leftovers_are_found, wal::LeftoverBug, || {
+    !copies_are_whole(110)
+});
