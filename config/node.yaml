@@ -51,6 +51,8 @@ heartbeat-interval: 100
 election-timeout: 1000
 # A leader hands over to a healthy member with a higher priority, from 0 to 65535. Lower it on a small or distant member.
 leader-priority: 100
+# Let a leader hand over by itself if its disks are slow, or for a priority. With false it keeps leading, as in etcd.
+auto-handover: true
 # Join the cluster as a learner that serves all requests. See docs/replicas.md.
 replica: false
 # Let a follower complete reads and writes after one round trip to the leader instead of two.
@@ -322,5 +324,8 @@ auto-repair: true
 # --- Recovery and tests -----------------------------------------------------------------------------------------------
 # Remove all other members and continue alone with the data of this one. Use it once, after losing the quorum for good.
 force-new-cluster: false
+# Vote although the log has lost its entries up to this index, which the waiting member logs. Acknowledged writes are
+# lost if only absent members have them. A loss beyond this index is not accepted.
+unsafe-accept-log-loss: 0
 # Do not sync writes to disk. A crash can then lose acknowledged writes.
 unsafe-no-fsync: false

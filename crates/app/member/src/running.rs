@@ -149,6 +149,8 @@ impl Running {
         let node = Handle::start(options)?;
         node.raft().set_leader_priority(config.leader_priority);
         node.raft().set_one_round_trip(config.one_round_trip);
+        node.raft().set_auto_handover(config.auto_handover);
+        node.raft().accept_log_loss(config.accepted_log_loss);
         if config.replica {
             node.serve_as_replica();
         }

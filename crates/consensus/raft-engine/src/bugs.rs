@@ -53,3 +53,15 @@ seeded_bugs::declare! {
         RenewalAtCommitIndex,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs in giving up lost entries that the simulator's runs with copied files must find.
+    pub enum LogLossBug {
+        /// The reports of a majority are enough to give lost entries up.
+        AbsentVoterIgnored,
+        /// Once all voters have reported, a member votes for a log that is not the best.
+        AnyLogWins,
+        /// The operator's consent to one loss also covers a later one.
+        LaterLossAccepted,
+    }
+}

@@ -222,10 +222,22 @@ impl Handle {
         self.shared.priority.store(priority, Ordering::Relaxed);
     }
 
+    /// Sets whether this member, as the leader, hands over by itself for any [reason](crate::HandoverReason). That is the
+    /// default.
+    pub fn set_auto_handover(&self, is_enabled: bool) {
+        self.shared.may_hand_over.store(is_enabled, Ordering::Relaxed);
+    }
+
     /// Sets whether requests at followers may take one round trip between members instead of two, which is the default. A
     /// follower can then commit [some entries](crate::StateMachine::early_commits) before the leader does.
     pub fn set_one_round_trip(&self, is_enabled: bool) {
         self.shared.saves_round_trips.store(is_enabled, Ordering::Relaxed);
+    }
+
+    /// Lets this member vote and campaign although its log has lost synced entries up to `index`, from the next tick on.
+    /// Acknowledged writes are lost if only absent members have them. Has no effect on a loss beyond `index`.
+    pub fn accept_log_loss(&self, index: u64) {
+        self.shared.accepted_loss.store(index, Ordering::Relaxed);
     }
 
     /// Returns the term of the last entry of the log.

@@ -134,6 +134,21 @@ impl PersistRecord {
         self.write_at(End { last, ..end }, hard_state)
     }
 
+    /// Records durably that the log, which ends at `end`, has lost entries. Fails on a full disk too.
+    pub fn write_loss(&mut self, end: End, lost: &LostTail) -> Result<()> {
+        self.lost = Some(lost.last);
+        let bytes = encode(
+            End {
+                last: lost.last,
+                ..end
+            },
+            true,
+            &lost.hard_state,
+        );
+        let written = self.file.write_at(&bytes, 0).and_then(|()| self.file.sync());
+        written.map_err(Error::during("write to", NAME))
+    }
+
     fn write_at(&self, end: End, hard_state: &[u8]) -> Result<()> {
         let bytes = encode(end, self.lost.is_some(), hard_state);
         unless_full("write to", self.file.write_at(&bytes, 0)).map(drop)

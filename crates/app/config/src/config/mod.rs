@@ -76,6 +76,8 @@ pub struct Config {
     pub leader_priority: u16,
     /// Requests at followers may take one round trip between members instead of two.
     pub one_round_trip: bool,
+    /// A leader hands over to a much faster member, or to one with a higher priority.
+    pub auto_handover: bool,
     /// Maximum streams of an HTTP/2 connection.
     pub concurrent_streams_max: u32,
     /// Idle time after which the server pings a client. Zero: never.
@@ -108,6 +110,8 @@ pub struct Config {
     pub verify_files_interval: Duration,
     /// Replace corrupt files with the data of another member.
     pub auto_repair: bool,
+    /// Index up to which the member does not wait for entries that its log has lost.
+    pub accepted_log_loss: u64,
     /// Bytes that a defragmentation after the start must be able to free. `None`: do not defragment.
     pub defrag_threshold: Option<u64>,
     /// Time between progress notifications on idle watches.
@@ -268,6 +272,7 @@ impl Config {
             leader_loss_timeout: derived::leader_loss_timeout(&values.leader_loss_timeout, election_timeout)?,
             leader_priority: derived::leader_priority(values.leader_priority)?,
             one_round_trip: values.one_round_trip,
+            auto_handover: values.auto_handover,
             request_bytes_max: values.max_request_bytes as usize,
             concurrent_streams_max: or(values.max_concurrent_streams.try_into().unwrap_or(0), u32::MAX),
             keepalive_interval: values.grpc_keepalive_interval,
@@ -285,6 +290,7 @@ impl Config {
             compact_hash_check_interval: values.compact_hash_check_time,
             verify_files_interval: values.verify_files_interval,
             auto_repair: values.auto_repair,
+            accepted_log_loss: values.unsafe_accept_log_loss,
             compaction_pause: or(values.compaction_sleep_interval, Duration::from_millis(10)),
             defrag_threshold: (defrag_megabytes != 0).then(|| defrag_megabytes.saturating_mul(1 << 20)),
             progress_interval: or(values.watch_progress_notify_interval, Duration::from_secs(600))

@@ -48,6 +48,8 @@ flags! {
             "Milliseconds without heartbeats before an election";
         "leader-priority" Unsigned, "N", "100" => Full,
             "Hand leadership to a member with a higher number";
+        "auto-handover" Bool, "", "true" => Full,
+            "Let a leader yield to a faster or preferred member";
         "one-round-trip" Bool, "", "true" => Full,
             "Save a round trip for requests at followers";
         "pre-vote" Bool, "", "true" => Full,
@@ -322,6 +324,8 @@ flags! {
             "Replace corrupt files with the data of another member";
         "force-new-cluster" Bool, "", "false" => Full,
             "Drop all other members after losing the quorum for good";
+        "unsafe-accept-log-loss" Unsigned, "INDEX", "0" => Full,
+            "Vote without lost entries up to INDEX; can lose writes";
         "unsafe-no-fsync" Bool, "", "false" => Full,
             "Do not sync to disk; a crash loses data; for tests only";
     }

@@ -319,6 +319,40 @@ impl RaftNode {
         self.raw.raft.election_elapsed = elapsed;
     }
 
+    /// Becomes a follower without a leader, in the next term.
+    pub fn enter_next_term(&mut self) {
+        self.raw.raft.become_follower(self.term() + 1, INVALID_ID);
+    }
+
+    /// Takes a member from an earlier term to this one, by rejecting a pre-vote.
+    pub fn send_term(&mut self, to: u64) {
+        let rejection = Message {
+            msg_type: MessageType::MsgRequestPreVoteResponse,
+            from: self.id(),
+            to,
+            term: self.term(),
+            reject: true,
+            ..Message::default()
+        };
+        self.outbox().push(rejection);
+    }
+
+    /// Shows the voters the end of this log in requests for pre-votes, without becoming a candidate.
+    pub fn send_last_entry(&mut self) {
+        let (from, term, (log_term, index)) = (self.id(), self.term() + 1, self.last_entry());
+        for to in self.voters_except([from, 0]) {
+            self.outbox().push(Message {
+                msg_type: MessageType::MsgRequestPreVote,
+                from,
+                to,
+                term,
+                log_term,
+                index,
+                ..Message::default()
+            });
+        }
+    }
+
     pub fn transfer_leader(&mut self, to: u64) {
         self.raw.transfer_leader(to);
     }

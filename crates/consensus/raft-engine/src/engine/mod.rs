@@ -144,8 +144,9 @@ fn restore_lost_vote(wal: &mut Wal, state: &mut RecoveredState) -> Result<Option
     };
     tracing::error!(
         last_index = wal.last_index(),
-        synced_index = lost.last.1,
-        "the log has lost records that were synced; check the disk. Other members send them again, if there are any"
+        synced_index = (lost.last.1 > 0).then_some(lost.last.1),
+        "the log has lost records that were synced; check the disk, unless this is a copy of a running member. \
+         Other members send them again, if there are any"
     );
     let (own, before) = (
         &mut state.hard_state,

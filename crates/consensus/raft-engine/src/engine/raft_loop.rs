@@ -182,6 +182,10 @@ impl RaftLoop {
         let priority = shared.priority.load(Ordering::Relaxed);
         self.core
             .observe(priority, shared.log_time.read(time), shared.apply_time.read(time));
+        self.core
+            .accept_log_loss(shared.accepted_loss.load(Ordering::Relaxed));
+        self.core
+            .allow_handovers(shared.may_hand_over.load(Ordering::Relaxed));
         self.handle_event(Event::Tick)?;
         self.publish_health();
         shared

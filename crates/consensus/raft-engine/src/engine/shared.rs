@@ -38,10 +38,13 @@ pub(crate) struct Shared {
     /// As of the last tick.
     pub health: Mutex<Health>,
     pub priority: AtomicU16,
+    pub may_hand_over: AtomicBool,
     pub saves_round_trips: AtomicBool,
     pub joins_by_snapshot: AtomicBool,
     /// The callers that want messages from peers to be dropped.
     pub holds: AtomicU64,
+    /// Index up to which the operator accepts that the log has lost entries.
+    pub accepted_loss: AtomicU64,
     pub last_term: AtomicU64,
     pub status: Mutex<Status>,
     /// The raft loop. The thread that holds the lock runs it. `None` before the start, after the end, and without
@@ -75,9 +78,11 @@ impl Shared {
             apply_time: Stopwatch::default(),
             health: Mutex::default(),
             priority: AtomicU16::new(DEFAULT_LEADER_PRIORITY),
+            may_hand_over: AtomicBool::new(true),
             saves_round_trips: AtomicBool::new(true),
             joins_by_snapshot: AtomicBool::new(false),
             holds: AtomicU64::new(0),
+            accepted_loss: AtomicU64::new(0),
             last_term: AtomicU64::new(0),
             status: Mutex::new(status),
             raft_loop: Mutex::new(None),

@@ -325,6 +325,20 @@ impl Wal {
         self.lost_tail.as_ref()
     }
 
+    /// Records durably a loss that only the caller can see: the log had entries up to the term and index `last`, and this
+    /// hard state. Fails without fsync, and on a full disk.
+    pub fn record_lost_tail(&mut self, last: (u64, u64), hard_state: &[u8]) -> Result<()> {
+        let (end, hard_state) = (self.synced_end(), hard_state.to_vec().into());
+        let lost = LostTail { last, hard_state };
+        let missing = || Error::io("write to", persist_record::NAME, ErrorKind::NotFound.into());
+        self.persist_record
+            .as_mut()
+            .ok_or_else(missing)?
+            .write_loss(end, &lost)?;
+        self.lost_tail = Some(lost);
+        Ok(())
+    }
+
     /// Returns the newest snapshot marker.
     pub fn marker(&self) -> &SnapshotMarker {
         &self.marker
@@ -464,13 +478,17 @@ impl Wal {
         Ok(())
     }
 
-    fn record_sync(&mut self) -> Result<()> {
-        let end = End {
+    fn synced_end(&self) -> End {
+        End {
             sequence: self.tail.sequence,
             seed: self.encoder.seed,
             offset: self.encoder.synced,
             last: (self.last_term, self.last_index),
-        };
+        }
+    }
+
+    fn record_sync(&mut self) -> Result<()> {
+        let end = self.synced_end();
         let record = self.persist_record.as_mut();
         record.map_or(Ok(()), |record| record.write(&*self.dir, end, &self.hard_state))
     }

@@ -21,3 +21,11 @@ seeded_bugs::declare! {
         CopiesAccumulate,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs that the simulator's runs with copied files must find.
+    pub enum ShortLogBug {
+        /// A log that begins again after its own store counts as complete.
+        LossForgotten,
+    }
+}

@@ -30,9 +30,9 @@ pub fn diagnose(site: &Site, store: &Path) -> Result<Option<Damage>> {
         return damage(Part::Log, reason);
     }
     let (first, last) = (log.marker.index, log.marker.index + log.entries.len() as u64);
-    let commit = HardState::decode(log.hard_state).map_or(0, |state| state.commit);
+    let commit = HardState::decode(log.hard_state.clone()).map_or(0, |state| state.commit);
     match read_store(site, store, true) {
-        Ok(applied) if applied.index.0.max(commit) > last => damage(
+        Ok(applied) if commit > last || is_ahead(&applied, &log) => damage(
             Part::Log,
             format!(
                 "the log ends at index {last}, but {} was committed",
@@ -52,6 +52,18 @@ pub fn diagnose(site: &Site, store: &Path) -> Result<Option<Damage>> {
     }
 }
 
+/// Returns the term and the index of the last entry.
+pub(crate) fn last_entry(log: &Recovered) -> (u64, u64) {
+    let last = log.entries.last().map(|entry| (entry.term, entry.index));
+    last.unwrap_or((log.marker.term, log.marker.index))
+}
+
+/// Returns whether a store has entries that were written after the end of the log.
+pub(crate) fn is_ahead(applied: &ConsistentIndex, log: &Recovered) -> bool {
+    let (term, index) = last_entry(log);
+    applied.index.0 > index || applied.term.0 > term
+}
+
 /// Describes the damage of a log that has lost so much of its end that the member would not wait for the lost entries.
 /// `alone_until` is that of [`History`].
 #[seeded_bug(StartBug::CutLogLooksRestored, term <= 1 => false)]
@@ -61,7 +73,7 @@ pub(crate) fn lost_history(
     log: &Recovered,
     alone_until: u64,
 ) -> Result<Option<String>, wal::Error> {
-    let term = log.entries.last().map_or(log.marker.term, |entry| entry.term);
+    let (term, _) = last_entry(log);
     let commit = HardState::decode(log.hard_state.clone()).map_or(0, |state| state.commit);
     let looks_restored = term <= 1;
     let looks_alone = commit.max(log.marker.index) < alone_until;

@@ -19,7 +19,7 @@
 //! - A candidate for which it has voted has an older log than that majority, so it cannot win any more. No leader of a
 //!   later term existed either, because one of its voters would have rejected the new entry.
 //!
-//! The new log begins at that store, in its term, with the vote used up.
+//! The new log begins at that store, in its term, with the vote used up. A [`ShortLog`] can do without a quorum.
 
 mod bugs;
 pub mod decide;
@@ -27,13 +27,15 @@ mod diagnose;
 mod error;
 mod procedure;
 mod record;
+mod short_log;
 mod site;
 
-pub use bugs::RepairBug;
+pub use bugs::{RepairBug, ShortLogBug};
 pub use decide::{Damage, Part, Phase};
 pub use diagnose::diagnose;
 pub(crate) use diagnose::lost_history;
 pub use error::{Error, Result};
 pub use procedure::{Repair, Request};
 pub use record::Record;
+pub use short_log::ShortLog;
 pub use site::{Change, Site, StoreOpener};

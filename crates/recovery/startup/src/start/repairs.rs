@@ -5,7 +5,7 @@ use crate::data_dir::{Identity, StoreOpener};
 use crate::files::blocking::blocking;
 use crate::founding::{self, Record};
 use crate::history::History;
-use crate::repair::{self, Damage, Repair, Site};
+use crate::repair::{self, Damage, Part, Repair, ShortLog, Site};
 use crate::{Activity, Answer, Environment, Error, Fetched, Network, Settings, StartBug};
 use futures::future::join_all;
 use model::{ClusterId, MemberId};
@@ -21,8 +21,9 @@ use tracing::{error, info, warn};
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+const MISMATCH: &str = "log and store do not match";
 
-/// Begins a repair if a member has failed because of damage, and there are other members. Returns whether it did. `known`
+/// Begins a repair if a member has failed because of damage, and a repair is possible. Returns whether it did. `known`
 /// is the damage that the node has found, `failure` the text of the error, and `now` the time in seconds since 1970.
 pub fn begin_repair(
     settings: &Settings,
@@ -48,14 +49,21 @@ pub fn begin_repair(
     let identity = logged
         .or(recorded)
         .filter(|own| recorded.is_none_or(|it| it == *own));
-    let Some(identity) = identity.filter(|_| !known_sources(settings, founding.as_ref()).is_empty()) else {
+    let Some(identity) = identity else {
         return Ok(false);
     };
+    let is_alone = known_sources(settings, founding.as_ref()).is_empty();
+    if is_alone && !failure.contains(MISMATCH) {
+        return Ok(false);
+    }
     let site = Site::new(
         &settings.data_dir,
         Arc::new(lock_log(settings)?),
         open_store.clone(),
     );
+    if is_alone && ShortLog::find(&site)?.is_none() {
+        return Ok(false);
+    }
     let damage = match known {
         Some(damage) => damage,
         None => {
@@ -89,7 +97,7 @@ fn may_repair(settings: &Settings) -> bool {
 /// Returns whether an error justifies reading all files. The layers in between keep only the texts of errors.
 fn suggests_damage(failure: &str) -> bool {
     // fjall reports only the last word after a failed compaction.
-    let signs = ["is corrupt", "log and store do not match", "Poisoned"];
+    let signs = ["is corrupt", MISMATCH, "Poisoned"];
     signs.iter().any(|sign| failure.contains(sign))
 }
 
@@ -146,7 +154,7 @@ async fn try_complete(
 ) -> Result<(), Error> {
     let mut site = environment.repair_site(&settings.data_dir, lock_log(settings)?);
     site.disk = environment.disk();
-    let Some(mut repair) = Repair::resume(site)? else {
+    let Some(mut repair) = Repair::resume(site.clone())? else {
         return Ok(());
     };
     if !(may_repair(settings) && is_quorates(settings)) && repair.cancel()? {
@@ -166,7 +174,21 @@ async fn try_complete(
     let founding = founding.map_err(|error| Error::Failed(format!("cannot read the founding: {error}")))?;
     let mut sources = known_sources(settings, founding.as_ref());
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+    let mut short_log = match (part, repair.record().number) {
+        (Part::Log, 0) => blocking(|| ShortLog::find(&site))?,
+        _ => None,
+    };
+    // Each source without a leader would let the request time out.
+    if short_log.is_some() && !has_leader(network, &sources).await {
+        sources.clear();
+    }
     while let Some(reasons) = fetch(&mut repair, environment, &sources, founding.as_ref()).await? {
+        // Once the repair has a number, it may have set the store aside.
+        if let Some(log) = short_log.take().filter(|_| repair.record().number == 0) {
+            return Ok(blocking(|| {
+                repair.cancel().and_then(|_| log.continue_from_store())
+            })?);
+        }
         error!(
             reasons,
             "no member has supplied a store for the repair; will retry. The files are unchanged. If no member has intact \
@@ -210,6 +232,16 @@ async fn fetch(
         }
     }
     Ok(blocking(|| repair.advance())?.map(|_| reasons.join("; ")))
+}
+
+/// Returns whether one of the sources runs, and does not report that it has no leader.
+async fn has_leader(network: &dyn Network, sources: &BTreeSet<String>) -> bool {
+    let probes = sources
+        .iter()
+        .map(|url| timeout(PROBE_TIMEOUT, network.probe(url, None)));
+    join_all(probes).await.iter().any(|answer| {
+        matches!(answer, Ok(Answer::Running(other)) if other.details.as_ref().is_none_or(|details| details.has_leader))
+    })
 }
 
 /// Returns the URLs of learners, and of members that have joined since this one stopped.

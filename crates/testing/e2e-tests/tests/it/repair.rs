@@ -229,3 +229,45 @@ async fn a_single_member_keeps_its_files_and_copies_no_damage() {
     assert!(client.defragment().await.is_err());
     assert_eq!(set_aside(member), [""; 0]);
 }
+
+/// Catches copies that wait for each other's repair, because each log was read before its store.
+#[tokio::test(flavor = "multi_thread")]
+async fn copies_with_older_logs_continue_from_their_stores() {
+    for (size, returning) in [(1, 1), (3, 3), (3, 2)] {
+        let mut cluster = Cluster::start(size).await;
+        let mut logs = Vec::new();
+        for member in &cluster.members {
+            let dir = member.data_dir().join("member/wal");
+            for file in [dir.join("synced.tmp")].into_iter().chain(files(&dir, "wal")) {
+                logs.push((std::fs::read(&file).expect("a read"), file));
+            }
+        }
+        eventually(TIMEOUT, async || {
+            Ok(cluster.client().await.put("late", "", None).await?)
+        })
+        .await;
+        let revision = cluster.assert_same_hash().await;
+        for member in &mut cluster.members {
+            member.stop().await;
+        }
+        for (bytes, file) in logs {
+            std::fs::write(file, bytes).expect("a write");
+        }
+        cluster.members.truncate(returning);
+        for member in cluster.members.iter_mut().filter(|_| returning < size) {
+            member.replace_flag(
+                "unsafe-accept-log-loss",
+                &["--unsafe-accept-log-loss=1000".to_owned()],
+            );
+        }
+        cluster.start_all();
+        cluster.wait_ready().await;
+        assert_eq!(cluster.assert_same_hash().await, revision);
+        assert!(
+            cluster
+                .members
+                .iter()
+                .any(|member| member.log().contains("continuing from the store"))
+        );
+    }
+}

@@ -3,6 +3,7 @@
 //! Beside the checks of every run: no member gets the damage of another, all damage is repaired, a member that the
 //! cluster needs keeps running, and a new log begins after everything that the corrupt one had.
 
+mod copies;
 mod overlaps;
 
 use super::{Event, Simulation};
@@ -12,6 +13,7 @@ use crate::oracle::{DurabilityChecker, Violation};
 use crate::world::bit_rot::{self, ARRIVED, ENABLED, IN_TRANSIT, MET, ROTTEN};
 use crate::world::rng::Rng;
 use crate::world::time::{MILLI, Nanos, SECOND};
+pub use copies::run_with_copies;
 use model::MemberId;
 pub use overlaps::{Overlap, run_with_overlap};
 use raft_engine::Checkpoint;

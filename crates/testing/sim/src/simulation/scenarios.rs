@@ -146,6 +146,9 @@ impl Simulation {
 
     fn play_priority(&mut self, first: u64, preferred: u64) -> Result<(), Violation> {
         self.change(preferred, |machine| machine.set_priority(200));
+        self.node(first)?.raft().set_auto_handover(false);
+        self.expect_leader(first, self.current_leader()?.1, 5 * SECOND)?;
+        self.node(first)?.raft().set_auto_handover(true);
         self.expect_handover(|next| next == preferred)?;
 
         self.record("an operator moves the leader");

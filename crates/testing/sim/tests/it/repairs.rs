@@ -1,6 +1,6 @@
 //! Stores and logs rot, and the members repair themselves. `QUORATE_SEEDS` selects other seeds.
 
-use sim::{Overlap, run_with_damage, run_with_overlap};
+use sim::{Overlap, run_with_copies, run_with_damage, run_with_overlap};
 
 #[test]
 fn damage_is_repaired_and_does_not_spread() {
@@ -23,6 +23,34 @@ fn damage_is_repaired_and_does_not_spread() {
         .inspect(|violation| println!("{}", violation.lines().next().unwrap_or_default()))
         .is_some()
 });
+
+#[test]
+fn copies_of_running_members_continue_from_the_best_log() {
+    let run = |seed| run_with_copies(seed).unwrap_or_else(|violation| panic!("{violation}"));
+    let mut short_logs = 0;
+    for seed in support::seeds(0..10) {
+        short_logs += run(seed).logs;
+    }
+    assert!(short_logs > 0);
+}
+
+fn copies_fail() -> bool {
+    let found = (0..100).find_map(|seed| run_with_copies(seed).err());
+    found
+        .inspect(|violation| println!("{}", violation.lines().next().unwrap_or_default()))
+        .is_some()
+}
+
+::seeded_bugs::test_detection!(
+    bugs_in_elections_of_copies_are_found,
+    raft_engine::LogLossBug,
+    copies_fail
+);
+::seeded_bugs::test_detection!(
+    bugs_in_short_logs_of_copies_are_found,
+    startup::repair::ShortLogBug,
+    copies_fail
+);
 
 const OVERLAPS: [Overlap; 4] = [
     Overlap::CutLog,

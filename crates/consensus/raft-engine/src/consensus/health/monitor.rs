@@ -33,6 +33,8 @@ pub struct HealthMonitor {
     log: Speed,
     store: Speed,
     policy: HandoverPolicy,
+    /// Whether a leader may hand over without a request.
+    pub may_hand_over: bool,
     detector: LagDetector,
     /// This member's report as a follower and as a leader, as of the last tick.
     report: Report,
@@ -63,6 +65,7 @@ impl Default for HealthMonitor {
             log: Speed::default(),
             store: Speed::default(),
             policy: HandoverPolicy::default(),
+            may_hand_over: true,
             detector: LagDetector::default(),
             report: Report {
                 priority: DEFAULT_LEADER_PRIORITY,
@@ -296,7 +299,9 @@ impl HealthMonitor {
             others_are_quorum,
             priority: (!is_requested).then_some(self.priority),
         };
-        if let Some(handover) = self.policy.tick(time, &leader, &candidates) {
+        if self.may_hand_over
+            && let Some(handover) = self.policy.tick(time, &leader, &candidates)
+        {
             log_handover(handover);
             self.draining = Some((handover.to, raft.now()));
             self.started = Some(handover.reason);

@@ -101,7 +101,16 @@ impl RaftCore {
         self.retention.keeps_backlog = true;
         self.health.set_tick_length(tick);
         self.positions.may_run_ahead = can_hold_writes;
-        self.lost_tail.set(lost_tail);
+        self.lost_tail.set(&self.raft, lost_tail);
+    }
+
+    pub(crate) fn allow_handovers(&mut self, is_allowed: bool) {
+        self.health.may_hand_over = is_allowed;
+    }
+
+    /// Sets the index up to which the operator accepts that the log has lost entries.
+    pub(crate) fn accept_log_loss(&mut self, index: u64) {
+        self.lost_tail.accept(index);
     }
 
     /// Returns the index up to which the state may become durable.

@@ -30,6 +30,7 @@ impl RaftCore {
             self.learner_batches
                 .requested(raft, message.from, self.round_trips.now);
         }
+        self.lost_tail.read_report(raft, &message);
         match message.get_msg_type() {
             // A snapshot message without files cannot be installed.
             MessageType::MsgSnapshot => {}
@@ -62,6 +63,7 @@ impl RaftCore {
             }
             MessageType::MsgAppendResponse if self.rejections.is_late(raft, &message) => {}
             MessageType::MsgTimeoutNow => self.health.step_timeout_now(raft, message),
+            _ if self.lost_tail.rejects_candidate(raft, &message) => {}
             MessageType::MsgRequestPreVote if self.suspicion.ignores_candidate(raft, &message) => {}
             _ => raft.step(message),
         }

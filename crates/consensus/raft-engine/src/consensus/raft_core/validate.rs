@@ -38,7 +38,8 @@ pub fn check(
             }
             Ok(())
         }
-        _ if lost_tail.rejects_candidate(raft, m) => Err("candidate lacks entries that this member has lost"),
+        // A member that waits for lost entries learns the term of the others in this way.
+        MsgRequestPreVoteResponse if m.reject && lost_tail.end(raft).is_some() => Ok(()),
         MsgAppendResponse if raft.is_leader() && m.term == raft.term() && m.index > last => {
             Err("acknowledges entries that do not exist")
         }

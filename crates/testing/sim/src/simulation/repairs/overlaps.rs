@@ -21,8 +21,13 @@ pub enum Overlap {
 
 /// Runs a seed with only these faults.
 pub fn run_with_overlap(seed: u64, overlap: Overlap) -> Result<RepairReport, Violation> {
-    let config = SimConfig {
-        members: if overlap == Overlap::SlowSource { 5 } else { 3 },
+    let members = if overlap == Overlap::SlowSource { 5 } else { 3 };
+    run(seed, without_faults(seed, members), |run| run.play(overlap))
+}
+
+pub(super) fn without_faults(seed: u64, members: u64) -> SimConfig {
+    SimConfig {
+        members,
         faults: FaultKinds::default(),
         faults_for: 0,
         // A damaged store yields no snapshot, and a released segment takes its damage along.
@@ -40,8 +45,7 @@ pub fn run_with_overlap(seed: u64, overlap: Overlap) -> Result<RepairReport, Vio
         corruption_checks: false,
         faulty_member: None,
         ..SimConfig::of(seed)
-    };
-    run(seed, config, |run| run.play(overlap))
+    }
 }
 
 impl Run {
@@ -85,7 +89,7 @@ impl Run {
         self.run_for(6 * SECOND)
     }
 
-    fn run_for(&mut self, time: Nanos) -> Result<(), Violation> {
+    pub(super) fn run_for(&mut self, time: Nanos) -> Result<(), Violation> {
         let end = self.simulation.now + time;
         while self.simulation.now < end {
             self.step()?;
