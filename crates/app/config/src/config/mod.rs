@@ -7,6 +7,7 @@ mod tests;
 mod warnings;
 
 use crate::address::Address;
+use crate::flag::Values;
 use crate::sections::audit_settings::{AuditSettings, default_rules};
 use crate::sections::discover;
 use crate::sections::feature::Features;
@@ -316,12 +317,7 @@ impl Config {
             tracing: Tracing::from_settings(settings)?,
             backup: derived::backup(&values)?,
             restore_on_start: derived::restore_on_start(&values)?,
-            audit: AuditSettings {
-                output: values.audit_output.clone(),
-                max_file_megabytes: values.audit_max_file_megabytes,
-                max_files: values.audit_max_files as usize,
-                rules: settings.audit_rules.clone().unwrap_or_else(default_rules),
-            },
+            audit: audit(settings, &values),
             limits: settings.listed_clients.options(Limits {
                 requests_per_second: values.limits_requests_per_second,
                 burst: values.limits_burst,
@@ -338,5 +334,14 @@ impl Config {
         };
         checks::run(&config, settings)?;
         Ok(config)
+    }
+}
+
+fn audit(settings: &Settings, values: &Values) -> AuditSettings {
+    AuditSettings {
+        output: values.audit_output.clone(),
+        max_file_megabytes: values.audit_max_file_megabytes,
+        max_files: values.audit_max_files as usize,
+        rules: settings.audit_rules.clone().unwrap_or_else(default_rules),
     }
 }
