@@ -40,17 +40,18 @@ impl Run {
         let mut copies = Vec::new();
         self.run_for(3 * SECOND)?;
         for id in &ids {
-            let machine = &self.simulation.machines[id];
-            copies.push(EarlyCopy {
-                log: machine.disk.files().crash(0),
-                stores: machine.stores.crashed(0),
-            });
+            let log = self.simulation.machines[id].disk.files().crash(0);
+            if self.rng.percent(70) {
+                self.run_for(400 * MILLI)?;
+                let store = self.simulation.machines[id].stores.open(&self.store(*id));
+                store.and_then(|store| store.flush()).map_err(text)?;
+            }
+            let stores = self.simulation.machines[id].stores.crashed(0);
+            copies.push(EarlyCopy { log, stores });
             self.run_for(400 * MILLI)?;
         }
         let mut ends = Vec::new();
         for id in &ids {
-            let store = self.simulation.machines[id].stores.open(&self.store(*id));
-            store.and_then(|store| store.flush()).map_err(text)?;
             self.simulation.crash(*id, false);
             self.allow_start(*id, false);
             ends.push((
@@ -84,15 +85,13 @@ impl Run {
         self.start_copies(&ids, 0)
     }
 
-    /// Replaces the log of a stopped member by `early`. Its store or its persist record was copied later than its segments.
+    /// Replaces the files of a stopped member by `early`. Its store or its persist record was copied later than its segments.
     fn restore(&mut self, id: u64, early: Option<EarlyCopy>) -> Result<(), Violation> {
         let machine = self.simulation.machines.get_mut(&id).ok_or("no machine")?;
         let record = later_record(&machine.disk.files(), self.simulation.config.segment_bytes)?;
         if let Some(early) = early {
             machine.disk = Disk::with_files(early.log);
-            if self.rng.percent(25) {
-                machine.stores = Arc::new(early.stores);
-            }
+            machine.stores = Arc::new(early.stores);
         }
         let files = machine.disk.files();
         let short_log = ShortLog::find(&self.site(id, &DamagedMember::default())).map_err(text)?;
