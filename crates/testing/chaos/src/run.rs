@@ -9,8 +9,7 @@ use crate::nemesis::Nemesis;
 use crate::options::Options;
 use crate::plan::{Fault, Plan};
 use crate::testbed::{self, POLL, Testbed};
-use e2e_tests::RegisterWorkload;
-use linearizability::Verdict;
+use e2e_tests::{Coverage, RegisterWorkload};
 use std::cell::Cell;
 use std::process::Command;
 use std::sync::atomic::Ordering::SeqCst;
@@ -209,27 +208,15 @@ impl Clients {
             eventually(testbed, Check::Watches, async || watched().check(&stored)).await?;
             events += watched().events.len();
         }
-        let (mut operations, verdict) = self.registers.finish().await;
-        match verdict {
-            Verdict::Linearizable => {}
-            // A check that reaches its step limit proves nothing.
-            Verdict::Unknown { .. } => operations = 0,
-            Verdict::Violation {
-                key,
-                history: calls,
-                linearized,
-            } => {
-                let near = calls.iter().skip(linearized.saturating_sub(20)).take(40);
-                let lines: Vec<String> = near.map(ToString::to_string).collect();
-                history.violation(
-                    Check::Linearizability,
-                    format!("{key} has no linearization:\n{}", lines.join("\n")),
-                );
-            }
-        }
+        let coverage = self.registers.verify().await.unwrap_or_else(|error| {
+            history.violation(Check::Linearizability, error);
+            Coverage::default()
+        });
         Some(format!(
-            "{} keys and {events} events are checked, {operations} operations are linearizable",
-            stored.len()
+            "{} keys and {events} events are checked, {} operations are linearizable, {} operations are unchecked",
+            stored.len(),
+            coverage.linearizable,
+            coverage.unchecked
         ))
     }
 }

@@ -17,6 +17,9 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Step limit of the checker for each key: a few seconds at most.
 const STEPS: u64 = 20_000_000;
 
+/// Share of the operations that may remain unchecked.
+const UNCHECKED_PERCENT_MAX: usize = 5;
+
 /// Running clients of a few keys.
 pub struct RegisterWorkload {
     stop: Arc<AtomicBool>,
@@ -75,38 +78,74 @@ impl RegisterWorkload {
         .await;
     }
 
-    /// Stops the clients. Returns the number of operations, and the verdict on their history.
-    pub async fn finish(self) -> (usize, Verdict) {
+    async fn history(self) -> Vec<Operation> {
         self.stop.store(true, Ordering::Relaxed);
         let mut history = Vec::new();
         for task in self.tasks {
             history.extend(task.await.expect("a client does not panic"));
         }
+        history
+    }
+
+    /// Stops the clients. Returns the number of operations, and the verdict on their history.
+    pub async fn finish(self) -> (usize, Verdict) {
+        let history = self.history().await;
         (history.len(), linearizability::check(&history, STEPS))
     }
 
-    /// Stops the clients and checks their history. Returns the number of operations.
+    /// Stops the clients and checks their history. Fails if it is not linearizable, or if too much of it is unchecked.
+    pub async fn verify(self) -> anyhow::Result<Coverage> {
+        verify(self.history().await, STEPS)
+    }
+
+    /// Like [`Self::verify`], but panics. Returns the number of checked operations.
     pub async fn finish_and_check(self) -> usize {
-        let (operations, verdict) = self.finish().await;
-        match verdict {
-            Verdict::Linearizable => {}
-            // A check that reaches its step limit proves nothing.
-            Verdict::Unknown { key } => println!("checking the history of {key} reached the step limit"),
+        let coverage = self.verify().await.unwrap_or_else(|error| panic!("{error}"));
+        if coverage.unchecked > 0 {
+            println!("{} operations are unchecked", coverage.unchecked);
+        }
+        coverage.linearizable
+    }
+}
+
+/// Numbers of operations in a history without a known violation.
+#[derive(Clone, Copy, Default, Debug)]
+#[non_exhaustive]
+pub struct Coverage {
+    /// Operations on keys for which the search has found a linearization.
+    pub linearizable: usize,
+    /// Operations on keys for which the search has reached its step limit, which proves nothing.
+    pub unchecked: usize,
+}
+
+fn verify(mut history: Vec<Operation>, steps: u64) -> anyhow::Result<Coverage> {
+    history.sort_by(|one, other| one.key.cmp(&other.key));
+    let mut coverage = Coverage::default();
+    for operations in history.chunk_by(|one, other| one.key == other.key) {
+        match linearizability::check(operations, steps) {
+            Verdict::Linearizable => coverage.linearizable += operations.len(),
+            Verdict::Unknown { .. } => coverage.unchecked += operations.len(),
             Verdict::Violation {
                 key,
                 history,
                 linearized,
             } => {
                 let lines: Vec<String> = history.iter().map(ToString::to_string).collect();
-                panic!(
+                anyhow::bail!(
                     "the history of {key} is not linearizable; the longest partial linearization has {linearized} of {} operations:\n{}",
                     history.len(),
                     lines.join("\n")
                 );
             }
         }
-        operations
     }
+    anyhow::ensure!(
+        100 * coverage.unchecked <= UNCHECKED_PERCENT_MAX * history.len(),
+        "the linearizability check has reached its step limit for {} of {} operations",
+        coverage.unchecked,
+        history.len()
+    );
+    Ok(coverage)
 }
 
 struct Worker {
@@ -210,4 +249,32 @@ async fn execute(client: &mut Client, key: &str, call: Call) -> anyhow::Result<R
 
 fn number(kv: &etcd_client::KeyValue) -> anyhow::Result<u64> {
     Ok(kv.value_str()?.parse()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn puts(key: &str, count: u64) -> Vec<Operation> {
+        let put = |number| Operation {
+            client: 0,
+            key: key.to_owned(),
+            call: Call::Put(number),
+            began: 2 * number,
+            ended: Some((2 * number + 1, Response::Done)),
+        };
+        (0..count).map(put).collect()
+    }
+
+    #[test]
+    fn unfinished_check_is_counted_apart_and_fails_beyond_a_small_share() {
+        let history = |short_keys: u64| {
+            let short = (0..short_keys).flat_map(|key| puts(&key.to_string(), 5));
+            short.chain(puts("long", 20)).collect()
+        };
+        let coverage = verify(history(100), 10).unwrap();
+        assert_eq!([coverage.linearizable, coverage.unchecked], [500, 20]);
+        let error = verify(history(10), 10).unwrap_err().to_string();
+        assert!(error.contains("step limit for 20 of 70"), "{error}");
+    }
 }
