@@ -2,21 +2,26 @@
 //!
 //! A seed selects a [`plan::Plan`]. The [`nemesis`] injects its faults into a [`testbed::Testbed`] from outside, so any
 //! build will do. The [`clients`] record their calls in a [`history::History`], which also knows the faults.
+//!
+//! The command [`twin`] compares this build with etcd and with the last release instead.
 
 mod checks;
 mod clients;
 mod history;
+mod namespaces;
 mod nemesis;
 mod options;
 mod plan;
 mod run;
+mod seeds;
 mod testbed;
+mod twin;
 
 use anyhow::Context;
 use clap::Parser;
 use futures::StreamExt;
 use options::Options;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -26,12 +31,11 @@ const SEED_VARIABLE: &str = "QUORATE_CHAOS_SEED";
 #[tokio::main(worker_threads = 1)]
 async fn main() -> anyhow::Result<ExitCode> {
     let options = Options::parse();
+    if let Some(options::Command::Twin(options)) = &options.command {
+        return twin::main(options).await;
+    }
     if let Ok(seed) = std::env::var(SEED_VARIABLE) {
-        // Outside its own namespaces, a run would change the mounts and the network of the machine.
-        anyhow::ensure!(
-            std::process::id() == 1,
-            "{SEED_VARIABLE} is internal: use --seeds"
-        );
+        namespaces::prepare()?;
         // The end of this process ends the members. Destructors would delete their logs.
         std::process::exit(run::run(options, seed.parse()?).await?);
     }
@@ -56,16 +60,11 @@ async fn main() -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(u8::from(!failed.is_empty())))
 }
 
-/// Runs one seed in namespaces of its own. The kernel removes its processes, mounts and network when it ends. Returns
-/// whether it has passed.
+/// Runs one seed in namespaces of its own. Returns whether it has passed.
 fn isolate(seed: u64) -> anyhow::Result<bool> {
     let directory = tempfile::TempDir::with_prefix(format!("quorate-chaos-{seed}-"))?;
-    let output = Command::new("unshare")
-        .args(["--net", "--mount", "--pid", "--mount-proc", "--kill-child"])
-        .arg(std::env::current_exe()?)
-        .args(std::env::args_os().skip(1))
+    let output = namespaces::this_program(directory.path())?
         .env(SEED_VARIABLE, seed.to_string())
-        .env("TMPDIR", directory.path())
         .output()
         .context("cannot run unshare")?;
     let mut report = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

@@ -2,6 +2,7 @@
 
 use crate::history::Check;
 use crate::plan::{Engine, Fault};
+use crate::twin::options::TwinOptions;
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -9,10 +10,12 @@ use std::time::Duration;
 
 /// Runs clusters of real processes under random, overlapping faults, and checks what their clients saw. Needs root.
 #[derive(clap::Parser)]
-#[command(name = "quorate-chaos")]
+#[command(name = "quorate-chaos", args_conflicts_with_subcommands = true)]
 pub struct Options {
+    #[command(subcommand)]
+    pub command: Option<Command>,
     /// One seed, or a range such as 0..100
-    #[arg(long, default_value = "0..10", value_parser = seeds)]
+    #[arg(long, default_value = "0..10", value_parser = crate::seeds::parse)]
     pub seeds: Range<u64>,
     /// Begin no further seed after this time
     #[arg(long)]
@@ -67,6 +70,12 @@ pub struct Options {
     pub timeline: bool,
 }
 
+#[derive(clap::Subcommand)]
+pub enum Command {
+    /// Runs the same schedules on etcd, the last release and this build, and compares the outcomes
+    Twin(TwinOptions),
+}
+
 impl Options {
     pub fn server(&self) -> PathBuf {
         let beside = || {
@@ -88,11 +97,4 @@ impl Options {
     pub fn heal_time(&self) -> Duration {
         Duration::from_secs(self.heal_seconds)
     }
-}
-
-fn seeds(text: &str) -> Result<Range<u64>, std::num::ParseIntError> {
-    Ok(match text.split_once("..") {
-        Some((first, end)) => first.parse()?..end.parse()?,
-        None => text.parse()?..text.parse::<u64>()?.saturating_add(1),
-    })
 }

@@ -95,9 +95,6 @@ pub fn run(command: &mut Command) -> anyhow::Result<()> {
 impl Testbed {
     /// Prepares the members. The process must have its own network and mount namespaces.
     pub async fn new(options: Options, plan: Plan) -> anyhow::Result<Testbed> {
-        run(Command::new("ip").args(["link", "set", "lo", "up"]))?;
-        // Keeps the names of the members' namespaces apart from those of other runs.
-        run(Command::new("mount").args(["-t", "tmpfs", "names", "/run"]))?;
         let mut cluster = Setup::default().prepare(plan.shape.members + plan.shape.replicas);
         let network = Network::around(&mut cluster).map_err(anyhow::Error::msg)?;
         let (mut hosts, mut ports) = (Vec::new(), Vec::new());

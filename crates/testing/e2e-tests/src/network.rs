@@ -69,9 +69,19 @@ impl Network {
     /// Gives each member of a cluster that has not started its own namespace and address. The caller must be in a
     /// network namespace of its own, for example within [`inside`].
     pub fn around(cluster: &mut Cluster) -> Result<Network, String> {
+        let network = Network::new(cluster.members.len())?;
+        cluster.set_hosts((0..network.members).map(|member| {
+            let prefix = ["ip", "netns", "exec", &network.namespace(member)].map(str::to_owned);
+            (network.address(member), prefix.to_vec())
+        }));
+        Ok(network)
+    }
+
+    /// Creates the namespaces, each with one address. The caller must be in a network namespace of its own.
+    pub fn new(members: usize) -> Result<Network, String> {
         let network = Network {
             id: std::process::id(),
-            members: cluster.members.len(),
+            members,
         };
         run("ip link add bridge type bridge")?;
         run("ip addr add 10.77.0.254/24 dev bridge")?;
@@ -91,10 +101,6 @@ impl Network {
             run(&format!("{exec} ip link set eth0 up"))?;
             run(&format!("{exec} ip link set lo up"))?;
         }
-        cluster.set_hosts((0..network.members).map(|member| {
-            let prefix = ["ip", "netns", "exec", &network.namespace(member)].map(str::to_owned);
-            (network.address(member), prefix.to_vec())
-        }));
         Ok(network)
     }
 
@@ -108,8 +114,9 @@ impl Network {
         format!("10.77.0.{}", member + 1)
     }
 
-    fn rule(&self, member: usize, rule: &str) {
-        let command = format!("ip netns exec {} iptables {rule}", self.namespace(member));
+    /// Runs iptables with these arguments in the namespace of a member.
+    pub fn rule(&self, member: usize, rule: &str) {
+        let command = format!("ip netns exec {} iptables --wait {rule}", self.namespace(member));
         run(&command).unwrap_or_else(|error| panic!("{error}"));
     }
 

@@ -2,7 +2,7 @@
 
 use prerequisites::needs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 fn start(server: &Path, directory: &Path, arguments: &str) -> Child {
@@ -65,18 +65,24 @@ fn distant_replicas_cause_no_violation() {
     );
 }
 
-/// Catches a test that cannot fail, or that does not keep what is needed to examine a failure.
-#[needs(namespaces, "cc", "unshare")]
-#[test]
-fn server_that_forgets_its_data_is_found() {
-    let directory = tempfile::tempdir().unwrap();
-    let server = directory.path().join("forgetful");
+/// Writes a server that deletes its data at each start.
+fn forgetful_server(directory: &Path) -> PathBuf {
+    let server = directory.join("forgetful");
     let script = format!(
         "#!/bin/sh\nfor flag; do case $flag in --data-dir=*) rm -rf \"${{flag#*=}}/member\";; esac; done\nexec '{}' \"$@\"\n",
         e2e_tests::server_binary().display()
     );
     std::fs::write(&server, script).unwrap();
     std::fs::set_permissions(&server, std::fs::Permissions::from_mode(0o755)).unwrap();
+    server
+}
+
+/// Catches a test that cannot fail, or that does not keep what is needed to examine a failure.
+#[needs(namespaces, "cc", "unshare")]
+#[test]
+fn server_that_forgets_its_data_is_found() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = forgetful_server(directory.path());
     let (has_passed, report) = finish(start(
         &server,
         directory.path(),
@@ -90,4 +96,31 @@ fn server_that_forgets_its_data_is_found() {
         .split_once("logs and data are in ")
         .expect("the report names the directory");
     assert!(Path::new(kept.lines().next().unwrap()).join("report").exists());
+}
+
+/// Catches a twin test that cannot fail.
+#[needs(namespaces, etcd, "cc", "unshare", "nsenter")]
+#[test]
+fn server_that_forgets_its_data_is_worse_than_etcd() {
+    let directory = tempfile::tempdir().unwrap();
+    for tool in ["quoratectl", "quorateutl"] {
+        std::os::unix::fs::symlink(
+            e2e_tests::server_binary().with_file_name(tool),
+            directory.path().join(tool),
+        )
+        .unwrap();
+    }
+    let run = Command::new(env!("CARGO_BIN_EXE_quorate-chaos"))
+        // This seed has a single member.
+        .args("twin --seeds=5 --ingredients=procedures --procedures=restart --repeats=0".split(' '))
+        .env("QUORATE_BIN", forgetful_server(directory.path()))
+        .env("TMPDIR", directory.path())
+        .env_remove("QUORATE_PREVIOUS")
+        .stdout(Stdio::piped())
+        .spawn();
+    let (has_passed, report) = finish(run.unwrap());
+    assert!(
+        !has_passed && report.contains("WORSE than etcd: lost-writes"),
+        "{report}"
+    );
 }

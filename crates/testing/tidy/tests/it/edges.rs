@@ -368,7 +368,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         &["linearizability", "support", "test-process", "trace-collector"],
     ),
     // bench: only its relay.
-    ("chaos", &["bench", "e2e-tests", "linearizability", "support"]),
+    ("chaos", &["bench", "e2e-tests", "support"]),
     ("compatibility", &["differential", "e2e-tests", "start-diff"]),
     // Uses only the binaries of the servers.
     ("differential", &["api", "model", "test-process"]),

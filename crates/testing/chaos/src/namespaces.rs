@@ -1,0 +1,28 @@
+//! Isolation of a run. The kernel removes its processes, mounts and network when it ends.
+
+use crate::testbed::run;
+use std::path::Path;
+use std::process::Command;
+
+/// Returns a command that runs this program with the same arguments, in namespaces of its own.
+pub fn this_program(temporary: &Path) -> std::io::Result<Command> {
+    let mut command = Command::new("unshare");
+    command
+        .args(["--net", "--mount", "--pid", "--mount-proc", "--kill-child"])
+        .arg(std::env::current_exe()?)
+        .args(std::env::args_os().skip(1))
+        .env("TMPDIR", temporary);
+    Ok(command)
+}
+
+/// Prepares the namespaces from inside.
+pub fn prepare() -> anyhow::Result<()> {
+    // Outside its own namespaces, a run would change the mounts and the network of the machine.
+    anyhow::ensure!(
+        std::process::id() == 1,
+        "the variables QUORATE_CHAOS_* are internal: use --seeds"
+    );
+    run(Command::new("ip").args(["link", "set", "lo", "up"]))?;
+    // Keeps the names of the members' namespaces apart from those of other runs.
+    run(Command::new("mount").args(["-t", "tmpfs", "names", "/run"]))
+}

@@ -1,0 +1,94 @@
+//! The command line of the twin test.
+
+use super::compare::Kind;
+use super::schedule::{Ingredient, Procedure, Schedule};
+use std::num::NonZeroUsize;
+use std::ops::Range;
+use std::path::PathBuf;
+
+/// One of the servers that run a schedule.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize, serde::Deserialize)]
+pub enum Twin {
+    Etcd,
+    Release,
+    Build,
+}
+
+impl Twin {
+    pub fn name(self) -> &'static str {
+        match self {
+            Twin::Etcd => "etcd",
+            Twin::Release => "release",
+            Twin::Build => "build",
+        }
+    }
+}
+
+#[derive(clap::Args)]
+pub struct TwinOptions {
+    /// Seeds and ranges, such as 7,20..30. A single seed prints its steps, and keeps its logs and data
+    #[arg(long, default_value = "0..10", value_delimiter = ',', value_parser = crate::seeds::parse)]
+    seeds: Vec<Range<u64>>,
+    /// Begin no further seed after this time
+    #[arg(long)]
+    pub minutes: Option<u64>,
+    /// Clusters that run at the same time. More than three for each core cause false differences
+    #[arg(long, default_value = "3")]
+    pub jobs: NonZeroUsize,
+    /// This build, with quoratectl and quorateutl beside it [default: quorate beside this program]
+    #[arg(long, env = "QUORATE_BIN")]
+    server: Option<PathBuf>,
+    /// etcd, with etcdctl and etcdutl beside it
+    #[arg(long, env = "ETCD_BIN")]
+    etcd: PathBuf,
+    /// The server of the last release, with its tools beside it
+    #[arg(long, env = "QUORATE_PREVIOUS")]
+    pub release: Option<PathBuf>,
+    /// Kinds of ingredients of the schedules
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "procedures,mistakes,disks,links,hosts"
+    )]
+    ingredients: Vec<Ingredient>,
+    /// Draw only these procedures
+    #[arg(long, value_delimiter = ',')]
+    procedures: Vec<Procedure>,
+    /// Further runs that must all show a difference before it counts
+    #[arg(long, default_value = "2")]
+    pub repeats: usize,
+    /// Kinds of differences from etcd that are printed and counted, but do not fail the test
+    #[arg(long, value_delimiter = ',')]
+    pub known: Vec<Kind>,
+    /// The same for all differences from etcd that the last release has too
+    #[arg(long, requires = "release")]
+    pub regressions_only: bool,
+    /// Print the schedules without running them
+    #[arg(long)]
+    pub list: bool,
+}
+
+impl TwinOptions {
+    pub fn seeds(&self) -> impl Iterator<Item = u64> {
+        self.seeds.iter().cloned().flatten()
+    }
+
+    pub fn is_replay(&self) -> bool {
+        self.seeds().nth(1).is_none()
+    }
+
+    pub fn schedule(&self, seed: u64) -> Schedule {
+        Schedule::draw(seed, &self.ingredients, &self.procedures)
+    }
+
+    /// Returns the path of a server, if it takes part.
+    pub fn server(&self, twin: Twin) -> Option<PathBuf> {
+        let beside = || Some(std::env::current_exe().ok()?.with_file_name("quorate"));
+        let path = match twin {
+            Twin::Etcd => self.etcd.clone(),
+            Twin::Release => self.release.clone()?,
+            Twin::Build => self.server.clone().or_else(beside)?,
+        };
+        std::path::absolute(path).ok()
+    }
+}

@@ -1,0 +1,130 @@
+//! Finds out, as a client, which members serve at the end, and which writes they have.
+
+use super::clients::{WATCHED, WRITTEN, Write};
+use super::operator::PATIENCE_SECONDS;
+use super::site::{POLL, Site};
+use crate::twin::outcome::{MemberOutcome, Remedy, Session};
+use crate::twin::schedule::step::ClusterName;
+use etcd_client::GetOptions;
+use futures::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::sleep;
+
+fn mark(machine: usize) -> String {
+    format!("{WRITTEN}census/{machine}")
+}
+
+/// Returns those of the machines that acknowledge a write in time.
+pub async fn serving(site: &Site, machines: &[usize]) -> Vec<usize> {
+    let write = async |machine: &usize| {
+        site.write(*machine, &mark(*machine), PATIENCE_SECONDS)
+            .await
+            .ok()
+            .map(|()| *machine)
+    };
+    join_all(machines.iter().map(write))
+        .await
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+/// Ends the applications, and fills in the outcome.
+pub async fn take(site: &mut Site, setup_steps: usize) {
+    let serving = serving(site, &site.switched_on()).await;
+    check_watches(site, &serving).await;
+    site.end_applications(|_| true);
+    for running in std::mem::take(&mut site.applications) {
+        let application = running.application;
+        site.outcome_of(application.cluster)
+            .clients
+            .insert(application.name.clone(), application.outcome.take());
+    }
+    let mut stored = BTreeMap::new();
+    for machine in serving {
+        let read = site
+            .retry(machine, PATIENCE_SECONDS, async || keys(site, machine).await)
+            .await;
+        stored.extend(read.map(|keys| (machine, keys)));
+    }
+    let writes = site.acknowledged.writes.take();
+    for machine in site.switched_on() {
+        let service = site.service(machine).expect("it is switched on");
+        let mut own_writes = writes.iter().filter(|write| write.machine == Some(machine));
+        let is_complete = stored
+            .get(&machine)
+            .is_some_and(|keys| own_writes.all(|write| keys.contains(&write.key)));
+        let member = MemberOutcome {
+            remedy: if stored.contains_key(&machine) {
+                Remedy::Unneeded
+            } else {
+                Remedy::NotFound
+            },
+            is_bystander: is_complete && service.started_in_step <= setup_steps,
+            complaint: site.complaint(machine),
+        };
+        site.outcome_of(service.cluster).members.insert(machine, member);
+    }
+    for (name, cluster) in &mut site.outcome.clusters {
+        let serving = cluster.serving();
+        let stores = || serving.iter().map(|machine| &stored[machine]);
+        cluster.is_forked = stores().any(|keys| serving.iter().any(|other| !keys.contains(&mark(*other))));
+        // Members can also follow one leader on top of different data.
+        let holders = |write: &Write| stores().filter(|keys| keys.contains(&write.key)).count();
+        cluster.is_forked |= writes
+            .iter()
+            .any(|write| (1..serving.len()).contains(&holders(write)));
+        let is_lost = |write: &&Write| !serving.is_empty() && holders(write) == 0;
+        let own_writes = || {
+            writes
+                .iter()
+                .filter(|write| write.cluster == *name && !write.is_waived)
+        };
+        cluster.lost_writes = own_writes().filter(is_lost).count();
+        cluster.has_lost_first_write = own_writes()
+            .filter(is_lost)
+            .any(|write| write.key == first_key(*name));
+    }
+}
+
+/// Returns the key that the setup writes.
+pub fn first_key(cluster: ClusterName) -> String {
+    format!("{WRITTEN}first/{}", cluster.0)
+}
+
+async fn keys(site: &Site, machine: usize) -> anyhow::Result<BTreeSet<String>> {
+    let response = site
+        .client(machine)
+        .await
+        .get(WRITTEN, Some(GetOptions::new().with_prefix()))
+        .await?;
+    Ok(response
+        .kvs()
+        .iter()
+        .map(|pair| String::from_utf8_lossy(pair.key()).into_owned())
+        .collect())
+}
+
+/// Counts a watch as ended if it is open and gets no events.
+async fn check_watches(site: &Site, serving: &[usize]) {
+    let silent = || {
+        let running = site
+            .applications
+            .iter()
+            .filter(|running| !running.task.is_finished());
+        let applications = running.map(|running| &running.application);
+        applications.filter(|application| {
+            application.outcome.borrow().watch == Session::Alive && !application.has_event.get()
+        })
+    };
+    for _ in 0..8 {
+        join_all(serving.iter().map(|machine| site.write(*machine, WATCHED, 0))).await;
+        sleep(2 * POLL).await;
+        if silent().next().is_none() {
+            break;
+        }
+    }
+    for application in silent() {
+        application.outcome.borrow_mut().watch = Session::Ended("it gets no events".to_owned());
+    }
+}

@@ -1,0 +1,255 @@
+//! Carries out steps. The operator retries a command for a while, and then continues whatever its result.
+
+use super::protocol::within;
+use super::site::{ROOT, Site, path};
+use crate::twin::schedule::step::{Action, Change, Stall, Step};
+use anyhow::Context;
+use e2e_tests::Process;
+use etcd_client::MemberAddOptions;
+use futures::future::join_all;
+use rustix::process::Signal;
+use std::process::Command;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// Time for a command, or for a member to serve. etcd refuses changes of members for five seconds after a start.
+pub const PATIENCE_SECONDS: u64 = 12;
+
+/// Carries out a step, and adds it to the timeline.
+pub async fn perform(site: &mut Site, step: &Step) -> anyhow::Result<()> {
+    site.step += 1;
+    // The time of day, as in the logs of the members.
+    let now = rustix::time::clock_gettime(rustix::time::ClockId::Realtime);
+    let (hours, minutes, seconds) = (now.tv_sec / 3600 % 24, now.tv_sec / 60 % 60, now.tv_sec % 60);
+    println!(
+        "{hours:02}:{minutes:02}:{seconds:02}.{:03} {:3} {step}",
+        now.tv_nsec / 1_000_000,
+        site.step
+    );
+    let result = act(site, step.machine, &step.action).await;
+    result.inspect_err(|error| println!("{:19}failed: {error}", ""))
+}
+
+async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result<()> {
+    let snapshot = format!("{ROOT}/disks/snapshot.db");
+    let restore = format!(
+        "snapshot restore {snapshot} --data-dir=data {}",
+        site.engine_flag().unwrap_or_default()
+    );
+    if matches!(action, Action::Wipe | Action::CopyIn { .. }) {
+        // etcd would continue on its deleted files, and no client would see the loss before its next start.
+        site.end_process(machine, Signal::KILL).await;
+    }
+    match action {
+        Action::Configure(settings) => site.machines[machine].settings = Some(settings.clone()),
+        Action::SetAddress(address) => site.machines[machine].address = *address,
+        Action::Start | Action::StartForced | Action::StartWithDefaults => {
+            site.start(machine, action).await?
+        }
+        Action::Stop => site.stop(machine, Signal::TERM).await,
+        Action::Kill => site.stop(machine, Signal::KILL).await,
+        Action::Signal(signal) => site.signal(machine, *signal),
+        Action::SaveSnapshot => {
+            let arguments = format!(
+                "--endpoints=http://{}:2379 snapshot save {snapshot}",
+                site.host(machine)
+            );
+            tool(site, machine, "ctl", &arguments).await?;
+        }
+        Action::Restore { new_token } => {
+            let settings = site.machines[machine].settings.as_ref().context("no settings")?;
+            let arguments = format!(
+                "{restore} --initial-advertise-peer-urls={} {}",
+                site.peer_url(site.address(machine)),
+                site.identity(settings, if *new_token { "-restored" } else { "" })
+                    .join(" ")
+            );
+            tool(site, machine, "utl", &arguments).await?;
+        }
+        Action::RestoreWithDefaults => {
+            tool(site, machine, "utl", &restore).await?;
+        }
+        Action::Defragment => tool(site, machine, "utl", "defrag --data-dir=data").await?,
+        Action::Wipe => shell(machine, "rm -rf data").await?,
+        Action::Chown => shell(machine, &format!("chown -R {0}:{0} .", site.platform.user)).await?,
+        Action::CopyOut => shell(machine, "rm -rf copy && cp -aT data copy").await?,
+        Action::CopyOutAgain => shell(machine, "cp -aT --remove-destination data copy").await?,
+        Action::CopyOutLog => {
+            shell(
+                machine,
+                "rm -rf copy/member/wal && cp -a data/member/wal copy/member/",
+            )
+            .await?
+        }
+        Action::CopyIn { from } => {
+            shell(
+                machine,
+                &format!("cp -rT --remove-destination {} data", path(*from, "copy")),
+            )
+            .await?;
+        }
+        Action::Member { change, address } => {
+            if *change == Change::Remove {
+                site.end_applications(|application| {
+                    application
+                        .machine
+                        .is_some_and(|used| site.address(used) == *address)
+                });
+            }
+            let client = site.client(machine).await;
+            let attempt = async || change_member(site, client.cluster_client(), *change, *address).await;
+            site.retry(machine, PATIENCE_SECONDS, attempt).await?;
+        }
+        Action::Stall { what, seconds } => stall(site, machine, *what, Duration::from_secs(*seconds)),
+        Action::Write { megabytes } => write_bulk(site, machine, *megabytes).await?,
+        Action::Await => site.write(machine, "probe", PATIENCE_SECONDS).await?,
+        Action::Pause { seconds } => sleep(Duration::from_secs(*seconds)).await,
+        Action::Lead => site.retry(machine, 2, async || lead(site, machine).await).await?,
+        Action::WaiveWrites(cluster) => {
+            site.acknowledged.waived.set(Some(*cluster));
+            // The source of a backup must have all earlier writes. A second write makes the commit of the first durable.
+            for _ in 0..2 {
+                join_all(
+                    site.switched_on()
+                        .into_iter()
+                        .map(|member| site.write(member, "probe", 4)),
+                )
+                .await;
+            }
+        }
+        Action::RequireWrites => site.acknowledged.waived.set(None),
+    }
+    Ok(())
+}
+
+/// Runs the server's tool whose name ends with `suffix`, as root.
+pub async fn tool(site: &Site, machine: usize, suffix: &str, arguments: &str) -> anyhow::Result<()> {
+    let product = if site.programs.is_etcd { "etcd" } else { "quorate" };
+    let program = site.programs.server.with_file_name(format!("{product}{suffix}"));
+    finish(
+        site.command(machine, 0)
+            .arg(program)
+            .args(arguments.split_whitespace()),
+    )
+    .await
+}
+
+async fn shell(machine: usize, script: &str) -> anyhow::Result<()> {
+    finish(
+        Command::new("sh")
+            .args(["-c", script])
+            .current_dir(path(machine, "")),
+    )
+    .await
+}
+
+async fn finish(command: &mut Command) -> anyhow::Result<()> {
+    let mut process = Process::start(command, format!("{ROOT}/disks/output").into())?;
+    let ended = async {
+        loop {
+            match process.exit_status() {
+                Some(status) if status.success() => return Ok(()),
+                Some(_) => anyhow::bail!("{}", process.log().lines().last().unwrap_or_default()),
+                None => sleep(Duration::from_millis(20)).await,
+            }
+        }
+    };
+    within(2 * PATIENCE_SECONDS, ended).await
+}
+
+/// Succeeds if the list shows the change already, because an attempt without a response may have made it.
+async fn change_member(
+    site: &Site,
+    mut client: etcd_client::ClusterClient,
+    change: Change,
+    address: usize,
+) -> anyhow::Result<()> {
+    let list = client.member_list().await?;
+    let find = |address| {
+        list.members()
+            .iter()
+            .find(|member| member.peer_urls().contains(&site.peer_url(address)))
+    };
+    match (change, find(address)) {
+        (Change::Add | Change::AddLearner, None) => {
+            let options = (change == Change::AddLearner).then(|| MemberAddOptions::new().with_is_learner());
+            client.member_add([site.peer_url(address)], options).await?;
+        }
+        (Change::Promote, Some(member)) if member.is_learner() => {
+            drop(client.member_promote(member.id()).await?)
+        }
+        (Change::Remove, Some(member)) => drop(client.member_remove(member.id()).await?),
+        (Change::MoveTo(new), Some(member)) => {
+            drop(client.member_update(member.id(), [site.peer_url(new)]).await?)
+        }
+        (Change::MoveTo(new), None) if find(new).is_some() => {}
+        (Change::Promote | Change::MoveTo(_), None) => anyhow::bail!("no member has this address"),
+        (Change::Add | Change::AddLearner | Change::Promote, Some(_)) | (Change::Remove, None) => {}
+    }
+    Ok(())
+}
+
+async fn write_bulk(site: &Site, machine: usize, megabytes: u64) -> anyhow::Result<()> {
+    let (mut client, mut random) = (site.client(machine).await, support::SplitMix64(0));
+    let value: Vec<u8> = (0..62_500).flat_map(|_| random.next().to_le_bytes()).collect();
+    for number in 0..2 * megabytes {
+        within(
+            PATIENCE_SECONDS,
+            client.put(format!("bulk/{}", number % 8), value.clone(), None),
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+async fn lead(site: &Site, machine: usize) -> anyhow::Result<()> {
+    let status = site.client(machine).await.status().await?;
+    let id = status.header().context("no header")?.member_id();
+    if status.leader() == id {
+        return Ok(());
+    }
+    for other in site.switched_on() {
+        if site.cluster(other) == site.cluster(machine)
+            && site.client(other).await.move_leader(id).await.is_ok()
+        {
+            return Ok(());
+        }
+    }
+    anyhow::bail!("no leader hands over")
+}
+
+fn stall(site: &mut Site, machine: usize, what: Stall, duration: Duration) {
+    let (network, address) = (site.network.clone(), site.address(machine));
+    let cut = |hosts: String| {
+        vec![
+            format!("INPUT -i eth0 -s {hosts} -j DROP"),
+            format!("OUTPUT -o eth0 -d {hosts} -j DROP"),
+        ]
+    };
+    let rules = match what {
+        Stall::Disk => Vec::new(),
+        // The clients are in the upper half of the subnet.
+        Stall::AllLinks => cut(network.address(0) + "/25"),
+        Stall::LinkTo(other) => cut(site.host(other)),
+        Stall::PeerPort => {
+            vec![format!(
+                "INPUT -i eth0 -s {}/25 -p tcp --dport 2380 -j REJECT --reject-with tcp-reset",
+                network.address(0)
+            )]
+        }
+    };
+    let file = (what == Stall::Disk).then(|| path(machine, "stall"));
+    file.iter()
+        .for_each(|file| std::fs::write(file, "").expect("the directory exists"));
+    rules
+        .iter()
+        .for_each(|rule| network.rule(address, &format!("-A {rule}")));
+    site.stalls.push(tokio::task::spawn_local(async move {
+        sleep(duration).await;
+        file.iter()
+            .for_each(|file| std::fs::remove_file(file).expect("the file exists"));
+        rules
+            .iter()
+            .for_each(|rule| network.rule(address, &format!("-D {rule}")));
+    }));
+}

@@ -1,0 +1,144 @@
+//! The calls of clients, in gRPC and in JSON. None is retried here.
+
+use anyhow::Context;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use etcd_client::{Client, ConnectOptions};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::net::TcpStream;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Protocol {
+    Grpc,
+    Json,
+}
+
+#[derive(Clone)]
+pub enum Connection {
+    Grpc(Box<Client>),
+    Json { host: String },
+}
+
+/// Returns a gRPC client. It sends no pings, because etcd with default flags closes connections for frequent ones.
+pub async fn grpc(host: &str) -> Client {
+    let options = ConnectOptions::new().with_connect_timeout(Duration::from_secs(5));
+    let client = Client::connect([format!("http://{host}:2379")], Some(options)).await;
+    client.expect("connections are made lazily")
+}
+
+/// Limits the time of a call.
+pub async fn within<T, E: Into<anyhow::Error>>(
+    seconds: u64,
+    call: impl Future<Output = Result<T, E>>,
+) -> anyhow::Result<T> {
+    let result = tokio::time::timeout(Duration::from_secs(seconds), call).await;
+    result.context("no response")?.map_err(Into::into)
+}
+
+impl Connection {
+    pub async fn new(protocol: Protocol, host: &str) -> Connection {
+        match protocol {
+            Protocol::Grpc => Connection::Grpc(Box::new(grpc(host).await)),
+            Protocol::Json => Connection::Json {
+                host: host.to_owned(),
+            },
+        }
+    }
+
+    pub async fn put(self, key: &str) -> anyhow::Result<()> {
+        match self {
+            Connection::Grpc(mut client) => Ok(client.put(key, "", None).await.map(drop)?),
+            Connection::Json { host } => call(&host, "kv/put", with_key(key)).await.map(drop),
+        }
+    }
+
+    pub async fn get(self, key: &str) -> anyhow::Result<()> {
+        match self {
+            Connection::Grpc(mut client) => Ok(client.get(key, None).await.map(drop)?),
+            Connection::Json { host } => call(&host, "kv/range", with_key(key)).await.map(drop),
+        }
+    }
+
+    pub async fn grant(self, seconds: i64) -> anyhow::Result<i64> {
+        match self {
+            Connection::Grpc(mut client) => Ok(client.lease_grant(seconds, None).await?.id()),
+            Connection::Json { host } => {
+                let response = call(&host, "lease/grant", json!({"TTL": seconds})).await?;
+                Ok(response["ID"].as_str().context("no ID")?.parse()?)
+            }
+        }
+    }
+
+    /// Returns whether the lease still exists.
+    pub async fn renew(self, lease: i64) -> anyhow::Result<bool> {
+        match self {
+            // Opening the stream is a renewal.
+            Connection::Grpc(mut client) => match client.lease_keep_alive(lease).await {
+                Ok(_) => Ok(true),
+                Err(error) if error.to_string().contains("lease not found") => Ok(false),
+                Err(error) => Err(error.into()),
+            },
+            Connection::Json { host } => {
+                let response = call(&host, "lease/keepalive", json!({"ID": lease.to_string()})).await?;
+                Ok(response["TTL"].as_str().unwrap_or("0").parse::<i64>()? > 0)
+            }
+        }
+    }
+
+    /// Watches a key until the watch ends. Calls `notify` for each response, with whether it has events.
+    pub async fn watch(self, key: &str, notify: impl Fn(bool)) -> anyhow::Result<std::convert::Infallible> {
+        match self {
+            Connection::Grpc(mut client) => {
+                let mut stream = client.watch(key, None).await?;
+                loop {
+                    let response = stream.message().await?.context("end of the stream")?;
+                    anyhow::ensure!(!response.canceled(), "canceled: {}", response.cancel_reason());
+                    notify(!response.events().is_empty());
+                }
+            }
+            Connection::Json { host } => {
+                let mut lines = post(&host, "watch", json!({"create_request": with_key(key)})).await?;
+                loop {
+                    let response = next_response(&mut lines).await?;
+                    anyhow::ensure!(
+                        response["canceled"] != true,
+                        "canceled: {}",
+                        response["cancel_reason"]
+                    );
+                    notify(response["events"].is_array());
+                }
+            }
+        }
+    }
+}
+
+fn with_key(key: &str) -> Value {
+    json!({"key": BASE64_STANDARD.encode(key)})
+}
+
+async fn call(host: &str, path: &str, body: Value) -> anyhow::Result<Value> {
+    next_response(&mut post(host, path, body).await?).await
+}
+
+async fn post(host: &str, path: &str, body: Value) -> anyhow::Result<Lines<BufReader<TcpStream>>> {
+    let (mut stream, body) = (TcpStream::connect((host, 2379)).await?, body.to_string());
+    let head = format!("POST /v3/{path} HTTP/1.1\r\nHost: {host}\r\nConnection: close");
+    stream
+        .write_all(format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).as_bytes())
+        .await?;
+    Ok(BufReader::new(stream).lines())
+}
+
+/// Skips headers and the sizes of chunks. The responses are small, so each is one line.
+async fn next_response(lines: &mut Lines<BufReader<TcpStream>>) -> anyhow::Result<Value> {
+    loop {
+        let line = lines.next_line().await?.context("end of the stream")?;
+        if line.starts_with('{') {
+            let message: Value = serde_json::from_str(&line)?;
+            let response = message.get("result").unwrap_or(&message);
+            anyhow::ensure!(response["header"].is_object(), "{line}");
+            return Ok(response.clone());
+        }
+    }
+}
