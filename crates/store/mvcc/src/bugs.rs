@@ -39,3 +39,11 @@ seeded_bugs::declare! {
         CreationEndsSearch,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs that the comparison of an imported store with its source must find.
+    pub enum ImportBug {
+        /// An imported compaction reports a hash of the history that its source had removed.
+        MissingHistoryHashed,
+    }
+}

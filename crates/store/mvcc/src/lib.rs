@@ -95,7 +95,7 @@ mod row_cache;
 mod store;
 mod write;
 
-pub use bugs::MvccBug;
+pub use bugs::{ImportBug, MvccBug};
 pub use change::{KeyChange, RevisionChanges};
 pub use compaction::purge::PurgeProgress;
 pub use compaction::retained::NeededRows;

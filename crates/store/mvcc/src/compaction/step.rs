@@ -47,8 +47,8 @@ pub struct FinishedCompaction {
     /// Versions removed by all its steps in this process.
     pub removed: u64,
     /// etcd's hash of the history before the compaction. `None` if [`crate::Options::compaction_hash`] is off, if
-    /// several compactions were merged into this one, if a restart interrupted it, or if its revision deleted the last
-    /// keys.
+    /// several compactions were merged into this one, if a restart interrupted it, if it was imported, or if its revision
+    /// deleted the last keys.
     pub hash: Option<HashKv>,
 }
 

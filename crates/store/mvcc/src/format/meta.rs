@@ -24,7 +24,7 @@ pub(crate) struct StoreMeta {
     pub revision: Revision,
     /// Oldest readable revision.
     pub compacted: Revision,
-    /// Value of `compacted` before the last compaction.
+    /// Value of `compacted` before the last compaction. Equal to `compacted` after an import.
     pub previous: Revision,
     /// Bytes of all versions ever written.
     pub written: u64,

@@ -4,9 +4,10 @@ use crate::compaction::revision_set::SUB_MAX;
 use crate::counts::copies::CountHistory;
 use crate::format::kv::Fields;
 use crate::format::{EncodedChange, PreviousVersion, ReplacedRow, Row};
-use crate::{Error, Result, Writer};
+use crate::{Error, ImportBug, Result, Writer};
 use bytes::Bytes;
 use model::{EventKind, Revision, RevisionKey};
+use seeded_bugs::seeded_bug;
 
 impl Writer {
     /// Adds one version from another store. `kv` is its encoded `mvccpb.KeyValue`, of which a delete needs only the
@@ -51,7 +52,7 @@ impl Writer {
         self.has_import = true;
         self.meta.revision = revision;
         if compacted > self.meta.compacted {
-            self.meta.previous = self.meta.compacted;
+            self.meta.previous = previous_of_import(compacted);
             self.meta.compacted = compacted;
         }
         Ok(())
@@ -93,6 +94,14 @@ impl Writer {
         self.meta.revision = at.main;
         Ok(())
     }
+}
+
+/// Returns the predecessor of an imported compaction. The history before it is missing, so it must compute no hash: other
+/// members would compare that with their hash of the whole history. A compaction computes one only if its predecessor has
+/// finished.
+#[seeded_bug(ImportBug::MissingHistoryHashed, return Revision::NEVER_COMPACTED)]
+fn previous_of_import(compacted: Revision) -> Revision {
+    compacted
 }
 
 fn superseded(row: &[u8]) -> Result<ReplacedRow> {

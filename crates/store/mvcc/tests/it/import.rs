@@ -7,7 +7,7 @@ use ::support::SplitMix64;
 use bytes::Bytes;
 use model::pb::etcdserverpb::RangeRequest;
 use model::{EventKind, KeyRange, Revision, RevisionKey};
-use mvcc::{Error, Read};
+use mvcc::{Error, ImportBug, Read};
 
 #[test]
 fn an_imported_history_reads_and_hashes_like_the_original() {
@@ -50,6 +50,60 @@ fn an_imported_history_reads_and_hashes_like_the_original() {
         fixture.store.verify().unwrap();
     }
 }
+
+/// Copies a store after its first compaction, and compacts both further. Returns whether a corruption check would ever find
+/// a difference: it compares the hashes that name the same compacted revision.
+fn copy_seems_corrupt(seed: u64) -> bool {
+    let mut random = SplitMix64(seed);
+    let mut model = history(&mut random);
+    let (mut source, mut copy) = (Fixture::new(), Fixture::new());
+    let mut compacted = random.below(model.revision as u64) as i64 + 1;
+    model.compact(compacted).unwrap();
+    // etcd also sends snapshots in the middle of a compaction.
+    let removed_up_to = if random.percent(50) {
+        compacted
+    } else {
+        compacted / 2
+    };
+    for event in &model.events {
+        import(&mut source, event).unwrap();
+        if event.revision > removed_up_to || is_kept(&model, event) {
+            import(&mut copy, event).unwrap();
+        }
+    }
+    source.writer.commit().unwrap();
+    source.compact(Revision(compacted));
+    copy.writer
+        .import_position(Revision(model.revision), Revision(compacted))
+        .unwrap();
+    copy.writer.commit().unwrap();
+    copy.flush();
+    copy.crash(0);
+    loop {
+        if random.percent(70) {
+            copy.remove_obsolete();
+        }
+        let differs = (0..=model.revision).map(Revision).any(|revision| {
+            matches!((source.store.hash_kv(revision), copy.store.hash_kv(revision)), (Ok(one), Ok(other))
+                if one.compact_revision == other.compact_revision && one.hash != other.hash)
+        });
+        compacted += random.below(8) as i64 + 1;
+        if differs || compacted > model.revision {
+            return differs;
+        }
+        source.compact(Revision(compacted));
+        copy.compact(Revision(compacted));
+    }
+}
+
+/// The fault: etcd raised CORRUPT for a member that had joined through a snapshot.
+#[test]
+fn a_copy_reports_no_hash_that_contradicts_its_source() {
+    assert_eq!((0..100).find(|seed| copy_seems_corrupt(*seed)), None);
+}
+
+seeded_bugs::test_detection!(the_comparison_finds_each_seeded_bug, ImportBug, || (0..100)
+    .any(copy_seems_corrupt));
 
 #[test]
 fn import_accepts_gaps_between_revisions() {
