@@ -1,8 +1,8 @@
 //! The parts of a running member: the node, its peers, the client gateway and the backup.
 
-use crate::cluster::mixed_cluster;
 use crate::cluster::peer_bridge::{PeerRequestHandler, StatusBridge};
 use crate::cluster::replacement::JoinHandler;
+use crate::cluster::{inherited_quota, mixed_cluster};
 use crate::data::continuous_backup::{ContinuousBackup, RunningBackup};
 use crate::data::etcd_database::Converter;
 use crate::data::repairs::{self, Corrupt};
@@ -28,7 +28,7 @@ use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tracing::{info, warn};
 
 /// Time for remaining connections and tasks to end when the process stops.
@@ -116,7 +116,8 @@ pub struct Running {
     /// Whether the gateway accepts clients.
     is_open: tokio::sync::watch::Sender<bool>,
     peer_server: Server<()>,
-    key_limit: JoinHandle<()>,
+    /// Tasks that follow the other members.
+    followers: JoinSet<()>,
 }
 
 /// A task that ends when its sender is dropped.
@@ -154,6 +155,7 @@ impl Running {
         if config.replica {
             node.serve_as_replica();
         }
+        inherited_quota::restore(config, &node);
         if let Err(error) = started.directory.record_log() {
             node.halt().await;
             return Err(error.into());
@@ -161,7 +163,9 @@ impl Running {
         node.supervise(&started.supervisor);
         let _ = weak_node.set(node.weak());
         peers.attach(Arc::new(node.raft().clone()));
-        let key_limit = tokio::spawn(crate::cluster::key_limit::follow(node.weak(), peers.clone()));
+        let mut followers = JoinSet::new();
+        followers.spawn(crate::cluster::key_limit::follow(node.weak(), peers.clone()));
+        followers.spawn(inherited_quota::follow(config.clone(), node.clone()));
         let status = StatusBridge::new(peers.clone());
         let handler = Arc::new(PeerRequestHandler {
             node: node.weak(),
@@ -179,7 +183,7 @@ impl Running {
         }
         Ok(Running {
             peer_server: (stop, tokio::spawn(serving)),
-            key_limit,
+            followers,
             node,
             peers,
             started,
@@ -318,7 +322,7 @@ impl Running {
     }
 
     /// Stops all parts, in the reverse order of their start.
-    pub async fn stop(self, config: &Config, service: &ServiceManager, ended: &Ended, host: &Host) {
+    pub async fn stop(mut self, config: &Config, service: &ServiceManager, ended: &Ended, host: &Host) {
         info!(name = config.name, "closing etcd server");
         // After an error the member may start again, but systemd would end a process that has reported its stop.
         if ended.is_ok() {
@@ -362,7 +366,7 @@ impl Running {
         if let Some(traces) = self.traces {
             traces.stop().await;
         }
-        self.key_limit.abort();
+        self.followers.shutdown().await;
         drop(self.peer_server.0);
         self.peers.stop();
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.peer_server.1).await;

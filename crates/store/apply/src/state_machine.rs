@@ -163,6 +163,11 @@ impl StateMachine {
         &self.cluster
     }
 
+    /// Changes [`Options::quota_bytes`] for the next commands.
+    pub fn set_quota(&mut self, bytes: Option<u64>) {
+        self.options.quota_bytes = bytes;
+    }
+
     /// Reads the keys of the next entries together, if the store has to wait for the disk. A commit must follow.
     pub fn prefetch<'a>(&mut self, entries: impl Iterator<Item = &'a Bytes>) {
         crate::prefetch::prefetch(&mut self.writer, entries);

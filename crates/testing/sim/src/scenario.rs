@@ -58,6 +58,8 @@ pub enum Scenario {
     StalledReplicas(Part),
     /// The voters move to three distant replicas and back. No request fails, even though one of them stalls at first.
     Switch,
+    /// A replica, and then a voter beside etcd, has too small a quota. The cluster keeps its history, and takes writes.
+    SmallQuotas,
 }
 
 impl Scenario {
@@ -73,6 +75,13 @@ impl Scenario {
             Scenario::OneRoundTrip(members) => distant(members),
             Scenario::RevocationAheadOfLeader | Scenario::GrantsToStalledFollowers => distant(3),
             Scenario::DeposedLeaderWithFollower => distant(5),
+            Scenario::SmallQuotas => SimConfig {
+                clients: 0,
+                watchers: 0,
+                lease_clients: 0,
+                compactor: false,
+                ..self.nearby(seed).with_replicas(1)
+            },
             Scenario::Switch => distant(3).with_replicas(3),
             Scenario::CutOffReplica | Scenario::MuteReplica | Scenario::StalledReplicas(_) => SimConfig {
                 watchers: 10,

@@ -63,6 +63,8 @@ pub struct Config {
     pub catchup_entries: u64,
     /// Data size above which writes are rejected. `None` for no limit.
     pub quota_bytes: Option<u64>,
+    /// Whether the settings name a quota. Otherwise a replica takes that of its voters.
+    pub has_own_quota: bool,
     /// Reactions to a store that fills up.
     pub space: node::SpaceOptions,
     /// Maximum operations in a transaction.
@@ -267,6 +269,7 @@ impl Config {
             snapshot_count: or(values.snapshot_count, 10_000),
             catchup_entries: or(values.snapshot_catchup_entries, 5000),
             quota_bytes: u64::try_from(or(values.quota_backend_bytes, DEFAULT_QUOTA_BYTES)).ok(),
+            has_own_quota: values.quota_backend_bytes != 0,
             space: derived::space(&values)?,
             txn_ops_max: values.max_txn_ops as usize,
             txn_keys_max: values.max_txn_keys,

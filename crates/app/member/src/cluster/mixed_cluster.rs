@@ -3,14 +3,13 @@
 use anyhow::{Context, anyhow, bail};
 use config::Config;
 use membership::Version;
-use node::{Bootstrap, Handle};
+use node::{Bootstrap, DataComparison, Handle};
 use peer::{Connector, members_of, version_of};
 use rafthttp::{Peers, SUPPORTED_ETCD, is_supported};
 use startup::data_dir::KnownMembers;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
-use tracing::{debug, error, info, warn};
+use tracing::{error, info, warn};
 
 /// The feature gate.
 pub const GATE: &str = "MixedCluster";
@@ -21,10 +20,8 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 /// A member that has just started lists earlier members until it has replayed its log, so a difference must last.
 const COMPARE_VOTERS_ATTEMPTS: u32 = 4;
 
-/// Interval between comparisons of all data with the other members. Each reads all keys, so large stores are compared
-/// less often: [`COMPARE_SHARE`] times as long passes as a comparison takes.
+/// Interval between comparisons of the data with the other members.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(60);
-const COMPARE_SHARE: u32 = 20;
 
 /// Versions of the members that run etcd, with the number of members of each.
 type Etcds = BTreeMap<Version, usize>;
@@ -84,17 +81,14 @@ pub async fn check_members(
 /// Completes with an error when this member's data differs from that of a majority, while other members run etcd. Without
 /// this, a difference between the two programs would only show when the wrong one is read.
 pub async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
-    let mut pause = COMPARE_INTERVAL;
+    let mut comparison = DataComparison::default();
     loop {
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(COMPARE_INTERVAL).await;
         if peers.etcd_members() == 0 {
             continue;
         }
-        let started = Instant::now();
-        let differing = node.differing_members().await;
-        pause = COMPARE_INTERVAL.max(started.elapsed() * COMPARE_SHARE);
-        match differing {
-            Ok(members) if members.is_empty() => debug!("all members have the same data"),
+        match comparison.turn(node).await {
+            Ok(members) if members.is_empty() => {}
             Ok(members) if is_majority(members.len(), node.cluster().members().count()) => {
                 return anyhow!(
                     "the data of this member differs from that of the majority, {members:?}; remove it from the cluster, \

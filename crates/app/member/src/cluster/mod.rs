@@ -1,9 +1,11 @@
 //! The other members: their discovery, the traffic with them, and the checks of a cluster with etcd or other engines.
 
 pub mod discover;
+pub(crate) mod inherited_quota;
 pub(crate) mod key_limit;
 pub(crate) mod mixed_cluster;
 pub(crate) mod peer_bridge;
 pub(crate) mod peer_urls;
 pub(crate) mod replacement;
 pub(crate) mod replica;
+pub(crate) mod voter_space;

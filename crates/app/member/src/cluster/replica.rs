@@ -43,14 +43,7 @@ pub async fn add(config: &Config, replica: &NewReplica) -> Addition {
 }
 
 async fn request(config: &Config, replica: &NewReplica) -> client::Result<()> {
-    let has_tls = |url: &String| url.starts_with("https:") || url.starts_with("unixs:");
-    let client = Client::connect(Options {
-        endpoints: replica.client_urls.clone(),
-        connect_first: true,
-        tls: replica.client_urls.iter().any(has_tls).then(|| tls(config)),
-        ..Options::default()
-    })
-    .await?;
+    let client = Client::connect(client_options(config, replica.client_urls.clone())).await?;
     if let Some(MemberId(id)) = replica.predecessor {
         match client.member_remove(MemberRemoveRequest { id }).await {
             Err(error) if !error.is(Rejection::MemberNotFound) => return Err(error),
@@ -62,6 +55,17 @@ async fn request(config: &Config, replica: &NewReplica) -> client::Result<()> {
         is_learner: true,
     };
     client.member_add(request).await.map(drop)
+}
+
+/// Returns the options with which this member calls the client ports of the voters.
+pub fn client_options(config: &Config, endpoints: Vec<String>) -> Options {
+    let has_tls = |url: &String| url.starts_with("https:") || url.starts_with("unixs:");
+    Options {
+        tls: endpoints.iter().any(has_tls).then(|| tls(config)),
+        endpoints,
+        connect_first: true,
+        ..Options::default()
+    }
 }
 
 /// Returns the settings of this member's client port, or else those of its peer port.

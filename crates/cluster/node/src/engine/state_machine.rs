@@ -105,7 +105,16 @@ impl NodeStateMachine {
             Some(caller) => Client::Waits(caller.memory.as_deref()),
             None => Client::None,
         };
-        let applied = self.machine.apply(index, term, &command, client)?;
+        let mut applied = self.machine.apply(index, term, &command, client)?;
+        applied.over_quota = applied.over_quota && self.node.enforces_quota();
+        if matches!(applied.result, Err(Rejection::NoSpace)) {
+            // The API server may use a replica, which cannot compact for it.
+            let principal = auth::Principal {
+                user: &command.username,
+                revision: command.auth_revision,
+            };
+            self.node.note_compactor(&command.request, principal);
+        }
         let took = self.node.clock.now().saturating_sub(started);
         self.node
             .metrics
@@ -226,6 +235,7 @@ impl NodeStateMachine {
     }
 
     fn apply_group(&mut self, group: Vec<CommittedEntry>) -> Result<ConfChangeResult, apply::Error> {
+        self.machine.set_quota(self.node.quota.bytes());
         if group.len() >= PREFETCH_ENTRIES_MIN {
             let commands = group.iter().filter_map(|entry| match entry {
                 CommittedEntry::Command { data, .. } => Some(data),

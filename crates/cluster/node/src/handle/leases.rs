@@ -314,7 +314,7 @@ impl Handle {
         let request = Request::LeaseCheckpoint(pb::LeaseCheckpointRequest {
             checkpoints: vec![checkpoint],
         });
-        self.node.propose_internal(request).await?;
+        self.node.as_voter()?.propose(request).await?;
         Ok(())
     }
 

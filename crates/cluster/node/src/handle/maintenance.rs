@@ -65,6 +65,7 @@ impl Handle {
             errors.extend(archive.problem(self.node.clock.time_of_day()));
         }
         errors.extend(self.node.history_problem.lock().clone());
+        errors.extend(self.node.fitness.problems());
         if let Some(damage) = self.damage() {
             errors.push(format!(
                 "the {} is corrupt: {}",
@@ -84,7 +85,7 @@ impl Handle {
             version: self.node.options.version.clone(),
             db_size: sizes.allocated as i64,
             db_size_in_use: sizes.in_use as i64,
-            db_size_quota: self.node.options.quota_bytes.map_or(0, |quota| quota as i64),
+            db_size_quota: self.node.quota.bytes().map_or(0, |quota| quota as i64),
             leader: leader.map_or(0, |leader| leader.0),
             raft_index: engine.committed(),
             raft_term: engine.term(),

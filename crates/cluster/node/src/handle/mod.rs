@@ -148,7 +148,8 @@ impl Handle {
         self.node.leadership.watch()
     }
 
-    /// Subscribes to whether this member is so far behind the leader that its clients should use another one.
+    /// Subscribes to whether this member is so far behind the leader that its clients should use another one. The same
+    /// holds while its settings do not fit the cluster, which [`Handle::status`] explains.
     pub fn lag_watch(&self) -> watch::Receiver<bool> {
         self.node.leadership.lagging.subscribe()
     }

@@ -46,15 +46,7 @@ impl Handle {
     /// Reads all keys.
     pub async fn differing_members(&self) -> Result<Vec<MemberId>> {
         let own = own_hash(&self.node).await?;
-        let responses = peer_hashes(&self.node, own.hash_revision).await;
-        let differs = |other: &HashKvResponse| {
-            other.compact_revision == own.compact_revision.0 && other.hash != own.hash
-        };
-        Ok(responses
-            .iter()
-            .filter(|(_, response)| response.as_ref().is_some_and(differs))
-            .map(|(member, _)| *member)
-            .collect())
+        Ok(differing_from(&self.node, own).await)
     }
 
     /// Starts the periodic checks, which run while this member is leader. Must be called within a tokio runtime.
@@ -91,6 +83,17 @@ async fn repeat<M: Default>(
     }
 }
 
+/// Returns the members that have another hash than `own` for the same history.
+pub(super) async fn differing_from(node: &NodeInner, own: HashKv) -> Vec<MemberId> {
+    let differs =
+        |other: &HashKvResponse| other.compact_revision == own.compact_revision.0 && other.hash != own.hash;
+    let responses = peer_hashes(node, own.hash_revision).await.into_iter();
+    responses
+        .filter(|(_, response)| response.as_ref().is_some_and(differs))
+        .map(|(member, _)| member)
+        .collect()
+}
+
 async fn own_hash(node: &NodeInner) -> Result<HashKv> {
     let store = node.state.store.clone();
     Ok(node.blocking(move || store.hash_kv(Revision(0))).await??)
@@ -119,13 +122,14 @@ async fn peer_hashes(node: &NodeInner, revision: Revision) -> Vec<(MemberId, Opt
 }
 
 async fn raise_corrupt_alarm(node: &NodeInner, member: MemberId) {
+    let Ok(voter) = node.as_voter() else { return };
     tracing::error!(%member, "data of this member differs from the majority; raising CORRUPT alarm");
     let request = Request::Alarm(AlarmRequest {
         action: AlarmAction::Activate as i32,
         member_id: member.0,
         alarm: AlarmType::Corrupt as i32,
     });
-    if let Err(error) = node.propose_internal(request).await {
+    if let Err(error) = voter.propose(request).await {
         tracing::error!(%member, %error, "failed to raise CORRUPT alarm");
     }
 }

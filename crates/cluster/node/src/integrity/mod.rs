@@ -4,6 +4,7 @@
 //! keeps it from other members. [`monitor`] decides, and `turns` agrees on it with them. The repair itself runs
 //! while the node is stopped (crate `startup`).
 
+pub(crate) mod comparison;
 mod damage;
 pub(crate) mod hash_checks;
 mod metrics;

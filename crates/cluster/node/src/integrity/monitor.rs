@@ -95,7 +95,9 @@ impl Monitor {
             .next(now, node.options.election_timeout);
         if turn == Turn::Announce {
             // A lost announcement is repeated.
-            let _ = node.propose_and_forget([node.internal_command(announcement(node.member))]);
+            let _ = node
+                .as_voter()
+                .and_then(|voter| voter.submit([announcement(node.member)]));
         }
         turn == Turn::Stop
     }

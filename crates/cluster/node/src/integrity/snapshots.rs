@@ -8,8 +8,7 @@ use crate::state::shared::Shared;
 use crate::store::data_dir::link_tree;
 use crate::{Error, Handle, OverlapBug, Result};
 use bytes::Bytes;
-use model::pb::etcdserverpb::AlarmRequest;
-use model::{MemberId, Request};
+use model::MemberId;
 use raft_engine::{Checkpoint, Transport};
 use seeded_bugs::seeded_bug;
 use std::path::Path;
@@ -289,10 +288,7 @@ impl Handle {
             return refuse(error.to_string());
         }
         if needs_new_entry {
-            // Lists the alarms. It changes nothing, and every version can apply it.
-            self.node
-                .propose_internal(Request::Alarm(AlarmRequest::default()))
-                .await?;
+            self.node.propose_no_op().await?;
         }
         if member == self.member_id() || self.cluster().member(member).is_none() {
             return refuse(format!("{member} is not another member of this cluster"));

@@ -4,7 +4,7 @@
 use super::job::Job;
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb as pb;
-use model::{Command, LeaseId, Request};
+use model::{LeaseId, Request};
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::Arc;
 use std::time::Duration;
@@ -153,11 +153,11 @@ impl LeaseExpiry {
     #[seeded_bug(SeededBug::RevokeByFollower, !leads => false)]
     #[seeded_bug(
         SeededBug::RevokeByFollower,
-        node.propose_as_leader(..) => return node.propose_and_forget(commands).unwrap_or(())
+        voter.submit_as_leader(..) => return voter.submit(requests).unwrap_or(())
     )]
     #[seeded_bug(
         SeededBug::RevokeForwarded,
-        node.propose_as_leader(..) => return node.propose_and_forget(commands).unwrap_or(())
+        voter.submit_as_leader(..) => return voter.submit(requests).unwrap_or(())
     )]
     fn propose(&mut self, pending: PendingRevocations, confirmed: bool) {
         let node = &self.node;
@@ -170,11 +170,12 @@ impl LeaseExpiry {
         if !leads {
             return;
         }
+        let Ok(voter) = node.as_voter() else { return };
         let expired_count = pending.expired.len() as u64;
-        let mut commands: Vec<Command> = pending
+        let mut requests: Vec<Request> = pending
             .expired
             .into_iter()
-            .map(|lease| node.internal_command(Request::LeaseRevoke(pb::LeaseRevokeRequest { id: lease.0 })))
+            .map(|lease| Request::LeaseRevoke(pb::LeaseRevokeRequest { id: lease.0 }))
             .collect();
         if !pending.checkpoints.is_empty() {
             let checkpoints = pending
@@ -186,12 +187,12 @@ impl LeaseExpiry {
                 })
                 .collect();
             let request = pb::LeaseCheckpointRequest { checkpoints };
-            commands.push(node.internal_command(Request::LeaseCheckpoint(request)));
+            requests.push(Request::LeaseCheckpoint(request));
         }
         // If this thread is paused here, the next leader may renew the leases: the commands must not be forwarded to
         // it.
         failpoint::point!("leaseBeforeRevoke");
-        match node.propose_as_leader(pending.term, commands) {
+        match voter.submit_as_leader(pending.term, requests) {
             Ok(()) => node.metrics.leases_expired.inc_by(expired_count),
             Err(error) => {
                 tracing::warn!(%error, leases = expired_count, "failed to revoke expired leases; will retry")

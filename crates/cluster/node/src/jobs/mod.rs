@@ -80,8 +80,8 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
         let job = no_space_alarm::NoSpaceAlarm::new(node.clone());
         jobs.push(ScheduledJob::new("no-space-alarm", &wakeups.no_space, job));
     }
-    if let (Some(quota), Some(percent)) = (node.options.quota_bytes, node.options.space.warning_percent) {
-        let job = space_warning::SpaceWarning::new(shared.clone(), quota, percent);
+    if let (Some(_), Some(percent)) = (node.options.quota_bytes, node.options.space.warning_percent) {
+        let job = space_warning::SpaceWarning::new(shared.clone(), percent);
         jobs.push(ScheduledJob::new("space-warning", &wakeups.space_warning, job));
     }
     if !node.options.space.quotas.is_empty() {

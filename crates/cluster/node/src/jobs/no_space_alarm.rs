@@ -2,10 +2,12 @@
 //! compacts the history for Kubernetes, which cannot do so itself.
 
 use super::job::{Job, NEVER};
+use crate::GuestBug;
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;
 use model::pb::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
 use model::{MemberId, Request};
+use seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +18,7 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
 /// Proposes to activate the alarm on request, and to deactivate it once space is available.
 ///
-/// Each member does both for its own alarm, because only it knows its quota and the size of its store.
+/// Each voter does both for its own alarm, because only it knows its quota and the size of its store.
 pub(crate) struct NoSpaceAlarm {
     node: Arc<NodeInner>,
     next_proposal: Duration,
@@ -62,7 +64,7 @@ impl NoSpaceAlarm {
         self.next_proposal = now + PROPOSAL_INTERVAL_MIN;
         self.free_space = FreeSpace::default();
         tracing::warn!(
-            quota = node.options.quota_bytes,
+            quota = node.quota.bytes(),
             size = node.state.store.sizes().allocated,
             "database space exceeded; raising NOSPACE alarm"
         );
@@ -74,7 +76,7 @@ impl NoSpaceAlarm {
     /// Returns whether the store has space again. If compaction has freed it, makes it available to writes, which takes
     /// a defragmentation otherwise.
     fn reclaim(&mut self, now: Duration) -> bool {
-        let Some(quota) = self.node.options.quota_bytes else {
+        let Some(quota) = self.node.quota.bytes() else {
             return true;
         };
         let store = &self.node.state.store;
@@ -96,11 +98,16 @@ impl NoSpaceAlarm {
     }
 
     /// Proposes the next compaction of a full store, if an API server is waiting for one.
+    #[seeded_bug(GuestBug::CompactsBesideEtcd, node.options.peers.has_etcd_members() => false)]
     fn compact(&self) {
         let node = &self.node;
-        let Some(quota) = node.options.quota_bytes else {
+        let (Some(quota), Ok(voter)) = (node.quota.bytes(), node.as_voter()) else {
             return;
         };
+        // etcd discards no history by itself, and its quota may be larger.
+        if node.options.peers.has_etcd_members() {
+            return;
+        }
         let revision = match node.compactor.next_target(&node.state.store, quota) {
             Ok(Some(revision)) if node.leader().is_some() => revision.0,
             Ok(_) => return,
@@ -118,27 +125,30 @@ impl NoSpaceAlarm {
             physical: false,
         });
         // A repeated proposal, or one of another member, is rejected as compacted.
-        if let Err(error) = node.propose_and_forget([node.internal_command(request)]) {
+        if let Err(error) = voter.submit([request]) {
             tracing::warn!(%error, "failed to propose the compaction; will retry");
         }
     }
 
     fn clear(&mut self, now: Duration, delay: Duration) {
         let is_available = self.reclaim(now);
-        if !self.free_space.lasts(is_available, now, delay) {
+        if !self.free_space.lasts(is_available, now, delay) || !self.node.votes() {
             return;
         }
         let node = &self.node;
         let cluster = node.state.cluster();
         for alarm in node.state.alarms().list(AlarmType::Nospace as i32) {
             let member = MemberId(alarm.member_id);
-            // A member that was removed cannot clear its alarm any more.
-            if member != node.member && !(node.leads() && cluster.member(member).is_none()) {
+            // A member that was removed or demoted cannot clear its alarm any more. A learner that runs etcd would raise it again.
+            let is_orphan = cluster
+                .member(member)
+                .is_none_or(|owner| owner.is_learner && !node.options.peers.has_etcd_members());
+            if member != node.member && !(node.leads() && is_orphan) {
                 continue;
             }
             tracing::info!(
                 %member,
-                quota = node.options.quota_bytes,
+                quota = node.quota.bytes(),
                 size = node.state.store.sizes().allocated,
                 "database space available again; clearing NOSPACE alarm"
             );
@@ -154,8 +164,7 @@ impl NoSpaceAlarm {
             member_id: member.0,
             alarm: AlarmType::Nospace as i32,
         });
-        let command = self.node.internal_command(request);
-        self.node.propose_and_forget([command])
+        self.node.as_voter()?.submit([request])
     }
 }
 

@@ -20,7 +20,6 @@ const CHANGE_BYTES_MAX: u64 = 64 << 20;
 /// Compares the size with the quota. Reads keys only for a warning.
 pub(crate) struct SpaceWarning {
     node: Arc<Shared>,
-    quota: u64,
     schedule: Schedule,
     growth: Growth,
 }
@@ -47,10 +46,9 @@ impl Schedule {
 }
 
 impl SpaceWarning {
-    pub fn new(node: Arc<Shared>, quota: u64, percent_min: u64) -> SpaceWarning {
+    pub fn new(node: Arc<Shared>, percent_min: u64) -> SpaceWarning {
         SpaceWarning {
             node,
-            quota,
             schedule: Schedule {
                 percent_min,
                 last: None,
@@ -59,7 +57,7 @@ impl SpaceWarning {
         }
     }
 
-    fn warn(&self, percent: u64, time_left: Option<Duration>) {
+    fn warn(&self, quota: u64, percent: u64, time_left: Option<Duration>) {
         let sizes = self.node.state.store.sizes();
         let mut changes = Vec::new();
         let read = self.node.state.store.view().visit_newest_changes(
@@ -76,7 +74,7 @@ impl SpaceWarning {
             percent,
             "current-db-size-bytes" = sizes.allocated,
             "current-db-size-in-use-bytes" = sizes.in_use,
-            "quota-size-bytes" = self.quota,
+            "quota-size-bytes" = quota,
             "full-in" = time_left.map(|time| format!("{time:?}")),
             "most-written-prefixes" = prefixes.join(", "),
             "examined-changes" = examined,
@@ -87,14 +85,17 @@ impl SpaceWarning {
 
 impl Job for SpaceWarning {
     fn turn(&mut self, now: Duration) -> Duration {
+        let Some(quota) = self.node.quota.bytes() else {
+            return now + INTERVAL;
+        };
         let size = self.node.state.store.sizes().allocated;
         self.growth.record(now, size);
-        let time_left = self.growth.time_until(self.quota, now, size);
+        let time_left = self.growth.time_until(quota, now, size);
         let seconds = time_left.map_or(-1, |time| time.as_secs().min(i64::MAX as u64) as i64);
         self.node.seconds_until_full.store(seconds, Ordering::Relaxed);
-        let percent = size.saturating_mul(100) / self.quota.max(1);
+        let percent = size.saturating_mul(100) / quota.max(1);
         if self.schedule.is_due(now, percent) {
-            self.warn(percent, time_left);
+            self.warn(quota, percent, time_left);
         }
         now + INTERVAL
     }

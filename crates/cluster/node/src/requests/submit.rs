@@ -3,7 +3,6 @@
 use super::completion::CompletionQueue;
 use super::waiter::{ReadIndexResult, Waiter};
 use crate::error::to_rejection;
-use crate::space::recovery::announces_compaction;
 use crate::state::inner::NodeInner;
 use crate::{Caller, Error, Quota, RequestStats, Result, SiteBug};
 use apply::quota;
@@ -29,10 +28,7 @@ impl NodeInner {
     /// Runs the checks that precede the proposal of a client's request.
     pub fn check_request(&self, request: &Request, principal: Principal<'_>) -> Result<()> {
         self.require_voter_or_replica()?;
-        let compacts = announces_compaction(request) && self.state.auth().require_root(principal).is_ok();
-        if compacts {
-            self.compactor.announce();
-        }
+        let compacts = self.note_compactor(request, principal);
         self.check_quota(request)?;
         self.check_keys(request)?;
         self.check_apply_lag()?;
@@ -52,31 +48,7 @@ impl NodeInner {
             .check(quotas, request, principal, &auth, &view, store)
     }
 
-    /// Proposes a request of the member itself, with root permissions. Skips the checks of client requests, so it also
-    /// works on a learner and under load.
-    pub async fn propose_internal(&self, request: Request) -> Result<Response> {
-        let command = self.internal_command(request);
-        let caller = Caller {
-            username: command.username,
-            auth_revision: command.auth_revision,
-            memory: None,
-        };
-        self.propose_as(command.request, &caller).await
-    }
-
-    /// Like [`NodeInner::propose_internal`], but only while this member is leader of `term`.
-    pub async fn propose_internal_as_leader(&self, term: u64, request: Request) -> Result<Response> {
-        let mut pending = self.requests.register(None, None);
-        let command = Command {
-            id: pending.id,
-            ..self.internal_command(request)
-        };
-        let started = self.clock.now();
-        self.propose_as_leader(term, [command])?;
-        self.await_response(&mut pending, started).await
-    }
-
-    async fn propose_as(&self, request: Request, caller: &Caller) -> Result<Response> {
+    pub(super) async fn propose_as(&self, request: Request, caller: &Caller) -> Result<Response> {
         let queue = self.completion_queue();
         let mut pending = self.requests.register(queue.clone(), caller.memory.clone());
         let command = Command {
@@ -123,11 +95,11 @@ impl NodeInner {
 
     /// Rejects a write that would exceed the quota, before it is appended to the log.
     fn check_quota(&self, request: &Request) -> Result<(), Rejection> {
-        let Some(quota) = self.options.quota_bytes else {
+        let Some(quota) = self.quota.bytes() else {
             return Ok(());
         };
         let cost = quota::cost(request);
-        if cost == 0 || self.state.store.sizes().allocated + cost < quota {
+        if cost == 0 || self.state.store.sizes().allocated + cost < quota || !self.enforces_quota() {
             return Ok(());
         }
         self.request_no_space_alarm();

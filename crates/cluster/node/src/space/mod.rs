@@ -3,6 +3,7 @@
 pub(crate) mod growth;
 pub(crate) mod quotas;
 pub(crate) mod recovery;
+pub(crate) mod store_quota;
 
 seeded_bugs::declare! {
     /// Bugs in quotas and in the recovery of a full store, which the model in `quotas/simulation.rs` must find.

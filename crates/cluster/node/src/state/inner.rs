@@ -2,11 +2,9 @@
 
 use super::password_queue::PasswordQueue;
 use super::shared::Shared;
-use crate::error::to_rejection;
 use crate::leases::leader_lease::LeaderLease;
-use crate::requests::caller::ROOT;
 use crate::{Error, Result};
-use model::{Command, MemberId, Rejection, Request};
+use model::{MemberId, Rejection};
 use parking_lot::Mutex;
 use raft_engine::TransferError;
 use seeded_bugs::{SeededBug, seeded_bug};
@@ -102,35 +100,6 @@ impl NodeInner {
             .blocking(move || (waiting.strong_count() > 0).then(read))
             .await?;
         result.ok_or_else(|| Error::Fault("a read was skipped".to_owned()))
-    }
-
-    /// Proposes commands without waiting for their results.
-    pub fn propose_and_forget(&self, commands: impl IntoIterator<Item = Command>) -> Result<(), Rejection> {
-        let entries = commands.into_iter().map(|command| command.encode()).collect();
-        self.engine.propose(entries).map_err(to_rejection)
-    }
-
-    /// Like [`NodeInner::propose_and_forget`], but only while this member is leader of `term`.
-    pub fn propose_as_leader(
-        &self,
-        term: u64,
-        commands: impl IntoIterator<Item = Command>,
-    ) -> Result<(), Rejection> {
-        let entries = commands.into_iter().map(|command| command.encode()).collect();
-        self.engine.propose_as_leader(term, entries).map_err(to_rejection)
-    }
-
-    /// Returns a command of the member itself, with root permissions if authentication is enabled. It has no id,
-    /// because no caller waits for it.
-    pub fn internal_command(&self, request: Request) -> Command {
-        let auth = self.state.auth();
-        let mut command = Command::new(0, request);
-        if auth.is_enabled() {
-            command.username = ROOT.to_owned();
-            // Newer than any change of users and roles before the command is applied.
-            command.auth_revision = u64::MAX;
-        }
-        command
     }
 
     /// Rejects new requests while this member applies entries so late that they would probably time out. Its clients can

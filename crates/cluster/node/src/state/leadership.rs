@@ -14,10 +14,8 @@ pub(crate) struct LeadershipState {
     leader: watch::Sender<Option<MemberId>>,
     /// A `watch` wakes its receivers in random order, which the simulator cannot repeat.
     changed: Notify,
-    /// Whether this member is far behind the leader.
+    /// Whether this member is far behind the leader, or otherwise unfit to serve.
     pub lagging: watch::Sender<bool>,
-    /// The reasons for that: slow disks, and the overdue barrier of a replica.
-    pub lag_causes: Mutex<(bool, bool)>,
 }
 
 #[derive(Clone, Copy)]
@@ -46,7 +44,6 @@ impl LeadershipState {
             leader: watch::Sender::new(None),
             changed: Notify::new(),
             lagging: watch::Sender::new(false),
-            lag_causes: Mutex::default(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! State of a node apart from its raft engine. It exists before the engine starts, because the engine's apply thread
 //! and observer use it.
 
+use super::fitness::Fitness;
 use super::leadership::LeadershipState;
 use crate::handle::sites::replica::ReplicaState;
 use crate::integrity::state::Integrity;
@@ -12,6 +13,7 @@ use crate::requests::stats::ApplyTimes;
 use crate::requests::traces::EntryTraces;
 use crate::space::quotas::{QuotaUsage, StoreSpace};
 use crate::space::recovery::Compactor;
+use crate::space::store_quota::StoreQuota;
 use crate::store::ActiveStore;
 use crate::{Error, Options, Result};
 use apply::AppliedState;
@@ -45,6 +47,8 @@ pub(crate) struct Shared {
     pub metrics: Metrics,
     pub integrity: Integrity,
     pub revocations: crate::leases::revocations::Revocations,
+    pub fitness: Fitness,
+    pub quota: StoreQuota,
     pub quota_usage: QuotaUsage,
     pub compactor: Compactor,
     /// Estimated seconds until the store reaches its quota; negative if unknown.
@@ -100,6 +104,8 @@ impl Shared {
             key_bytes_max: store.backend().key_bytes_max().into(),
             store,
             revocations: Default::default(),
+            fitness: Fitness::default(),
+            quota: StoreQuota::new(options.quota_bytes),
             quota_usage: QuotaUsage::default(),
             compactor: Compactor::default(),
             seconds_until_full: AtomicI64::new(-1),
@@ -128,24 +134,10 @@ impl Shared {
             .is_some_and(|member| member.is_learner)
     }
 
-    /// Records whether the log or the store is far behind the leader.
-    pub fn set_disks_lag(&self, lags: bool) {
-        self.change_lag(|causes| causes.0 = lags);
-    }
-
-    /// Records whether a replica does not catch up with the leader that it knows.
-    pub fn set_behind_leader(&self, is_behind: bool) {
-        self.change_lag(|causes| causes.1 = is_behind);
-    }
-
-    fn change_lag(&self, change: impl FnOnce(&mut (bool, bool))) {
-        let mut causes = self.leadership.lag_causes.lock();
-        change(&mut causes);
-        let is_lagging = causes.0 || causes.1;
-        self.metrics.lagging.set(i64::from(is_lagging));
-        self.leadership
-            .lagging
-            .send_if_modified(|known| std::mem::replace(known, is_lagging) != is_lagging);
+    /// Returns whether this member is known to vote. Until it is ready, its log may still hold its demotion.
+    pub fn votes(&self) -> bool {
+        let is_listed = || self.state.cluster().voters().any(|voter| voter.id == self.member);
+        self.leadership.leading_term().is_some() || (*self.notifiers.ready.borrow() && is_listed())
     }
 
     /// Waits until `index` is applied on this member.
@@ -158,7 +150,7 @@ impl Shared {
 
     pub fn store_space(&self) -> StoreSpace {
         StoreSpace {
-            quota: self.options.quota_bytes,
+            quota: self.quota.bytes(),
             in_use: self.state.store.sizes().in_use,
         }
     }

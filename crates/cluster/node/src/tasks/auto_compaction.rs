@@ -35,11 +35,12 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         let Some(target) = schedule.next_target(current, node.leadership.leading_term().is_some()) else {
             continue;
         };
+        let Ok(voter) = node.as_voter() else { continue };
         let request = Request::Compaction(CompactionRequest {
             revision: target.0,
             physical: false,
         });
-        match node.propose_internal(request).await {
+        match voter.propose(request).await {
             Ok(_) => tracing::info!(revision = target.0, "finished auto compaction"),
             // A client or another leader has compacted this revision already.
             Err(crate::Error::Rejected(Rejection::Compacted)) => {}

@@ -19,6 +19,7 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(removal::run(node.clone()));
     tokio::spawn(store_format::upgrade(node.clone()));
     tokio::spawn(store_format::ask_receivers(node.clone()));
+    tokio::spawn(crate::space::store_quota::monitor(node.shared.clone()));
     tokio::spawn(traces::run(node.clone()));
     tokio::spawn(crate::handle::sites::lag::run(node.clone()));
     tokio::spawn(crate::handle::sites::switch::hide_site_changes(node.clone()));

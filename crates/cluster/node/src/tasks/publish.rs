@@ -2,8 +2,6 @@
 //! started.
 
 use crate::state::inner::NodeInner;
-use model::Request;
-use model::pb::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,14 +10,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(node: Arc<NodeInner>) {
     while !node.is_stopping() {
-        let request = Request::ClusterMemberAttrSet(ClusterMemberAttrSetRequest {
-            member_id: node.member.0,
-            member_attributes: Some(Attributes {
-                name: node.options.name.clone(),
-                client_urls: node.options.client_urls.clone(),
-            }),
-        });
-        match node.propose_internal(request).await {
+        match node.publish_attributes().await {
             Ok(_) => {
                 node.notifiers.ready.send_replace(true);
                 return;

@@ -32,6 +32,7 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) {
     if node.read_barrier().await.is_err() {
         return;
     }
+    let Ok(voter) = node.as_voter() else { return };
     let cluster = node.state.cluster();
     let mut versions = Vec::with_capacity(cluster.members().len());
     let own: Option<Version> = node.options.version.parse().ok();
@@ -56,7 +57,7 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) {
                 ver: version.to_string(),
             });
             // A late proposal could undo the decision of the next leader.
-            if let Err(error) = node.propose_internal_as_leader(term, request).await {
+            if let Err(error) = voter.propose_as_leader(term, request).await {
                 tracing::warn!(%error, "failed to set cluster version; will retry");
             }
         }
@@ -80,12 +81,13 @@ async fn end_downgrade(node: &Arc<NodeInner>, versions: &[Option<Version>]) {
     if !done || cluster.version() != Some(target) {
         return;
     }
+    let Ok(voter) = node.as_voter() else { return };
     tracing::info!(version = %target, "the cluster has been downgraded");
     let request = Request::DowngradeInfoSet(DowngradeInfoSetRequest {
         enabled: false,
         ver: String::new(),
     });
-    if let Err(error) = node.propose_internal(request).await {
+    if let Err(error) = voter.propose(request).await {
         tracing::warn!(%error, "failed to end the downgrade; will retry");
     }
 }

@@ -29,6 +29,7 @@ mod faults;
 mod growth;
 mod grpc_proxy;
 mod grpc_proxy_load;
+mod guests;
 mod handover;
 mod hostile;
 mod hostile_peers;

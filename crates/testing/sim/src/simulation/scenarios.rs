@@ -1,5 +1,6 @@
 //! Plays a scenario, and checks its outcome.
 
+mod guests;
 mod requests;
 mod round_trips;
 mod sites;
@@ -86,6 +87,7 @@ impl Simulation {
             Scenario::GrantsToStalledFollowers => self.play_grants_to_stalled_followers(leader, follower),
             Scenario::DeposedLeaderWithFollower => self.play_deposed_leader(leader, follower),
             Scenario::CutOffReplica => self.play_cut_off_replica(leader, true),
+            Scenario::SmallQuotas => self.play_small_quotas(leader),
             Scenario::Switch => self.play_switch(leader),
             Scenario::MuteReplica => self.play_cut_off_replica(leader, false),
             Scenario::StalledReplicas(part) => self.play_stalled_replicas(leader, part),

@@ -182,6 +182,10 @@ impl Machine {
             environment: self.clock.clone(),
             ..Options::for_tests(self.dir.clone(), self.bootstrap.clone(), transport.clone())
         };
+        if config.scenario == Some(crate::Scenario::SmallQuotas) {
+            options.quota_bytes = Some(if self.id > config.members { 1000 } else { 1 << 30 });
+            options.space.alarm_clear_delay = Some(Duration::from_secs(1));
+        }
         let started = {
             let _guard = runtime.enter();
             adapt(&mut options);

@@ -153,6 +153,8 @@ pub struct Outbox {
     pub(crate) engines_differ: Arc<AtomicBool>,
     /// The run has replicas. Otherwise members report no capabilities, like earlier versions.
     pub(crate) has_replicas: Arc<AtomicBool>,
+    /// Members take some of the others for etcd.
+    pub(crate) has_etcd: Arc<AtomicBool>,
 }
 
 impl Outbox {
@@ -351,6 +353,10 @@ impl Peers for SimTransport {
         let since = *self.connected.lock().get(&member.0)?;
         let now = self.now.load(Ordering::Relaxed);
         Some(Duration::from_nanos(now.saturating_sub(since)))
+    }
+
+    fn has_etcd_members(&self) -> bool {
+        self.outbox.has_etcd.load(Ordering::Relaxed)
     }
 
     fn members_changed(&self, _members: &[pb::Member]) {}

@@ -42,6 +42,15 @@ fn scenarios_with_replicas_pass() {
 }
 
 #[test]
+fn a_guest_with_a_small_quota_does_no_harm() {
+    assert_correct(&[Run::Scenario(Scenario::SmallQuotas)], 4);
+}
+
+::seeded_bugs::test_detection!(bugs_of_guests_are_found, node::GuestBug, || {
+    violation(Run::Scenario(Scenario::SmallQuotas), 0).is_some()
+});
+
+#[test]
 fn replicas_add_themselves_and_are_not_replaced() {
     assert_correct(
         &["add replicas", "lose a replica and a voter"].map(Run::Action),

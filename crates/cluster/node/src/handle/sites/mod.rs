@@ -40,3 +40,17 @@ seeded_bugs::declare! {
         StrandedReplicaWaits,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs by which a replica, or a voter beside etcd, harms its cluster. The simulator must find them.
+    pub enum GuestBug {
+        /// A learner proposes like a voter.
+        LearnerProposes,
+        /// A learner rejects writes for which the voters have space.
+        LearnerRejectsWrites,
+        /// A learner stays ready although the data has outgrown its quota.
+        FullLearnerServes,
+        /// A voter compacts a full store although other members run etcd.
+        CompactsBesideEtcd,
+    }
+}

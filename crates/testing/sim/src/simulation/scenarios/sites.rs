@@ -17,7 +17,7 @@ async fn write(node: Handle) -> node::Result<()> {
 
 impl Simulation {
     /// Adds the replicas of the run, and sends clients to each once it runs.
-    fn add_replicas(&mut self, leader: u64) -> Result<Vec<u64>, Violation> {
+    pub(super) fn add_replicas(&mut self, leader: u64) -> Result<Vec<u64>, Violation> {
         // Changes need connections that have lasted five seconds.
         self.run_until(6 * SECOND)?;
         let mut replicas = Vec::new();

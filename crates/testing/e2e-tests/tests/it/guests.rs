@@ -1,0 +1,75 @@
+//! Replicas whose settings differ from those of their voters.
+
+use crate::mixed_cluster::start_etcds;
+use crate::replicas::{TIMEOUT, ctl};
+use anyhow::ensure;
+use e2e_tests::{Cluster, Setup, etcd_binary, eventually, get};
+use prerequisites::needs;
+
+/// Waits until the output of a command at a member contains a text.
+async fn prints(cluster: &Cluster, member: usize, command: &str, text: &str) {
+    eventually(TIMEOUT, async || {
+        let (_, output) = ctl(
+            &[cluster.members[member].endpoint()],
+            &Vec::from_iter(command.split(' ')),
+        );
+        ensure!(output.contains(text), "{output}");
+        Ok(())
+    })
+    .await;
+}
+
+async fn is_ready(cluster: &Cluster, member: usize) -> bool {
+    get(cluster.members[member].client_port, "/readyz")
+        .await
+        .expect("a response")
+        .0
+        == 200
+}
+
+fn set_flag(cluster: &mut Cluster, member: usize, name: &str, value: &str) {
+    cluster.members[member].replace_flag(name, &[format!("--{name}={value}")]);
+}
+
+/// Catches: the quota of a replica stops etcd, or a promoted replica falls back to the default quota.
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_keeps_its_quota_to_itself_or_takes_that_of_etcd() {
+    let setup = Setup::default().flag("--quota-backend-bytes=8589934592");
+    let mut cluster = start_etcds(&etcd_binary(), 1, setup).await;
+    let replica = cluster.prepare_replica();
+    set_flag(&mut cluster, replica, "quota-backend-bytes", "200000");
+    cluster.members[replica].start();
+    cluster.wait_serving(replica).await;
+    let mut etcd = cluster.client_of(0).await;
+    for _ in 0..5 {
+        etcd.put("compact_rev_key", vec![0; 100_000], None)
+            .await
+            .expect("a put");
+    }
+    prints(&cluster, replica, "endpoint status", "exceeds this learner's").await;
+    assert!(!is_ready(&cluster, replica).await);
+    etcd.put("later", "1", None).await.expect("no alarm");
+
+    cluster.members[replica].stop().await;
+    set_flag(&mut cluster, replica, "quota-backend-bytes", "0");
+    cluster.members[replica].start();
+    prints(&cluster, replica, "endpoint status -w json", "8589934592").await;
+    cluster.members[0].kill();
+    prints(&cluster, replica, "site promote", "accepts writes").await;
+    prints(&cluster, replica, "endpoint status -w json", "8589934592").await;
+}
+
+/// Catches: a full cluster raises no alarm if all writes arrive at a replica, and so never compacts for Kubernetes.
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_at_a_replica_make_a_full_voter_raise_the_alarm() {
+    let mut cluster = Setup::default()
+        .flag("--quota-backend-bytes=200000")
+        .start(1)
+        .await;
+    let replica = cluster.start_replica().await;
+    let mut client = cluster.client_of(replica).await;
+    while client.put("key", vec![0; 5000], None).await.is_ok() {}
+    let alarm = format!("memberID:{} alarm:NOSPACE", cluster.member_id(0).await);
+    prints(&cluster, replica, "alarm list", &alarm).await;
+}
