@@ -35,6 +35,7 @@ pub struct Process<'a> {
     open_store: StoreOpener,
     service: &'a ServiceManager,
     pub connector: Arc<dyn Connector>,
+    pub enrollment: replica::Enrollment,
     ports: Option<Ports>,
     /// Keeps the service manager from ending a long step.
     notification: Option<PeriodicNotification>,
@@ -57,6 +58,7 @@ impl<'a> Process<'a> {
             config,
             open_store,
             service,
+            enrollment: replica::Enrollment::default(),
             ports: None,
             notification: None,
         })
@@ -179,7 +181,7 @@ impl Environment for Process<'_> {
 
     async fn add_replica(&mut self, new: &NewReplica) -> Addition {
         match self.check_version(&new.url).await {
-            Ok(()) => replica::add(self.config, new).await,
+            Ok(()) => self.enrollment.add(self.config, new, &*self.connector).await,
             Err(reason) => Addition::Retry(reason),
         }
     }

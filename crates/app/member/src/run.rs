@@ -131,12 +131,17 @@ async fn start(
         started = startup::start(&settings, &mut process, pause) => started,
         () = host.process.stopped_early() => return Ok(None),
     };
-    match started {
+    let enrollment = std::mem::take(&mut process.enrollment);
+    let running = match started {
         Ok(started) => Running::start(config, prepared, process, started, &host.process)
             .await
             .map(Some),
         Err(error) => from_start_error(error).map(|_| None),
+    };
+    if running.is_err() {
+        enrollment.withdraw(config).await;
     }
+    running
 }
 
 /// Several guides to etcd back it up with `cp`, which succeeds with the placeholder too.

@@ -1,9 +1,10 @@
 //! `quorate check`: tries a member's settings, files and certificates without a start.
 //!
-//! The check can run beside the etcd that the member will replace. So it writes no file, takes no lock, listens on no
-//! port, and connects to no member.
+//! The check can run beside the etcd that the member will replace. So it writes no file, takes no lock, and listens on no
+//! port. It connects to members only for a new replica.
 
 mod certificates;
+mod cluster;
 mod directories;
 mod process;
 
@@ -19,7 +20,7 @@ use std::process::ExitCode;
 
 const HELP: &str = "\
 Check the settings, files and certificates of a member without starting it. Changes nothing, and works while
-etcd or Quorate runs on the same directory and ports.
+etcd or Quorate runs on the same directory and ports. Compares the settings of a new replica with its cluster.
 
 Usage:
   quorate check FLAGS        Check these flags of a member, and the ETCD_* variables
@@ -154,6 +155,10 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
                 cluster.members().len()
             ));
         }
+    }
+    if !has_member && config.discovery == discover::Source::Flag && config.replica {
+        let compared = cluster::check(config, report);
+        report.require(compared);
     }
     report.line("note", crate::run::NO_BACKUP);
     certificates::check(config, report);

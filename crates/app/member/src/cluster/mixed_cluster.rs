@@ -53,6 +53,30 @@ pub async fn check_before_import(
     }
 }
 
+/// Checks the programs of a cluster that this member is about to join. The member at `url` must respond. Returns the oldest
+/// version of etcd, or the reason not to join.
+pub async fn check_before_join(
+    config: &Config,
+    url: &str,
+    members: impl Iterator<Item = Vec<String>>,
+    connector: &dyn Connector,
+) -> Result<anyhow::Result<Option<Version>>, peer::Error> {
+    let mut etcds = find_etcds(members, connector).await;
+    if etcds.is_empty() {
+        // A busy cluster may have missed the short timeout.
+        etcds.extend(etcd_version(&version_of(connector, url).await?).map(|version| (version, 1)));
+    }
+    Ok(check_etcds(config, &etcds).map(|()| etcds.into_keys().next()))
+}
+
+fn etcd_version(versions: &peer::Versions) -> Option<Version> {
+    versions
+        .server
+        .parse()
+        .ok()
+        .filter(|_| versions.quorate.is_empty())
+}
+
 /// Checks all other members known to the node. Completes when they are acceptable.
 pub async fn check_members(
     config: &Config,
@@ -114,8 +138,7 @@ async fn find_etcds(members: impl Iterator<Item = Vec<String>>, connector: &dyn 
         for url in urls {
             if let Ok(Ok(versions)) = tokio::time::timeout(VERSION_TIMEOUT, version_of(connector, &url)).await
             {
-                let is_etcd = versions.quorate.is_empty();
-                return is_etcd.then(|| versions.server.parse::<Version>().ok()).flatten();
+                return etcd_version(&versions);
             }
         }
         None

@@ -6,6 +6,7 @@ pub(crate) mod key_limit;
 pub(crate) mod mixed_cluster;
 pub(crate) mod peer_bridge;
 pub(crate) mod peer_urls;
+pub(crate) mod preflight;
 pub(crate) mod replacement;
 pub(crate) mod replica;
 pub(crate) mod voter_space;

@@ -2,30 +2,101 @@
 //!
 //! It uses the client API, which etcd has too, and which checks permissions and writes the audit log.
 
+use super::preflight::{self, Finding};
 use client::{Client, Options, Tls};
 use config::Config;
 use config::address::texts;
-use model::pb::etcdserverpb::{MemberAddRequest, MemberRemoveRequest};
+use model::pb::etcdserverpb::{Member, MemberAddRequest, MemberRemoveRequest};
 use model::{MemberId, Rejection};
+use peer::Connector;
 use startup::{Addition, NewReplica};
+use tracing::{info, warn};
 
-/// Asks the voters to add this member as a learner.
-pub async fn add(config: &Config, replica: &NewReplica) -> Addition {
-    let error = match request(config, replica).await {
-        // The response to an earlier attempt was lost.
-        Err(error) if error.is(Rejection::PeerUrlExists) => return Addition::Done,
-        Err(error) => error,
-        Ok(()) => return Addition::Done,
-    };
+/// The attempts of one start to add this member.
+#[derive(Default)]
+pub struct Enrollment {
+    is_checked: bool,
+    added: Option<Added>,
+}
+
+struct Added {
+    id: u64,
+    client_urls: Vec<String>,
+}
+
+impl Enrollment {
+    /// Compares the settings with the cluster, and then asks the voters to add this member as a learner.
+    pub async fn add(
+        &mut self,
+        config: &Config,
+        replica: &NewReplica,
+        connector: &dyn Connector,
+    ) -> Addition {
+        if !self.is_checked {
+            let findings = match preflight::run(config, &replica.url, connector).await {
+                Ok(preflight) => preflight.findings,
+                Err(error) => return Addition::Retry(error.to_string()),
+            };
+            for finding in findings {
+                match finding {
+                    Finding::Fits(_) => {}
+                    Finding::Warning(reason) => {
+                        warn!(reason, "the settings of this replica may not fit its cluster")
+                    }
+                    Finding::Obstacle(reason) => {
+                        return Addition::Refused(format!("{reason}. The cluster is unchanged"));
+                    }
+                }
+            }
+            self.is_checked = true;
+        }
+        match request(config, replica).await {
+            Ok(member) => {
+                self.added = member.map(|member| Added {
+                    id: member.id,
+                    client_urls: replica.client_urls.clone(),
+                });
+                Addition::Done
+            }
+            // The response to an earlier attempt was lost.
+            Err(error) if error.is(Rejection::PeerUrlExists) => Addition::Done,
+            Err(error) => explain(config, replica, &error),
+        }
+    }
+
+    /// Removes the member that this start has added. Call only if its node has never received an entry.
+    pub async fn withdraw(self, config: &Config) {
+        let Some(Added { id, client_urls }) = self.added else {
+            return;
+        };
+        let removal = async {
+            let client = Client::connect(client_options(config, client_urls)).await?;
+            client.member_remove(MemberRemoveRequest { id }).await
+        };
+        let member = MemberId(id);
+        match removal.await {
+            Ok(_) => info!(%member, "removed this replica from the cluster again, because it cannot start"),
+            Err(error) => {
+                warn!(%member, %error, "this replica cannot start, but stays listed; run `quoratectl member remove`")
+            }
+        }
+    }
+}
+
+/// Returns the advice for a replica that cannot add itself.
+pub fn by_hand(config: &Config) -> String {
+    let urls = texts(&config.advertise_peer).join(",");
+    format!(
+        "add it with `quoratectl member add {} --learner --peer-urls {urls}`",
+        config.name
+    )
+}
+
+fn explain(config: &Config, replica: &NewReplica, error: &client::Error) -> Addition {
     let removal = replica
         .predecessor
         .map(|id| format!("run `quoratectl member remove {id}` if that is listed, and "));
-    let by_hand = format!(
-        "{}add it with `quoratectl member add {} --learner --peer-urls {}`",
-        removal.unwrap_or_default(),
-        config.name,
-        texts(&config.advertise_peer).join(",")
-    );
+    let by_hand = removal.unwrap_or_default() + &by_hand(config);
     if error.is(Rejection::TooManyLearners) {
         Addition::TooManyLearners
     } else if matches!(error, client::Error::Unreachable(_)) {
@@ -42,7 +113,7 @@ pub async fn add(config: &Config, replica: &NewReplica) -> Addition {
     }
 }
 
-async fn request(config: &Config, replica: &NewReplica) -> client::Result<()> {
+async fn request(config: &Config, replica: &NewReplica) -> client::Result<Option<Member>> {
     let client = Client::connect(client_options(config, replica.client_urls.clone())).await?;
     if let Some(MemberId(id)) = replica.predecessor {
         match client.member_remove(MemberRemoveRequest { id }).await {
@@ -54,7 +125,7 @@ async fn request(config: &Config, replica: &NewReplica) -> client::Result<()> {
         peer_urls: texts(&config.advertise_peer),
         is_learner: true,
     };
-    client.member_add(request).await.map(drop)
+    Ok(client.member_add(request).await?.member)
 }
 
 /// Returns the options with which this member calls the client ports of the voters.

@@ -56,6 +56,7 @@ pub(super) fn decide(
             (None, Some((member, _))) if member.is_learner => {
                 Some(replica::add(settings, Some(member), cluster.0[0]))
             }
+            (None, Some((voter, _))) => replica::check_address(settings, voter),
             // The operator may have added it under another spelling of its address.
             (_, None) if settings.is_existing && facts.aliases.is_none() => {
                 Some(Step::Resolve(Box::new(cluster.0[0].1.clone())))

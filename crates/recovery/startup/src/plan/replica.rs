@@ -40,6 +40,19 @@ pub(super) fn check_limit(settings: &Settings, own: Option<&Member>, running: &P
     })
 }
 
+/// Stops a replica at the address of a voter that has started before. Its settings may be a copy, so the voter may be healthy.
+/// With automatic replacement, the leader finds that out.
+pub(super) fn check_address(settings: &Settings, voter: &Member) -> Option<Step> {
+    settings.target_voters.is_none().then(|| {
+        Step::Stop(format!(
+            "--initial-advertise-peer-urls has the address of the voter {:?}, which has already been bootstrapped as member {}; \
+             give this replica an address of its own. If this machine is that voter and has lost its data, start it without \
+             --replica",
+            voter.name, voter.id
+        ))
+    })
+}
+
 /// The next step if `--max-learners` is in the way.
 pub(crate) const RAISE_LIMIT: &str = "Raise --max-learners to the same value on all members, restart them one at a time, \
     and then start this replica again. Or remove a learner";

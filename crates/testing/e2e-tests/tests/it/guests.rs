@@ -73,3 +73,72 @@ async fn writes_at_a_replica_make_a_full_voter_raise_the_alarm() {
     let alarm = format!("memberID:{} alarm:NOSPACE", cluster.member_id(0).await);
     prints(&cluster, replica, "alarm list", &alarm).await;
 }
+
+/// Catches: a replica that cannot join keeps etcd's only place for a learner, or `quorate check` does not foresee that.
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_join_leaves_no_member_behind() {
+    let mut cluster = start_etcds(&etcd_binary(), 2, Setup::default()).await;
+    let (mut etcd, seeds) = (cluster.client_of(0).await, cluster.initial_cluster());
+    let replica = cluster.prepare_replica();
+    let [voter_url, own_url] = [0, replica].map(|member| cluster.members[member].peer_url());
+    let (seeds, dir) = (
+        format!("--initial-cluster={seeds}"),
+        cluster.members[replica].data_dir(),
+    );
+    let check = |flag: &str| {
+        let dir = format!("--data-dir={}", dir.display());
+        e2e_tests::Member::run_to_end(&["check", "--replica", "--name=m2", &dir, &seeds, flag])
+    };
+    let passed = check("--max-learners=1");
+    assert!(
+        passed.status.success() && passed.output.contains("permission to add"),
+        "{}",
+        passed.output
+    );
+    for [flag, wrong, right, text] in [
+        [
+            "feature-gates",
+            "MixedCluster=false",
+            "MixedCluster=true",
+            "to run Quorate beside etcd",
+        ],
+        ["quota-backend-bytes", "1000", "0", "bytes of data"],
+        [
+            "initial-advertise-peer-urls",
+            &voter_url,
+            &own_url,
+            "the address of the voter",
+        ],
+    ] {
+        let failed = check(&format!("--{flag}={wrong}"));
+        assert!(
+            !failed.status.success() && failed.output.contains(text),
+            "{}",
+            failed.output
+        );
+        set_flag(&mut cluster, replica, flag, wrong);
+        let member = &mut cluster.members[replica];
+        member.start();
+        assert!(!member.wait(TIMEOUT).await.success());
+        assert!(
+            member.log().contains(text) && !member.log().contains("added this replica"),
+            "{}",
+            member.log()
+        );
+        set_flag(&mut cluster, replica, flag, right);
+    }
+
+    // The node needs a directory of this name.
+    let obstacle = dir.join("member/received");
+    std::fs::create_dir_all(dir.join("member")).expect("a directory");
+    std::fs::write(&obstacle, "").expect("a file");
+    let member = &mut cluster.members[replica];
+    member.start();
+    assert!(!member.wait(TIMEOUT).await.success());
+    assert!(member.log().contains("added this replica"), "{}", member.log());
+    assert_eq!(etcd.member_list().await.expect("a list").members().len(), 2);
+    std::fs::remove_file(obstacle).expect("a file");
+    member.start();
+    cluster.wait_serving(replica).await;
+}

@@ -1,0 +1,68 @@
+//! Checks whether a new replica could add itself to the cluster of `--initial-cluster`.
+
+use super::Report;
+use crate::cluster::preflight::{self, Finding, Preflight};
+use crate::cluster::replica;
+use crate::sockets::listeners;
+use anyhow::{Context, anyhow};
+use client::Client;
+use config::Config;
+use membership::InitialCluster;
+use model::pb::etcdserverpb::AuthRoleListRequest;
+
+pub fn check(config: &Config, report: &mut Report) -> anyhow::Result<()> {
+    if config.security.peer.auto {
+        report.line(
+            "note",
+            "the cluster was not asked, because --peer-auto-tls would write certificates",
+        );
+        return Ok(());
+    }
+    let connector = listeners::connector(config)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    for url in InitialCluster::parse(&config.initial_cluster)?
+        .members
+        .values()
+        .flatten()
+    {
+        match runtime.block_on(preflight::run(config, url, &*connector)) {
+            Ok(preflight) => return runtime.block_on(show(config, preflight, report)),
+            Err(error) if error.to_string().contains("certificate") => return Err(error).context("peer TLS"),
+            // The voters may start later.
+            Err(error) => report.line(
+                "note",
+                &format!("cannot compare the settings with the cluster: {error}"),
+            ),
+        }
+    }
+    Ok(())
+}
+
+async fn show(config: &Config, preflight: Preflight, report: &mut Report) -> anyhow::Result<()> {
+    for finding in preflight.findings {
+        match finding {
+            Finding::Fits(text) => report.ok(text),
+            Finding::Warning(text) => report.warn(text),
+            Finding::Obstacle(text) => _ = report.require::<()>(Err(anyhow!(text))),
+        }
+    }
+    if !preflight.is_awaited {
+        // Only root may list the roles, and add a member.
+        let listed = async {
+            Client::connect(preflight.voters)
+                .await?
+                .role_list(AuthRoleListRequest {})
+                .await
+        };
+        listed.await.map_err(|error| {
+            anyhow!(
+                "this replica cannot add itself: {error}; {}",
+                replica::by_hand(config)
+            )
+        })?;
+        report.ok("certificates and permission to add this replica");
+    }
+    Ok(())
+}
