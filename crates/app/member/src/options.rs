@@ -46,6 +46,7 @@ pub fn node_options(
     config: &Config,
     started: &startup::Started,
     peers: &Peers,
+    connector: Arc<dyn peer::Connector>,
     open_store: node::StoreOpener,
     tokens: Arc<auth::Tokens>,
     registry: prometheus::Registry,
@@ -101,6 +102,7 @@ pub fn node_options(
         peers: Arc::new(PeerClient {
             peers: peers.clone(),
             local_member: started.identity.member,
+            connector,
         }),
         transport: Arc::new(peers.clone()),
         archive: None,

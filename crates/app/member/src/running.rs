@@ -142,7 +142,15 @@ impl Running {
         let peers = prepared.peers(config, &started, connector.clone(), weak_node.clone())?;
         peers.attach_founding(started.supervisor.clone());
         let (open_store, tokens) = (prepared.open_store.clone(), prepared.tokens.clone());
-        let mut options = node_options(config, &started, &peers, open_store, tokens, registry.clone());
+        let mut options = node_options(
+            config,
+            &started,
+            &peers,
+            connector.clone(),
+            open_store,
+            tokens,
+            registry.clone(),
+        );
         occupancy.adapt_log(&mut options.wal);
         options.archive = prepared.backup.as_ref().map(ContinuousBackup::log_archive);
         options.tracer = traces.as_ref().map(|traces| Arc::clone(&traces.tracer));

@@ -5,7 +5,7 @@ use config::command_line::{ETCD_VERSION, VERSION};
 use distributed_tracing::TracedRequest;
 use gateway::{MemberStatus, StatusExchange, StatusSource};
 use model::pb::etcdserverpb as pb;
-use model::{LeaseId, MemberId, Rejection, Revision};
+use model::{ClusterId, LeaseId, MemberId, Rejection, Revision};
 use node::{BoxFuture, Handle, WeakHandle};
 use peer::{Checkpoint, Error, JoinRequest, JoinResponse, StoreEngine, StoreRequest, Versions};
 use rafthttp::Peers;
@@ -19,6 +19,8 @@ pub struct PeerClient {
     pub peers: Peers,
     /// This member, to which no connection is opened.
     pub local_member: MemberId,
+    /// Opens connections for single requests.
+    pub connector: Arc<dyn peer::Connector>,
 }
 
 impl node::Peers for PeerClient {
@@ -67,6 +69,24 @@ impl node::Peers for PeerClient {
                 .await
                 .ok()
                 .map(|versions| versions.server)
+        })
+    }
+
+    fn member_ids(
+        &self,
+        cluster: ClusterId,
+        member: &membership::Member,
+    ) -> BoxFuture<Option<Vec<MemberId>>> {
+        let (connector, urls) = (self.connector.clone(), member.peer_urls.clone());
+        Box::pin(async move {
+            for url in urls {
+                if let Ok(listed) = peer::members_of(&*connector, &url).await
+                    && listed.cluster == cluster
+                {
+                    return Some(listed.members.iter().map(|member| MemberId(member.id)).collect());
+                }
+            }
+            None
         })
     }
 

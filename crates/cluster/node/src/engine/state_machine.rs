@@ -174,6 +174,9 @@ impl NodeStateMachine {
         // Skipping a change that other members can decode would result in another configuration.
         let change = decode_change(step, &change.context)?;
         let result = self.machine.change_members(index, term, &change, configuration)?;
+        if change.kind() == ChangeKind::AddLearner {
+            self.node.notifiers.learner_addition.notify_one();
+        }
         match &result {
             Ok(()) => tracing::info!(?change, "membership changed"),
             Err(error) => tracing::warn!(?change, %error, "membership change rejected"),

@@ -2,7 +2,7 @@
 
 use crate::{Error, Result};
 use distributed_tracing::TracedRequest;
-use model::{LeaseId, MemberId, Revision, pb};
+use model::{ClusterId, LeaseId, MemberId, Revision, pb};
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
@@ -53,6 +53,16 @@ pub trait Peers: Send + Sync + 'static {
 
     /// Returns the server version of a member such as `3.7.1`; `None` if it does not respond.
     fn version(&self, member: MemberId) -> BoxFuture<Option<String>>;
+
+    /// Returns the IDs that a member lists; `None` if it does not respond as a member of `cluster`.
+    fn member_ids(
+        &self,
+        cluster: ClusterId,
+        member: &membership::Member,
+    ) -> BoxFuture<Option<Vec<MemberId>>> {
+        let _ = (cluster, member);
+        Box::pin(std::future::ready(None))
+    }
 
     /// Returns the names of a member's capabilities. `None` if it does not respond or reports none, like earlier versions.
     fn capabilities(&self, member: MemberId) -> BoxFuture<Option<Vec<String>>> {

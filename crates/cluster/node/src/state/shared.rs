@@ -70,6 +70,8 @@ pub(crate) struct Notifiers {
     pub stopping: watch::Sender<bool>,
     /// Requests a check of the cluster version: members changed, or this member became leader.
     pub versions: Notify,
+    /// The addition of a learner was accepted or rejected.
+    pub learner_addition: Notify,
     /// Wakes the task that waits for the removal of this member.
     pub removal: Notify,
     /// A snapshot waits until its receiver is asked for its format.

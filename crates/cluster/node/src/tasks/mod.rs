@@ -2,6 +2,7 @@
 //! production as in the simulator.
 
 mod auto_compaction;
+mod member_lists;
 mod publish;
 mod removal;
 mod store_format;
@@ -20,6 +21,7 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(store_format::upgrade(node.clone()));
     tokio::spawn(store_format::ask_receivers(node.clone()));
     tokio::spawn(crate::space::store_quota::monitor(node.shared.clone()));
+    tokio::spawn(member_lists::run(node.clone()));
     tokio::spawn(traces::run(node.clone()));
     tokio::spawn(crate::handle::sites::lag::run(node.clone()));
     tokio::spawn(crate::handle::sites::switch::hide_site_changes(node.clone()));

@@ -142,3 +142,22 @@ async fn a_failed_join_leaves_no_member_behind() {
     member.start();
     cluster.wait_serving(replica).await;
 }
+
+/// Catches: a replica lists a learner that etcd has rejected, and stays ready.
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_with_other_members_than_etcd_is_not_ready() {
+    let mut cluster = start_etcds(&etcd_binary(), 1, Setup::default()).await;
+    let replica = cluster.prepare_replica();
+    set_flag(&mut cluster, replica, "max-learners", "2");
+    cluster.members[replica].start();
+    cluster.wait_serving(replica).await;
+    let unused = cluster.prepare_replica();
+    let add = format!(
+        "member add m2 --learner --peer-urls={}",
+        cluster.members[unused].peer_url()
+    );
+    prints(&cluster, 0, &add, "too many learner").await;
+    prints(&cluster, replica, "endpoint status", "--max-learners of 2").await;
+    assert!(!is_ready(&cluster, replica).await);
+}
