@@ -33,7 +33,9 @@ pub use id::{cluster_id, member_id};
 pub use initial::InitialCluster;
 pub use join::match_member_ids;
 pub use member::Member;
-pub use replacement::{Health, RemovalReason, Replacement, ReplacementPolicy, ReplacementStep, WaitReason};
+pub use replacement::{
+    Admission, Health, RemovalReason, Replacement, ReplacementPolicy, ReplacementStep, WaitReason,
+};
 pub use rows::{Row, RowFamily};
 pub use strict_reconfig::{HEALTH_INTERVAL, QuorumCheck, learner_is_ready};
 pub use urls::{check_url, check_urls};

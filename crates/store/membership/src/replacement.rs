@@ -5,8 +5,19 @@
 
 use crate::{Cluster, Member};
 use model::MemberId;
+use seeded_bugs::seeded_bug;
 use std::time::Duration;
 use thiserror::Error;
+
+seeded_bugs::declare! {
+    /// Bugs that the model of this module must find.
+    pub enum SuccessorBug {
+        /// A voter is removed although its successor cannot be added.
+        RemovesWithoutPlace,
+        /// A voter without data is added although the others are no quorum without it.
+        QuorumNeedsSuccessor,
+    }
+}
 
 /// Settings of automatic replacement.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -43,6 +54,15 @@ pub enum ReplacementStep {
     Done(MemberId),
     /// Change nothing now.
     Wait(WaitReason),
+}
+
+/// The next action of the leader for a process with an empty data directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Admission {
+    /// Add it as a voter.
+    AddVoter,
+    /// Any other action.
+    Step(ReplacementStep),
 }
 
 /// The reason for removing a member.
@@ -104,6 +124,35 @@ impl Replacement<'_> {
         }
     }
 
+    /// Like [`Replacement::admit`], but also for a cluster without a place for a learner. Removes a voter only if a successor
+    /// can take its place. `has_standby` is whether one of the learners asks to vote.
+    #[seeded_bug(SuccessorBug::RemovesWithoutPlace, can_vote_with(voters - 1) => true)]
+    #[seeded_bug(SuccessorBug::QuorumNeedsSuccessor, others.div_ceil(2) => others / 2)]
+    pub fn admit_successor(&self, peer_urls: &[String], has_standby: bool) -> Admission {
+        let (step, learners) = (self.admit(peer_urls), self.cluster.learners());
+        let lasting = learners
+            .filter(|learner| self.overdue(learner.id).is_none())
+            .count();
+        if has_standby || lasting < self.policy.learners_max {
+            return Admission::Step(step);
+        }
+        let no_place = ReplacementStep::Wait(WaitReason::TooManyLearners);
+        let voters = self.cluster.voters().count();
+        // A learner may be about to vote. Without one, the process can vote at once if the quorum does not need it.
+        let can_vote_with = |others: usize| {
+            lasting == 0 && others < self.policy.target_voters && self.healthy_voters() > others.div_ceil(2)
+        };
+        let removal = match step {
+            ReplacementStep::Remove(id, _) if self.cluster.voters().any(|voter| voter.id == id) => Some(step),
+            _ if step != no_place => return Admission::Step(step),
+            _ if can_vote_with(voters) => return Admission::AddVoter,
+            _ => self
+                .longest_absent(self.cluster.voters())
+                .map(|(time, id)| ReplacementStep::Remove(id, RemovalReason::Absent(time))),
+        };
+        Admission::Step(removal.filter(|_| can_vote_with(voters - 1)).unwrap_or(no_place))
+    }
+
     /// Returns the next step for a learner that asks to vote.
     pub fn promote(&self, id: MemberId) -> ReplacementStep {
         match self.cluster.member(id) {
@@ -153,14 +202,17 @@ impl Replacement<'_> {
     /// Allows a step if a majority of the voters is healthy. It remains one without an absent voter, and with a further
     /// healthy one.
     fn with_healthy_quorum(&self, step: ReplacementStep) -> ReplacementStep {
-        let healthy = self
-            .cluster
-            .voters()
-            .filter(|voter| (self.health)(voter.id) == Health::Healthy);
-        match healthy.count() > self.cluster.voters().count() / 2 {
+        match self.healthy_voters() > self.cluster.voters().count() / 2 {
             true => step,
             false => ReplacementStep::Wait(WaitReason::TooFewHealthy),
         }
+    }
+
+    fn healthy_voters(&self) -> usize {
+        self.cluster
+            .voters()
+            .filter(|voter| (self.health)(voter.id) == Health::Healthy)
+            .count()
     }
 
     /// Returns how long a member has been absent, if that is long enough to replace it.
@@ -192,11 +244,7 @@ mod tests {
 
     /// Decides for members 1, 2, …, with one letter each: Healthy, Catching up, Restarting, Gone, or Never started.
     /// Learners have small letters.
-    fn decide(
-        members: &str,
-        target_voters: usize,
-        request: impl Fn(&Replacement<'_>) -> ReplacementStep,
-    ) -> ReplacementStep {
+    fn decide<T>(members: &str, target_voters: usize, request: impl Fn(&Replacement<'_>) -> T) -> T {
         let state = |id: MemberId| members.as_bytes()[id.0 as usize - 1].to_ascii_uppercase();
         let member = |(id, letter): (u64, char)| Member {
             is_learner: letter.is_lowercase(),
@@ -260,6 +308,64 @@ mod tests {
             );
         }
     }
+
+    fn succeed(members: &str, target: usize, places: usize, address: u64) -> Admission {
+        decide(members, target, |state| {
+            let policy = ReplacementPolicy {
+                learners_max: places,
+                ..state.policy
+            };
+            Replacement { policy, ..*state }.admit_successor(&urls(address), false)
+        })
+    }
+
+    /// Returns a cluster that loses a voter without getting the successor, or its quorum if the successor never starts.
+    fn harmed_cluster() -> Option<String> {
+        let mut clusters = ["H", "hH", "rH"].map(str::to_owned).to_vec();
+        while let Some(members) = clusters.pop() {
+            if members.len() < 5 {
+                clusters.extend("HCRG".chars().map(|state| format!("{members}{state}")));
+            }
+            let places = members.matches(char::is_lowercase).count();
+            for (target, address) in (2..=5).flat_map(|target| (2..=6).map(move |address| (target, address)))
+            {
+                let mut after = members.clone();
+                match succeed(&members, target, places, address) {
+                    Admission::Step(Remove(id, _)) => {
+                        let state = after.remove(id.0 as usize - 1);
+                        let is_lost = state == 'G' || (state == 'R' && id.0 == address);
+                        if !is_lost || succeed(&after, target, places, 9) != Admission::AddVoter {
+                            return Some(members);
+                        }
+                    }
+                    Admission::AddVoter => {}
+                    Admission::Step(_) => continue,
+                }
+                after.push('N');
+                if after.len() > target || 2 * after.matches('H').count() <= after.len() {
+                    return Some(members);
+                }
+            }
+        }
+        None
+    }
+
+    /// Fault: replicas have all places for learners, and the cluster stays one voter short.
+    #[test]
+    fn without_a_place_for_a_learner_the_successor_votes_at_once() {
+        assert_eq!(
+            succeed("HHR", 3, 0, 3),
+            Admission::Step(Remove(MemberId(3), RemovalReason::LostData))
+        );
+        assert_eq!(
+            succeed("HHG", 3, 0, 9),
+            Admission::Step(Remove(MemberId(3), RemovalReason::Absent(LONG)))
+        );
+        assert_eq!(succeed("HH", 3, 1, 9), Admission::Step(AddLearner));
+        assert_eq!(harmed_cluster(), None);
+    }
+
+    seeded_bugs::test_detection!(seeded_bugs_are_found, SuccessorBug, || harmed_cluster().is_some());
 
     /// Tries every request in every cluster of up to five voters and a learner.
     #[test]

@@ -6,8 +6,8 @@ use super::sites::replica::REPLICA;
 use super::{Handle, WeakHandle};
 use crate::{Result, SiteBug};
 use membership::{
-    Change, Cluster, HEALTH_INTERVAL, Health, Member, Replacement, ReplacementPolicy, ReplacementStep,
-    WaitReason,
+    Admission, Change, Cluster, HEALTH_INTERVAL, Health, Member, Replacement, ReplacementPolicy,
+    ReplacementStep, WaitReason,
 };
 use model::{MemberId, Rejection};
 use parking_lot::Mutex;
@@ -31,6 +31,8 @@ pub struct MemberReplacer {
     observed: Mutex<Observations>,
     /// The learners that have last responded as replicas. Followers ask too, because an absent one cannot respond later.
     replicas: Mutex<BTreeSet<MemberId>>,
+    /// The learners that have asked to vote.
+    standbys: Mutex<BTreeSet<MemberId>>,
     /// Held from a decision until its change is applied.
     deciding: tokio::sync::Mutex<()>,
 }
@@ -54,6 +56,7 @@ impl MemberReplacer {
             policy,
             observed: Mutex::default(),
             replicas: Mutex::default(),
+            standbys: Mutex::default(),
             deciding: tokio::sync::Mutex::default(),
         });
         let (observer, node) = (replacer.clone(), handle.clone());
@@ -79,27 +82,47 @@ impl MemberReplacer {
 
     /// Adds a process with an empty data directory as a learner, and returns its ID. Removes an earlier member at the
     /// same address, so the caller must have verified that this process serves `peer_urls`. Fails on a follower.
+    ///
+    /// If replicas have all places for learners, the successor of a voter is added as a voter.
     pub async fn admit(&self, peer_urls: &[String]) -> Result<Result<MemberId, WaitReason>> {
         let urls = new_member(peer_urls, 0, true)?.peer_urls;
-        self.run(&urls, |state| state.admit(&urls)).await
+        self.run(&urls, |state| {
+            let responds = |id| !matches!((state.health)(id), Health::Absent(_));
+            let is_standby =
+                |learner: &Member| responds(learner.id) && self.standbys.lock().contains(&learner.id);
+            state.admit_successor(&urls, state.cluster.learners().any(is_standby))
+        })
+        .await
     }
 
     /// Promotes a learner if the cluster lacks a voter, or in place of an absent one. Fails on a follower.
     pub async fn promote(&self, learner: MemberId) -> Result<Result<MemberId, WaitReason>> {
-        self.run(&[], |state| state.promote(learner)).await
+        self.standbys.lock().insert(learner);
+        self.run(&[], |state| Admission::Step(state.promote(learner)))
+            .await
     }
 
     async fn run(
         &self,
         peer_urls: &[String],
-        decide: impl Fn(&Replacement<'_>) -> ReplacementStep,
+        decide: impl Fn(&Replacement<'_>) -> Admission,
     ) -> Result<Result<MemberId, WaitReason>> {
         let handle = self.node.upgrade().ok_or(Rejection::Stopped)?;
         // The caller's verification would become stale in a queue. Senders repeat their requests.
         let _deciding = self.deciding.try_lock().map_err(|_| Rejection::TooManyRequests)?;
         loop {
             handle.confirm_leader_and_applied().await?;
-            match self.next_step(&handle, peer_urls, &decide)? {
+            let Admission::Step(step) = self.next_step(&handle, peer_urls, &decide)? else {
+                let voter = new_member(peer_urls, handle.time_of_day().as_secs() as i64, false)?;
+                let (member, reason) = (
+                    voter.id,
+                    "the cluster lacks a voter, and replicas have all places for learners",
+                );
+                info!(%member, "peer-urls" = ?peer_urls, reason, "member replacement: adding voter");
+                handle.change(Change::Add(voter)).await?;
+                return Ok(Ok(member));
+            };
+            match step {
                 ReplacementStep::Done(id) => return Ok(Ok(id)),
                 ReplacementStep::Wait(reason) => return Ok(Err(reason)),
                 ReplacementStep::Remove(member, reason) => {
@@ -127,6 +150,7 @@ impl MemberReplacer {
             tokio::time::sleep(REPLICA_INTERVAL).await;
             let cluster = handle.cluster();
             self.replicas.lock().retain(|id| cluster.member(*id).is_some());
+            self.standbys.lock().retain(|id| cluster.member(*id).is_some());
             for learner in cluster.learners().filter(|_| !handle.is_learner()) {
                 let names = handle.node.options.peers.capabilities(learner.id);
                 if let Ok(Some(names)) = tokio::time::timeout(REPLICA_INTERVAL, names).await {
@@ -164,8 +188,8 @@ impl MemberReplacer {
         &self,
         handle: &Handle,
         peer_urls: &[String],
-        decide: impl Fn(&Replacement<'_>) -> ReplacementStep,
-    ) -> Result<ReplacementStep> {
+        decide: impl Fn(&Replacement<'_>) -> Admission,
+    ) -> Result<Admission> {
         let status = handle.raft().status();
         let observed = self.observed.lock();
         if observed.term != Some(status.term) {

@@ -161,3 +161,19 @@ async fn a_replica_with_other_members_than_etcd_is_not_ready() {
     prints(&cluster, replica, "endpoint status", "--max-learners of 2").await;
     assert!(!is_ready(&cluster, replica).await);
 }
+
+/// Catches: the leader removes a voter that has lost its disk, and cannot add it again because of a replica.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_voter_is_replaced_although_a_replica_has_the_only_place() {
+    let mut cluster = Setup::default().flag("--target-voters=3").start(3).await;
+    let replica = cluster.start_replica().await;
+    let old = cluster.member_id(2).await;
+    let member = &mut cluster.members[2];
+    member.kill();
+    std::fs::remove_dir_all(member.data_dir()).expect("a data directory");
+    member.start();
+    cluster.wait_serving(2).await;
+    assert_ne!(cluster.member_id(2).await, old);
+    assert!(!cluster.status(2).await.expect("a status").is_learner());
+    assert!(cluster.status(replica).await.expect("a status").is_learner());
+}

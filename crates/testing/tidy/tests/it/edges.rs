@@ -28,7 +28,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("mvcc", &["failpoint", "model", "storage", "seeded-bugs"]),
     ("lease", &["model", "seeded-bugs"]),
     ("auth", &["model", "seeded-bugs", "support", "x509"]),
-    ("membership", &["model"]),
+    ("membership", &["model", "seeded-bugs"]),
     ("founding", &["startup"]),
     ("raft-engine", &["failpoint", "wal", "seeded-bugs", "support"]),
     (
