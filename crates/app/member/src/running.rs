@@ -174,6 +174,13 @@ impl Running {
         let mut followers = JoinSet::new();
         followers.spawn(crate::cluster::key_limit::follow(node.weak(), peers.clone()));
         followers.spawn(inherited_quota::follow(config.clone(), node.clone()));
+        if config.replica && config.leader_priority == node::DEFAULT_LEADER_PRIORITY {
+            followers.spawn(mixed_cluster::leave_leadership_to_etcd(
+                node.clone(),
+                peers.clone(),
+                config.leader_priority,
+            ));
+        }
         let status = StatusBridge::new(peers.clone());
         let handler = Arc::new(PeerRequestHandler {
             node: node.weak(),

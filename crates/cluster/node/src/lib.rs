@@ -100,6 +100,7 @@ pub use options::environment::{Environment, SystemEnvironment};
 pub use options::log_archive::{AppliedEntry, LogArchive};
 pub use options::peers::{BoxFuture, Peers};
 pub use options::{AutoCompaction, Bootstrap, Options, SpaceOptions, StoreOpener};
+pub use raft_engine::DEFAULT_LEADER_PRIORITY;
 pub use requests::caller::Caller;
 pub use requests::stats::RequestStats;
 pub use requests::traces::with_span;

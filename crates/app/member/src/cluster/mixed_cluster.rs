@@ -128,6 +128,25 @@ pub async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
     }
 }
 
+/// Lets a replica that a tool has promoted hand leadership back while other members run etcd. `priority` is its
+/// usual one. A leader that an operator has chosen ignores priorities.
+pub async fn leave_leadership_to_etcd(node: Handle, peers: Peers, priority: u16) {
+    let mut was_guest = false;
+    loop {
+        tokio::time::sleep(node.election_timeout() / 2).await;
+        let votes = node.cluster().voters().any(|voter| voter.id == node.member_id());
+        let is_guest = votes && peers.etcd_members() > 0;
+        node.raft()
+            .set_leader_priority(if is_guest { 0 } else { priority });
+        if is_guest && !was_guest {
+            warn!(
+                "this replica was promoted, and counts towards the quorum of etcd; it hands leadership back while it has --replica"
+            );
+        }
+        was_guest = is_guest;
+    }
+}
+
 fn is_majority(count: usize, members: usize) -> bool {
     count > members / 2
 }

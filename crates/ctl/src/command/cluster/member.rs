@@ -122,11 +122,9 @@ pub async fn run(context: &Context, command: Command) -> Result {
         }
         Command::Promote { args } => {
             let id = member_id(single(&args, NO_ID)?)?;
-            let response = context
-                .client()
-                .await?
-                .member_promote(MemberPromoteRequest { id })
-                .await?;
+            let client = context.client().await?;
+            super::replica_lags::warn_of_promotion(context, &client, id).await;
+            let response = client.member_promote(MemberPromoteRequest { id }).await?;
             context.print(Report::MemberPromote(id, &response))
         }
     }

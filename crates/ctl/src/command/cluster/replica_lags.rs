@@ -1,41 +1,102 @@
-//! The lags of the replicas, below the output of `member list`.
+//! The state of the replicas, for `member list` and `member promote`.
 
 use crate::context::Context;
 use crate::exit::Result;
 use crate::output::print_line;
 use crate::print::Format;
-use client::pb::etcdserverpb::Member;
+use client::pb::etcdserverpb::{Member, MemberListRequest, StatusRequest};
 use client::pb::quorate::console::v1::ReplicaStatus;
 use client::{Client, Options};
+use futures::future::{join, join_all};
+use model::Rejection;
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// Time for which the list may wait for the lags. A member waits a second for another one.
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Prints a line for each replica that responds. Scripts read the simple format, so its lines go to standard error.
+/// Prints a line for each replica, and for each learner that is lost. Scripts read the simple format, so its lines go to
+/// standard error.
 pub async fn print(context: &Context, client: &Client, members: &[Member]) -> Result {
-    let learners = members.iter().filter(|member| member.is_learner);
-    let urls: Vec<String> = learners.flat_map(|member| member.client_urls.clone()).collect();
+    let has_started = |member: &&Member| member.is_learner && !member.client_urls.is_empty();
+    let learners = Vec::from_iter(members.iter().filter(has_started));
     let format = context.printer.format;
-    if urls.is_empty() || !matches!(format, Format::Simple | Format::Table) {
+    if learners.is_empty() || !matches!(format, Format::Simple | Format::Table) {
         return Ok(());
     }
-    let replicas = tokio::time::timeout(TIMEOUT, fetch(context, client, urls)).await;
-    for replica in replicas.ok().and_then(|it| it.ok()).unwrap_or_default() {
-        let Some(member) = members.iter().find(|member| member.id == replica.member) else {
-            continue;
+    let urls = learners
+        .iter()
+        .flat_map(|member| member.client_urls.clone())
+        .collect();
+    let faults = join_all(learners.iter().map(|learner| fault(context, learner)));
+    let (replicas, faults) = join(timeout(TIMEOUT, fetch(context, client, urls)), faults).await;
+    let replicas = replicas.ok().and_then(|fetched| fetched.ok()).unwrap_or_default();
+    for (Member { id, name, .. }, fault) in learners.into_iter().zip(faults) {
+        let line = match (replicas.iter().find(|replica| replica.member == *id), fault) {
+            (_, Some(Fault::CutOff)) => format!("Learner {name} is cut off: it has no leader."),
+            (Some(replica), _) => {
+                let (ms, entries) = (replica.lag_us as f64 / 1000.0, replica.lag_entries);
+                format!("Replica {name} lags by {ms:.1} ms and {entries} entries.")
+            }
+            (None, Some(Fault::Silent)) => format!("Learner {name} does not respond at its client URLs."),
+            (None, None) => continue,
         };
-        let (ms, entries) = (replica.lag_us as f64 / 1000.0, replica.lag_entries);
-        let line = format!(
-            "Replica {} lags by {ms:.1} ms and {entries} entries.",
-            member.name
-        );
         match format {
             Format::Table => print_line(line)?,
             _ => eprintln!("{line}"),
         }
     }
     Ok(())
+}
+
+/// Warns if the learner that is about to be promoted is a replica.
+pub async fn warn_of_promotion(context: &Context, client: &Client, id: u64) {
+    let find = async {
+        let listed = client
+            .member_list(MemberListRequest { linearizable: false })
+            .await
+            .ok()?;
+        let learner = listed
+            .members
+            .into_iter()
+            .find(|member| member.id == id && member.is_learner)?;
+        let replicas = fetch(context, client, learner.client_urls).await.ok()?;
+        replicas
+            .iter()
+            .any(|replica| replica.member == id)
+            .then_some(learner.name)
+    };
+    if let Ok(Some(name)) = timeout(TIMEOUT, find).await {
+        eprintln!(
+            "Warning: {name} is a replica. As a voter it counts towards the quorum, and writes can wait for it."
+        );
+    }
+}
+
+enum Fault {
+    Silent,
+    CutOff,
+}
+
+/// Asks a learner itself, because the voters do not hear from one that is lost.
+async fn fault(context: &Context, learner: &Member) -> Option<Fault> {
+    let options = Options {
+        endpoints: learner.client_urls.clone(),
+        ..context.options()
+    };
+    let status = async {
+        Client::connect_for_status(options)
+            .await?
+            .status(StatusRequest {})
+            .await
+    };
+    match timeout(TIMEOUT, status).await {
+        Ok(Ok(status)) => (status.leader == 0).then_some(Fault::CutOff),
+        // An ordinary learner refuses a login.
+        Ok(Err(error)) if error.is(Rejection::NotSupportedForLearner) => None,
+        Ok(Err(error)) if !error.is_transient() && !matches!(error, client::Error::Unreachable(_)) => None,
+        Ok(Err(_)) | Err(_) => Some(Fault::Silent),
+    }
 }
 
 async fn fetch(

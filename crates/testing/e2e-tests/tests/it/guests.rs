@@ -177,3 +177,26 @@ async fn a_voter_is_replaced_although_a_replica_has_the_only_place() {
     assert!(!cluster.status(2).await.expect("a status").is_learner());
     assert!(cluster.status(replica).await.expect("a status").is_learner());
 }
+
+/// Catches: `member list` is silent about a lost replica, or a promoted one keeps leading etcd.
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promoted_replica_hands_leadership_back_to_etcd() {
+    let mut cluster = start_etcds(&etcd_binary(), 3, Setup::default().flag("--unsafe-no-fsync")).await;
+    let replica = cluster.start_replica().await;
+    cluster.members[replica].stop().await;
+    prints(&cluster, 0, "member list", "Learner m3 does not respond").await;
+    cluster.members[replica].start();
+    cluster.wait_serving(replica).await;
+    cluster.promote(replica).await;
+    cluster.members[replica]
+        .wait_for_log("this replica was promoted")
+        .await;
+    // An etcd that shuts down hands over in the same way.
+    let previous = cluster.leader().await;
+    crate::mixed_cluster::move_leader(&mut cluster, replica).await;
+    cluster.members[previous % replica].kill();
+    cluster.members[replica]
+        .wait_for_log("handing over leadership")
+        .await;
+}
