@@ -1,11 +1,13 @@
 //! `site promote`: promotes the replica with the longest log, and makes further ones voters.
 
-use super::{name, names, reason, state_at, switch};
+use super::{name, names, old_site, reason, state_at, switch, writes};
 use crate::context::{Context, revision};
 use crate::exit::{Failure, Result};
 use crate::output::print_line;
 use client::Client;
+use client::pb::etcdserverpb::Member;
 use client::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
+use futures::future::try_join;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -16,6 +18,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Time in which a replica that was left out must respond, or counts as lost.
 const LEFT_OUT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Part of the message with which all versions refuse to keep a voter.
+const CANNOT_FOLLOW: &str = "is not another learner";
 
 /// A member of the standby.
 struct Standby<'a> {
@@ -32,7 +37,17 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
     }
     check(&site, force)?;
     if let Some(newest) = site.first().filter(|it| it.state.leader == 0) {
-        check_left_out(context, newest, &site, force).await?;
+        let is_old = |member: &&Member| {
+            !member.client_urls.is_empty() && site.iter().all(|named| named.id != member.id)
+        };
+        let mut old = Vec::from_iter(site.iter().flat_map(|named| &named.state.members).filter(is_old));
+        old.sort_by_key(|member| (&member.name, member.id));
+        old.dedup_by_key(|member| member.id);
+        try_join(
+            old_site::check(context, &old, force),
+            check_left_out(context, newest, &site, force),
+        )
+        .await?;
     }
     if force && !dry_run && site.len() > 1 {
         hold(&site).await?;
@@ -48,6 +63,27 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
     let mut request = PromoteRequest::default();
     request.replicas = site[1..].iter().map(|it| it.id).filter(is_learner).collect();
     (request.force, request.dry_run) = (force, dry_run);
+    if request.replicas.len() + 1 < site.len() {
+        // An interrupted switch has left voters in the standby. The member knows whether they can follow it.
+        let mut trial = request.clone();
+        let is_listed = |id: &u64| members.iter().any(|member| member.id == *id);
+        (trial.replicas, trial.dry_run) = (
+            site[1..].iter().map(|named| named.id).filter(is_listed).collect(),
+            true,
+        );
+        match newest
+            .client
+            .promote_site(trial.clone())
+            .await
+            .map_err(|error| reason(&error, newest.endpoint))
+        {
+            Ok(_) => request.replicas = trial.replicas,
+            Err(reason) if reason.contains(CANNOT_FOLLOW) => {
+                eprintln!("Warning: {reason}, so it cannot be kept.")
+            }
+            Err(reason) => return Err(Failure::error(reason)),
+        }
+    }
     let response = newest
         .client
         .promote_site(request.clone())
@@ -65,7 +101,24 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
         return print_line("Nothing was changed.");
     }
     let client = wait_for_start(context, newest, response.revision).await?;
-    grow(context, &client, newest, &request.replicas).await
+    grow(context, &client, newest, &request.replicas).await?;
+    confirm_writes(context, &client, newest).await
+}
+
+async fn confirm_writes(context: &Context, client: &Client, leader: &Standby<'_>) -> Result {
+    let members = state_at(context, leader.endpoint).await?.1.members;
+    let voters = Vec::from_iter(
+        members
+            .iter()
+            .filter(|member| !member.is_learner)
+            .map(|member| member.id),
+    );
+    match writes::obstacle(context, client, &members, &voters).await {
+        Some(reason) => Err(Failure::error(format!(
+            "the site is promoted, but writes fail: {reason}"
+        ))),
+        None => print_line(format!("{} accepts writes.", name(&members, leader.id))),
+    }
 }
 
 /// Fails if the endpoints are not a standby, or if it is not needed. The promoted member asks the voters too.
@@ -238,7 +291,7 @@ async fn wait_for_start(context: &Context, promoted: &Standby<'_>, lowest: i64) 
             && state.leader == promoted.id
             && revision(&state.header) >= lowest
         {
-            print_line(format!("{own} accepts writes."))?;
+            print_line(format!("{own} leads."))?;
             return Ok(client);
         }
         sleep(POLL_INTERVAL).await;
@@ -263,8 +316,11 @@ async fn continue_promotion(
     }
     print_line(format!("This site is promoted already, and {own} leads."))?;
     let voters = members.iter().filter(|it| !it.is_learner);
-    if dry_run || voters.clone().count() >= VOTERS {
+    if dry_run {
         return Ok(());
+    }
+    if voters.clone().count() >= VOTERS {
+        return confirm_writes(context, &leader.client, leader).await;
     }
     let learners = members
         .iter()
@@ -274,7 +330,8 @@ async fn continue_promotion(
         .map(|it| it.id)
         .filter(|id| *id != leader.id)
         .collect();
-    grow(context, &leader.client, leader, &others).await
+    grow(context, &leader.client, leader, &others).await?;
+    confirm_writes(context, &leader.client, leader).await
 }
 
 /// Makes the first of `others` voters. A second voter without a third would only add a way to lose the quorum.

@@ -1,6 +1,6 @@
 //! `site switch`: asks the leader for one step after the other.
 
-use super::{name, names, reason, state_at};
+use super::{name, names, reason, state_at, writes};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::output::print_line;
@@ -34,13 +34,27 @@ pub async fn run(context: &Context, args: &[String], dry_run: bool) -> Result {
         }
     }
     check_settings(context, &members).await?;
+    let promoted = members
+        .iter()
+        .filter(|member| member.is_learner && voters.contains(&member.id));
+    if let Some(reason) = writes::exceeded_quota(context, promoted).await {
+        return Err(Failure::error(format!(
+            "the switch would stop all writes: {reason}"
+        )));
+    }
     if voters.len() < 3 {
         eprintln!("Warning: with fewer than three voters, the cluster stops if one of them fails.");
     }
     if !dry_run {
         let advice = "The cluster keeps working. `site switch` with the same members continues, and with the previous voters \
                       goes back.";
-        return complete(context, &client, &members, (&voters, advice)).await;
+        complete(context, &client, &members, (&voters, advice)).await?;
+        return match writes::obstacle(context, &client, &members, &voters).await {
+            Some(reason) => Err(Failure::error(format!(
+                "the switch is complete, but writes fail: {reason}"
+            ))),
+            None => Ok(()),
+        };
     }
     let steps = step(context, &client, &members, (&voters, true)).await;
     let steps = steps.map_err(|error| Failure::error(reason(&error, "the leader")))?;

@@ -244,3 +244,76 @@ async fn the_backup_stops_an_old_site_that_cannot_reach_the_new_one() {
         old.log()
     );
 }
+
+/// Catches: a promotion removes the members that an interrupted switch has made voters, or reports success beside an alarm.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_during_a_switch_keeps_the_standby() {
+    let mut cluster = two_sites(Setup::default().flag("--quota-backend-bytes=100000")).await;
+    let standby = cluster.endpoints().split_off(3);
+    for member in 3..6 {
+        cluster.promote(member).await;
+    }
+    standby
+        .chunks(1)
+        .for_each(|endpoint| drop(run(endpoint, "put kept 1")));
+    cluster.members[..3].iter_mut().for_each(|member| member.kill());
+    eventually(TIMEOUT, async || {
+        for member in 3..6 {
+            ensure!(
+                cluster.status(member).await?.leader() == 0,
+                "m{member} has a leader"
+            );
+        }
+        Ok(())
+    })
+    .await;
+    let output = promote(&standby, "").await;
+    assert!(
+        output.contains("Did not reach m0") && output.contains("Removing m0, m1, m2."),
+        "{output}"
+    );
+    assert_eq!(voters(&standby, ""), ["m3", "m4", "m5"]);
+
+    let mut client = cluster.client_of(3).await;
+    eventually(TIMEOUT, async || {
+        assert!(client.put("large", vec![0; 200_000], None).await.is_err());
+        let (is_ok, output) = ctl(&standby, &["site", "promote"]);
+        ensure!(
+            !is_ok && output.contains("the alarm NOSPACE is active"),
+            "{output}"
+        );
+        Ok(())
+    })
+    .await;
+}
+
+/// Catches: the command trusts a replica that is only cut off, although it reaches the voter itself.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_promotion_asks_the_old_site_itself() {
+    let mut cluster = Setup::default().start(1).await;
+    cluster.start_replica().await;
+    let endpoints = cluster.endpoints();
+    // Nothing listens at the advertised peer URLs any more.
+    for member in cluster.members.iter_mut().rev() {
+        member.stop().await;
+        member.replace_flag(
+            "listen-peer-urls",
+            &[format!(
+                "--listen-peer-urls=http://127.0.0.2:{}",
+                member.peer_port
+            )],
+        );
+    }
+    cluster.start_all();
+    eventually(TIMEOUT, async || {
+        let (_, list) = ctl(&endpoints[..1], &["member", "list"]);
+        ensure!(list.contains("Learner m1 is cut off"), "{list}");
+        Ok(())
+    })
+    .await;
+    refuses(
+        &endpoints[1..],
+        "site promote --dial-timeout=30s",
+        "responding to this command: m0",
+    );
+}

@@ -90,10 +90,17 @@ impl Handle {
                 }
             ));
         }
-        // Voters that have not got the new entries yet could elect a second leader.
         let replicas: Vec<MemberId> = request.replicas.iter().copied().map(MemberId).collect();
-        let can_follow =
-            |id: MemberId| id != self.member_id() && cluster.member(id).is_some_and(|it| it.is_learner);
+        let is_named = |id: MemberId| id == self.member_id() || replicas.contains(&id);
+        let named_voters = cluster.voters().filter(|voter| is_named(voter.id)).count();
+        // Until they have the new entries, voters follow the old configuration. A majority of it could elect a second leader.
+        let keeps_voters = !survey.has_quorum && 2 * named_voters <= cluster.voters().count();
+        let can_follow = |id: MemberId| {
+            id != self.member_id()
+                && cluster
+                    .member(id)
+                    .is_some_and(|member| member.is_learner || keeps_voters)
+        };
         if let Some(id) = replicas.iter().find(|id| !can_follow(**id)) {
             return refused(format!(
                 "member {} is not another learner of this cluster",
