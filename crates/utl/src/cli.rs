@@ -79,6 +79,9 @@ pub struct Downgrade {
     /// Data directory of Quorate
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: PathBuf,
+    /// Directory of the Raft log [default: inside the data directory]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub wal_dir: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]

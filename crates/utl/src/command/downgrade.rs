@@ -4,6 +4,7 @@ use crate::cli::Downgrade;
 use crate::directory::Directory;
 use crate::{Result, log, progress};
 use ctl::Failure;
+use startup::data_dir::check_log_for_downgrade;
 use std::time::Duration;
 
 pub fn run(flags: &Downgrade, timeout: Duration) -> Result {
@@ -14,6 +15,15 @@ pub fn run(flags: &Downgrade, timeout: Duration) -> Result {
         )));
     };
     let backend = store.open(timeout)?;
+    let rows = backend.snapshot().map_err(Failure::error)?;
+    if !check_log_for_downgrade(&flags.data_dir, flags.wal_dir.as_deref(), &*rows).map_err(Failure::error)? {
+        log(
+            "warn",
+            "found no raft log, and cannot tell whether earlier versions can apply it; check --wal-dir",
+            &[("path", &shown)],
+        );
+    }
+    drop(rows);
     let before = mvcc::format_of(&*backend).map_err(Failure::error)?;
     let converting = progress::bar("converting");
     mvcc::downgrade(&*backend).map_err(Failure::error)?;

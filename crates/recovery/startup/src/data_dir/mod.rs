@@ -18,6 +18,7 @@
 //!
 //! [`NewMember`] creates a store and a log from a snapshot. With [`Staging`], a member does that for itself at its start.
 
+mod downgrade;
 mod etcd_members;
 mod import;
 pub(crate) mod log;
@@ -36,6 +37,7 @@ pub use crate::bugs::DataDirBug;
 pub use crate::files::disk::{Disk, Step};
 pub use crate::files::error::{Error, Result};
 pub use crate::files::layout::current_store;
+pub use downgrade::check_log_for_downgrade;
 pub use import::import_received_snapshot;
 pub use new_member::NewMember;
 pub use open::{DataDir, Options};

@@ -317,3 +317,41 @@ async fn a_promotion_asks_the_old_site_itself() {
         "responding to this command: m0",
     );
 }
+
+/// Catches: `downgrade` succeeds although the earlier version would have to apply a demotion.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_downgrade_needs_a_store_that_has_the_switch() {
+    let mut cluster = Setup::default().start(1).await;
+    cluster.start_replica().await;
+    let (endpoints, dir) = (cluster.endpoints(), cluster.members[1].data_dir());
+    let downgrade = |data_dir: &std::path::Path| {
+        let mut command = std::process::Command::new(e2e_tests::binary("QUORATEUTL_BIN", "quorateutl"));
+        command
+            .args(["downgrade", "--data-dir"])
+            .arg(data_dir)
+            .arg("--wal-dir")
+            .arg(dir.join("member/wal"));
+        command.output().expect("quorateutl runs")
+    };
+    // This copy stands for a store that a killed member has not flushed.
+    let unflushed = dir.with_extension("unflushed");
+    cluster.members[1].stop().await;
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([&dir, &unflushed])
+        .status();
+    assert!(copied.expect("cp runs").success());
+    cluster.members[1].start();
+    cluster.wait_serving(1).await;
+    run(&endpoints[..1], "site switch m1");
+    cluster.members[1].kill();
+    let refused = downgrade(&unflushed);
+    assert!(
+        !refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("cannot apply entry"),
+        "{refused:?}"
+    );
+    cluster.members[1].start();
+    cluster.wait_serving(1).await;
+    cluster.members[1].stop().await;
+    assert!(downgrade(&dir).status.success());
+}
