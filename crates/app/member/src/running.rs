@@ -155,7 +155,7 @@ impl Running {
         options.archive = prepared.backup.as_ref().map(ContinuousBackup::log_archive);
         options.tracer = traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
         let (clients, incoming) = process.into_ports().await?;
-        let node = Handle::start(options)?;
+        let node = inherited_quota::start_node(config, options)?;
         node.raft().set_leader_priority(config.leader_priority);
         node.raft().set_one_round_trip(config.one_round_trip);
         node.raft().set_auto_handover(config.auto_handover);
@@ -163,7 +163,6 @@ impl Running {
         if config.replica {
             node.serve_as_replica();
         }
-        inherited_quota::restore(config, &node);
         if let Err(error) = started.directory.record_log() {
             node.halt().await;
             return Err(error.into());

@@ -17,23 +17,22 @@ fn path(config: &Config) -> PathBuf {
     config.data_dir.join("member/inherited-quota")
 }
 
-/// Applies the stored quota. Call before the node is connected to other members.
-pub fn restore(config: &Config, node: &Handle) {
-    if config.has_own_quota {
-        return;
-    }
+/// Starts the node with the stored quota. Its replay of the log could otherwise raise an alarm.
+pub fn start_node(config: &Config, mut options: node::Options) -> node::Result<Handle> {
     let text = std::fs::read_to_string(path(config)).unwrap_or_default();
-    match text.trim().parse::<i64>() {
-        Ok(quota) => {
+    let quota = match text.trim().parse::<i64>() {
+        Ok(quota) if !config.has_own_quota => {
             info!(
                 quota,
                 "using the quota that this member has taken from its voters; --quota-backend-bytes overrides it"
             );
-            node.inherit_quota(u64::try_from(quota).ok());
+            u64::try_from(quota).ok()
         }
-        Err(_) if config.replica => node.inherit_quota(config.quota_bytes),
-        Err(_) => {}
-    }
+        Err(_) if !config.has_own_quota && config.replica => config.quota_bytes,
+        Ok(_) | Err(_) => return Handle::start(options),
+    };
+    options.quota_bytes = quota.or(Some(u64::MAX));
+    Handle::start(options).inspect(|node| node.inherit_quota(quota))
 }
 
 /// Follows the quota of the voters until this member votes itself.

@@ -274,8 +274,8 @@ async fn a_promotion_during_a_switch_keeps_the_standby() {
     );
     assert_eq!(voters(&standby, ""), ["m3", "m4", "m5"]);
 
-    let mut client = cluster.client_of(3).await;
     eventually(TIMEOUT, async || {
+        let mut client = cluster.client_of(3).await;
         assert!(client.put("large", vec![0; 200_000], None).await.is_err());
         let (is_ok, output) = ctl(&standby, &["site", "promote"]);
         ensure!(
