@@ -14,7 +14,7 @@ seeded_bugs::declare! {
     pub enum SuccessorBug {
         /// A voter is removed although its successor cannot be added.
         RemovesWithoutPlace,
-        /// A voter without data is added although the others are no quorum without it.
+        /// A voter without data is added although the others are not a quorum without it.
         QuorumNeedsSuccessor,
     }
 }

@@ -65,7 +65,7 @@ impl Handle {
             errors.extend(archive.problem(self.node.clock.time_of_day()));
         }
         errors.extend(self.node.history_problem.lock().clone());
-        errors.extend(self.node.fitness.problems());
+        errors.extend(self.node.fitness.lock().problems.values().cloned());
         if let Some(damage) = self.damage() {
             errors.push(format!(
                 "the {} is corrupt: {}",

@@ -1,5 +1,6 @@
 //! A store that fills up: quotas for prefixes and users, the forecast of growth, and the compaction of a full store.
 
+pub(crate) mod enforcement;
 pub(crate) mod growth;
 pub(crate) mod quotas;
 pub(crate) mod recovery;

@@ -6,8 +6,6 @@
 //! anyway.
 
 use super::SpaceBug;
-use crate::state::shared::Shared;
-use auth::Principal;
 use model::pb::etcdserverpb::request_op::Request as Op;
 use model::{Request, Revision};
 use mvcc::{Read, Store};
@@ -27,17 +25,6 @@ pub(crate) fn announces_compaction(request: &Request) -> bool {
     };
     matches!((&success.request, &failure.request), (Some(Op::RequestPut(put)), Some(Op::RequestRange(_)))
         if put.key.ends_with(COMPACTOR_KEY))
-}
-
-impl Shared {
-    /// Records a request that announces a compaction, if its client may compact. Returns whether it has.
-    pub fn note_compactor(&self, request: &Request, principal: Principal<'_>) -> bool {
-        let compacts = announces_compaction(request) && self.state.auth().require_root(principal).is_ok();
-        if compacts {
-            self.compactor.announce();
-        }
-        compacts
-    }
 }
 
 /// Whether an API server compacts this store.

@@ -1,7 +1,7 @@
 //! State of a node apart from its raft engine. It exists before the engine starts, because the engine's apply thread
 //! and observer use it.
 
-use super::fitness::Fitness;
+use super::fitness::{Fitness, Problem};
 use super::leadership::LeadershipState;
 use crate::handle::sites::replica::ReplicaState;
 use crate::integrity::state::Integrity;
@@ -47,7 +47,7 @@ pub(crate) struct Shared {
     pub metrics: Metrics,
     pub integrity: Integrity,
     pub revocations: crate::leases::revocations::Revocations,
-    pub fitness: Fitness,
+    pub fitness: parking_lot::Mutex<Fitness>,
     pub quota: StoreQuota,
     pub quota_usage: QuotaUsage,
     pub compactor: Compactor,
@@ -106,7 +106,7 @@ impl Shared {
             key_bytes_max: store.backend().key_bytes_max().into(),
             store,
             revocations: Default::default(),
-            fitness: Fitness::default(),
+            fitness: parking_lot::Mutex::default(),
             quota: StoreQuota::new(options.quota_bytes),
             quota_usage: QuotaUsage::default(),
             compactor: Compactor::default(),
@@ -140,6 +140,32 @@ impl Shared {
     pub fn votes(&self) -> bool {
         let is_listed = || self.state.cluster().voters().any(|voter| voter.id == self.member);
         self.leadership.leading_term().is_some() || (*self.notifiers.ready.borrow() && is_listed())
+    }
+
+    /// Records whether the log or the store is far behind the leader.
+    pub fn set_disks_lag(&self, lags: bool) {
+        self.change_fitness(|fitness| fitness.disks_lag = lags);
+    }
+
+    /// Records whether a replica does not catch up with the leader that it knows.
+    pub fn set_behind_leader(&self, is_behind: bool) {
+        self.change_fitness(|fitness| fitness.is_behind_leader = is_behind);
+    }
+
+    /// Records the message of a problem, or its end.
+    pub fn set_problem(&self, problem: Problem, message: Option<String>) {
+        self.change_fitness(|fitness| fitness.set_problem(problem, message));
+    }
+
+    fn change_fitness(&self, change: impl FnOnce(&mut Fitness)) {
+        let mut fitness = self.fitness.lock();
+        change(&mut fitness);
+        let is_lagging = fitness.disks_lag || fitness.is_behind_leader;
+        self.metrics.lagging.set(i64::from(is_lagging));
+        let is_unfit = is_lagging || !fitness.problems.is_empty();
+        self.leadership
+            .lagging
+            .send_if_modified(|known| std::mem::replace(known, is_unfit) != is_unfit);
     }
 
     /// Waits until `index` is applied on this member.

@@ -20,7 +20,7 @@ pub(crate) fn spawn_all(node: &Arc<NodeInner>) {
     tokio::spawn(removal::run(node.clone()));
     tokio::spawn(store_format::upgrade(node.clone()));
     tokio::spawn(store_format::ask_receivers(node.clone()));
-    tokio::spawn(crate::space::store_quota::monitor(node.shared.clone()));
+    tokio::spawn(crate::space::enforcement::monitor(node.shared.clone()));
     tokio::spawn(member_lists::run(node.clone()));
     tokio::spawn(traces::run(node.clone()));
     tokio::spawn(crate::handle::sites::lag::run(node.clone()));

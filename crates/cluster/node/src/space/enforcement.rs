@@ -1,0 +1,66 @@
+//! The members that enforce the quota of the store.
+//!
+//! Every voter compares each applied write with its quota. A learner therefore forwards all writes: if it rejected the last
+//! ones itself, the voters would never raise the alarm.
+
+use super::recovery::announces_compaction;
+use crate::state::fitness::Problem;
+use crate::state::shared::Shared;
+use crate::{GuestBug, Handle};
+use auth::Principal;
+use model::Request;
+use seeded_bugs::seeded_bug;
+use std::sync::Arc;
+
+impl Shared {
+    /// Records a request that announces a compaction, if its client may compact. Returns whether it has.
+    pub fn note_compactor(&self, request: &Request, principal: Principal<'_>) -> bool {
+        let compacts = announces_compaction(request) && self.state.auth().require_root(principal).is_ok();
+        if compacts {
+            self.compactor.announce();
+        }
+        compacts
+    }
+
+    /// Returns whether a write beyond the quota of this member fails, and raises the alarm.
+    #[seeded_bug(GuestBug::LearnerRejectsWrites, return true)]
+    pub fn enforces_quota(&self) -> bool {
+        self.votes() && !(self.quota.is_inherited() && self.options.peers.has_etcd_members())
+    }
+
+    /// Returns the message of a learner whose voters accept more data than its own quota allows.
+    #[seeded_bug(GuestBug::FullLearnerServes, return None)]
+    fn outgrown_quota(&self) -> Option<String> {
+        let quota = self.quota.bytes().filter(|_| !self.quota.is_inherited())?;
+        // Voters with the same quota exceed it a little too. They then serve reads and deletes, and so must this member.
+        let is_outgrown = self.state.store.sizes().in_use > quota.saturating_add(quota / 10)
+            && !self.state.alarms().no_space();
+        (is_outgrown && self.is_learner()).then(|| {
+            format!("the data exceeds this learner's --quota-backend-bytes of {quota}; restart it with the quota of the voters")
+        })
+    }
+}
+
+impl Handle {
+    /// Replaces the quota of the options, which must have one, with that of the voters. This member then enforces it only
+    /// as a voter in a cluster without etcd.
+    pub fn inherit_quota(&self, bytes: Option<u64>) {
+        self.node.quota.inherit(bytes);
+        self.node
+            .metrics
+            .quota
+            .set(bytes.map_or(-1, |bytes| bytes as i64));
+    }
+}
+
+/// Sends the clients of a learner away while its own quota is too small.
+pub(crate) async fn monitor(node: Arc<Shared>) {
+    while node.options.quota_bytes.is_some() {
+        tokio::select! {
+            biased;
+            () = node.stopping() => return,
+            () = tokio::time::sleep(node.options.election_timeout) => {}
+        }
+        node.set_problem(Problem::Quota, node.outgrown_quota());
+    }
+}
