@@ -197,4 +197,9 @@ impl SharedState {
     pub fn serving(&self, number: u64) -> Option<u64> {
         self.streams.get(&number).map(|(member, _)| *member)
     }
+
+    /// Ends all watch streams, so that their clients choose members again.
+    pub fn close_streams(&mut self) {
+        self.streams.clear();
+    }
 }

@@ -55,6 +55,11 @@ impl Simulation {
     pub(super) fn play_cut_off_replica(&mut self, leader: u64, is_both_ways: bool) -> Result<(), Violation> {
         let replica = *self.add_replicas(leader)?.last().ok_or("there is no replica")?;
         while self.watches_at(replica).is_empty() {
+            if self.now > 60 * SECOND {
+                return Err(format!("m{replica:x} serves no watch\n{}", self.states()));
+            }
+            // A watcher with frequent events never chooses another member by itself.
+            self.shared.lock().close_streams();
             self.run_until(self.now + SECOND)?;
         }
         self.expect_failures_at(replica);
