@@ -9,6 +9,10 @@ use client::Client;
 use config::Config;
 use membership::InitialCluster;
 use model::pb::etcdserverpb::AuthRoleListRequest;
+use peer::Connector;
+use std::time::Duration;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub fn check(config: &Config, report: &mut Report) -> anyhow::Result<()> {
     if config.security.peer.auto {
@@ -30,6 +34,12 @@ pub fn check(config: &Config, report: &mut Report) -> anyhow::Result<()> {
         match runtime.block_on(preflight::run(config, url, &*connector)) {
             Ok(preflight) => return runtime.block_on(show(config, preflight, report)),
             Err(error) if error.to_string().contains("certificate") => return Err(error).context("peer TLS"),
+            // In TLS 1.3, a server rejects a certificate after the client has connected.
+            Err(error) if runtime.block_on(accepts_connections(&*connector, url)) => {
+                report.warn(format!(
+                    "{error}; the port is open, so check the scheme and --peer-cert-file"
+                ));
+            }
             // The voters may start later.
             Err(error) => report.line(
                 "note",
@@ -38,6 +48,14 @@ pub fn check(config: &Config, report: &mut Report) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+async fn accepts_connections(connector: &dyn Connector, url: &str) -> bool {
+    let Ok(url) = url.parse() else { return false };
+    matches!(
+        tokio::time::timeout(CONNECT_TIMEOUT, connector.connect(url)).await,
+        Ok(Ok(_))
+    )
 }
 
 async fn show(config: &Config, preflight: Preflight, report: &mut Report) -> anyhow::Result<()> {
