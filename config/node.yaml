@@ -329,3 +329,6 @@ force-new-cluster: false
 unsafe-accept-log-loss: 0
 # Do not sync writes to disk. A crash can then lose acknowledged writes.
 unsafe-no-fsync: false
+# Let an added member start although no quorum can confirm that its ID is unused. If a process has run with this ID,
+# acknowledged writes can be lost. The member logs the ID while it waits.
+unsafe-unused-member-id: ""

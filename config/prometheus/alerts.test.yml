@@ -141,3 +141,28 @@ tests:
             exp_annotations:
               summary: "the replica r1 lags by 5s"
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#replicalags
+  - interval: 1m
+    input_series:
+      - series: quorate_diverged_peers{instance="m1"}
+        values: 1x10
+      - series: quorate_split_brain{instance="m1"}
+        values: 1x10
+      - series: quorate_diverged_peers{instance="m2"}
+        values: 1x10
+      - series: quorate_split_brain{instance="m2"}
+        values: 0x10
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: SplitBrain
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: m1}
+            exp_annotations:
+              summary: "m1 and a member with another history both take writes"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#splitbrain
+      - eval_time: 6m
+        alertname: DivergedPeer
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m2}
+            exp_annotations:
+              summary: "m2 meets a member with another history"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#divergedpeer

@@ -217,3 +217,17 @@ groups:
         annotations:
           summary: "the replica {{ $labels.instance }} lags by {{ $value | humanizeDuration }}"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#replicalags
+      - alert: SplitBrain
+        expr: quorate_split_brain == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} and a member with another history both take writes"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#splitbrain
+      - alert: DivergedPeer
+        expr: quorate_diverged_peers > 0 unless quorate_split_brain == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} meets a member with another history"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#divergedpeer

@@ -59,6 +59,9 @@ pub enum Command {
     Downgrade(Downgrade),
     /// Convert the data directory of a stopped member to another storage engine
     Convert(Convert),
+    /// Compare the sides of a split brain, and keep one
+    #[command(subcommand, infer_subcommands = true)]
+    History(crate::history::History),
     /// Print the version
     Version,
     /// Print a completion script for a shell
@@ -233,6 +236,7 @@ const GROUPS: &[Group] = &[
         "Data directories of stopped servers:",
         &["defrag", "hashkv", "migrate", "revert", "downgrade", "convert"],
     ),
+    ("Split brain:", &["history"]),
     ("Tools:", &["completion", "version"]),
 ];
 
@@ -392,7 +396,7 @@ const PAGES: &[Page] = &[
 
 /// Returns the documentation pages of all commands.
 pub fn pages() -> Vec<Page> {
-    [PAGES, ctl::COMPLETION_PAGES].concat()
+    [PAGES, crate::history::PAGES, ctl::COMPLETION_PAGES].concat()
 }
 
 /// Returns the documented form of the grammar, see [`manual`].

@@ -7,6 +7,7 @@ mod backup_cli;
 mod cli;
 mod command;
 mod directory;
+mod history;
 mod log;
 mod print;
 mod progress;

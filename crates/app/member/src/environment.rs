@@ -110,6 +110,10 @@ impl Environment for Process<'_> {
         rand::random()
     }
 
+    fn time_of_day(&self) -> std::time::Duration {
+        node::Environment::time_of_day(&node::SystemEnvironment)
+    }
+
     fn network(&self) -> Arc<dyn Network> {
         Arc::new(Prober::new(self.connector.clone()))
     }

@@ -156,7 +156,8 @@ fn fault(member: &MemberOverview, found: &mut Found) {
     } else if member.error.contains("another history") {
         (
             Critical,
-            "Keep all data directories.\nSee docs/emergency.md#two-histories-have-met",
+            "Keep all data directories. `quorateutl history show` on its machine compares both sides.\n\
+             See docs/emergency.md#two-histories-have-met",
         )
     } else {
         (

@@ -67,6 +67,10 @@ pub async fn serve(
         let shared = Arc::downgrade(&shared);
         exchange.serve(Box::new(move || Some(member_status(&*shared.upgrade()?))));
     }
+    let weak = Arc::downgrade(&shared);
+    shared
+        .node
+        .count_clients_with(move || weak.upgrade().map_or(0, |shared| shared.memory.connections()));
     let mut tasks = JoinSet::new();
     tasks.spawn(monitor_leader(Arc::clone(&shared), leaderless_sender));
     let recording = Recording::new(&shared);

@@ -17,9 +17,9 @@ seeded_bugs::declare! {
         ForcedOutMembersContinue,
         /// A member that has yielded to another history forgets that when it restarts.
         YieldForgotten,
-        /// A cluster that was founded while the real one was unreachable continues after they have met.
+        /// A cluster that was founded while the real one worked out of its reach continues after they have met.
         UsurperContinues,
-        /// Two members that were both forced to a new cluster continue.
+        /// Two members that were both forced to a new cluster continue without a report.
         SiblingsContinue,
         /// A member that still has `--force-new-cluster` is never repaired.
         OldForceFlagPreventsRepair,
@@ -62,5 +62,23 @@ seeded_bugs::declare! {
         /// The old site does not read the mark in the backup's destination.
         MarkIgnored,
 
+    }
+}
+
+seeded_bugs::declare! {
+    /// Bugs in the evidence on which a member stops or starts, which the simulator must find.
+    pub enum AuthorityBug {
+        /// A restore stops a cluster that has kept working.
+        RestoreAlwaysWins,
+        /// The old members continue beside a restore that began while they were down.
+        RestoreReplacesNothing,
+        /// A cluster that returns from an outage claims to have kept working.
+        OutagesForgotten,
+        /// A member does not report another history that calls it.
+        CallerNotReported,
+        /// A history continues after an operator has kept the other one.
+        ChoiceIgnored,
+        /// A member attests that an ID is unused although it could not reach its address.
+        UnwatchedAddressUnused,
     }
 }

@@ -10,6 +10,7 @@ use membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The state of the process at a peer URL.
 #[derive(Clone, Debug)]
@@ -37,6 +38,11 @@ pub trait Network: Send + Sync + 'static {
 
     /// Sends this member's profile, and returns that of the member at `url`.
     async fn exchange(&self, url: &str, own: &Profile) -> Option<Profile>;
+
+    /// Returns whether the machine at `url` refuses the connection, which shows that it is reachable and runs no member.
+    async fn refuses(&self, _url: &str) -> bool {
+        false
+    }
 }
 
 /// Result of a request for a store.
@@ -116,6 +122,11 @@ pub trait Environment {
     /// Returns a number that no other process gets.
     fn random(&mut self) -> u128;
 
+    /// Returns the time since 1970, or zero without a clock. Decisions that need it are then left to the running member.
+    fn time_of_day(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns the way to the other members.
     fn network(&self) -> Arc<dyn Network>;
 
@@ -177,6 +188,12 @@ pub struct NodeView {
     pub is_ready: bool,
     /// Whether it knows a leader.
     pub has_leader: bool,
+    /// Revision of the users and roles.
+    pub auth_revision: u64,
+    /// Connections of clients.
+    pub clients: u64,
+    /// The time since 1970, or zero without a clock.
+    pub time_of_day: Duration,
 }
 
 impl NodeView {
@@ -189,6 +206,9 @@ impl NodeView {
             revision: 0,
             is_ready: false,
             has_leader: false,
+            auth_revision: 0,
+            clients: 0,
+            time_of_day: Duration::ZERO,
         }
     }
 }
@@ -219,6 +239,19 @@ pub trait Node: Send + Sync + 'static {
 
     /// Sets the message about other histories that its status lists among the errors.
     fn set_problem(&self, problem: Option<String>);
+
+    /// Sets the metrics: the number of members with another history, and whether both sides take writes.
+    fn set_diverged(&self, _members: usize, _is_split_brain: bool) {}
+
+    /// Returns whether a quorum confirms a read that begins now.
+    async fn has_quorum(&self) -> bool {
+        false
+    }
+
+    /// Returns the row of its store's metadata with this key.
+    fn meta_row(&self, _key: &str) -> Option<Vec<u8>> {
+        None
+    }
 
     /// Starts an election if there is no leader.
     fn campaign(&self);

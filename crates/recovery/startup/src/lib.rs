@@ -12,7 +12,7 @@
 //! [`start`] is the only way in. It collects facts, asks the pure function `plan::next_step`, and carries the step out.
 //! Its result has the identity of the member, and a [`Supervisor`] for the time in which it runs. The supervisor compares
 //! the member's history with that of each peer, admits only those that share it, and stops the member if another history
-//! has a better claim. Neither uses sockets, so the simulator runs both ([`Environment`], [`Network`], [`Node`]).
+//! has replaced its own. Neither uses sockets, so the simulator runs both ([`Environment`], [`Network`], [`Node`]).
 //!
 //! | module | job |
 //! | --- | --- |
@@ -40,12 +40,12 @@ mod settings;
 mod start;
 mod supervisor;
 
-pub use bugs::{PromotionBug, StartBug};
+pub use bugs::{AuthorityBug, PromotionBug, StartBug};
 pub use environment::{
     Activity, Addition, Answer, Environment, Fetched, Network, NewReplica, Node, NodeView, Restored,
 };
 pub use error::Error;
-pub use history::{Profile, Promotion};
+pub use history::{Profile, Promotion, Rivals, Side, keep_history};
 pub use lobby::{Caller, Lobby};
 pub use settings::{Initial, Settings};
 pub use start::{Started, begin_repair, start};

@@ -27,6 +27,8 @@ struct State {
     is_empty: bool,
     nonce: Option<u64>,
     heard: BTreeSet<u64>,
+    /// The clusters whose calls do not concern this process.
+    unrelated: BTreeSet<u64>,
     calls: BTreeMap<(u64, u64), Caller>,
 }
 
@@ -44,7 +46,8 @@ impl Lobby {
 
     /// Returns the IDs of the clusters whose members have called.
     pub fn heard(&self) -> BTreeSet<u64> {
-        self.0.lock().heard.clone()
+        let state = self.0.lock();
+        &state.heard - &state.unrelated
     }
 
     /// Records the call of a member.
@@ -71,6 +74,10 @@ impl Lobby {
             .chain(state.calls.keys().map(|(cluster, _)| *cluster))
             .collect();
         (state.is_empty, state.nonce) = (true, nonce);
+    }
+
+    pub(crate) fn set_unrelated(&self, clusters: BTreeSet<u64>) {
+        self.0.lock().unrelated = clusters;
     }
 
     pub(crate) fn close(&self) {

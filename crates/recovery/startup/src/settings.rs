@@ -25,6 +25,8 @@ pub struct Settings {
     pub is_existing: bool,
     /// `--force-new-cluster`.
     pub force_new_cluster: bool,
+    /// `--unsafe-unused-member-id`: the operator states that no process has run with this ID.
+    pub unused_member_id: Option<MemberId>,
     /// `--backup-restore-on-start`.
     pub restore_on_start: bool,
     /// `--target-voters`.

@@ -1,35 +1,42 @@
 //! Runs the `Guard` of a member: exchanges profiles with the other members, and stores what changes.
 
+mod polls;
 mod promotion;
+mod reports;
 
 pub use promotion::{PromotionMarks, VoterSurvey};
 
-use crate::files::blocking::{blocking, yield_after_blocking};
+use crate::data_dir::new_member::{RESTORED_FROM, source_members};
+use crate::files::blocking::blocking;
 use crate::files::{self, Disk, Layout};
-use crate::founding::{self, Quorum, Record, Stage, Status};
-use crate::history::{Conflict, Gate, Guard, History, Profile, Promotion, Superseded, Target};
+use crate::founding::{self, Quorum, Record, Stage};
+use crate::history::{
+    self, Absences, Conflict, Gate, Guard, History, Origin, Profile, Promotion, Rivals, Superseded,
+    token_digest,
+};
 use crate::lobby::CALLERS_MAX;
 use crate::plan::HELD_BACK;
-use crate::{Answer, Error, Network, Node, Settings};
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
-use membership::Member;
+use crate::{Error, Network, Node, Settings};
 use model::MemberId;
-use std::collections::{BTreeMap, BTreeSet};
+use polls::Round;
+use reports::Reports;
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify, watch};
-use tokio::time::{Instant, sleep, timeout};
-use tracing::{error, info, warn};
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
 
 /// Interval of the guard's clock until the member has served.
 const TICK: Duration = Duration::from_millis(50);
-/// Interval of requests to a member that is not connected. Shorter than [`founding::LISTEN_TIME`].
-const POLL_INTERVAL: Duration = Duration::from_millis(400);
-/// Interval of requests to a former member, and to a connected one while the cluster lacks a founding ID.
-const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Time limit of a request.
-const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The state that the start has stored.
+#[derive(Clone)]
+pub(crate) struct Recorded {
+    pub profile: Profile,
+    pub history: History,
+    pub absences: Absences,
+}
 
 /// Compares the history of a running member with that of the others.
 pub struct Supervisor {
@@ -38,8 +45,7 @@ pub struct Supervisor {
     network: Arc<dyn Network>,
     quorum: Quorum,
     campaigns_early: bool,
-    /// The state that the start has stored.
-    initial: (Profile, History),
+    initial: Recorded,
     random: u128,
     /// Time for which the start has listened for calls.
     listened: Duration,
@@ -52,6 +58,7 @@ pub struct Supervisor {
     /// Members whose requests were rejected since the last event.
     rejected: parking_lot::Mutex<BTreeSet<u64>>,
     changed: Notify,
+    reports: Reports,
     failure: watch::Sender<Option<Error>>,
 }
 
@@ -60,35 +67,30 @@ struct State {
     saved: (Record, History),
     began: Instant,
     /// The part of the profile whose changes peers get at once, and the number of these changes.
-    announced: (Status, Vec<Member>, bool, bool, u64),
+    announced: (Profile, u64),
     version: u64,
-    foreign: Vec<String>,
-}
-
-/// The last request to a member.
-struct Poll {
-    sent: Instant,
-    /// Version of the profile that the member has received.
-    delivered: Option<u64>,
-    is_running: bool,
 }
 
 impl Supervisor {
     pub(crate) fn new(
         settings: &Settings,
         (disk, network): (Disk, Arc<dyn Network>),
-        initial: (Profile, History),
+        mut initial: Recorded,
         random: u128,
         listened: Duration,
     ) -> Supervisor {
+        if let Some(details) = &mut initial.profile.details {
+            details.token = Some(token_digest(&settings.token));
+        }
         Supervisor {
+            reports: Reports::new(initial.absences.clone()),
             layout: settings.layout(),
             disk,
             network,
             quorum: settings.target_voters.map_or(Quorum::Majority, |_| Quorum::All),
             campaigns_early: settings.campaigns_early,
-            stage: watch::channel(initial.0.record().stage),
-            may_serve: watch::Sender::new(initial.1.has_served),
+            stage: watch::channel(initial.profile.record().stage),
+            may_serve: watch::Sender::new(initial.history.has_served),
             initial,
             random,
             listened,
@@ -112,7 +114,7 @@ impl Supervisor {
             tokio::select! {
                 biased;
                 () = node.stopped() => {}
-                () = this.run(&*node) => {}
+                () = this.run(&node) => {}
             }
         });
     }
@@ -124,7 +126,7 @@ impl Supervisor {
 
     /// Returns the number with which this process identifies its requests.
     pub fn process(&self) -> u64 {
-        self.initial.0.details.as_ref().map_or(0, |it| it.process)
+        self.initial.profile.details.as_ref().map_or(0, |it| it.process)
     }
 
     /// Returns whether the requests of a process may pass, if its stage fits too.
@@ -152,7 +154,7 @@ impl Supervisor {
                 guard.on_call(other, now);
             }
         });
-        updated.await.map(|(profile, _, _)| profile)
+        updated.await.map(|round| round.own)
     }
 
     /// Completes when the member may serve clients and write to the backup, as far as its history is concerned.
@@ -174,7 +176,11 @@ impl Supervisor {
 
     /// Creates the guard after the replay. Before that, members that have started would seem not to have.
     async fn begin(&self, node: &dyn Node) -> Option<()> {
-        let (mut own, mut history) = self.initial.clone();
+        let Recorded {
+            profile: mut own,
+            mut history,
+            absences,
+        } = self.initial.clone();
         let began = Instant::now().checked_sub(self.listened)?;
         node.replayed().await.then_some(())?;
         // The log has its entries now, and no other member has seen them yet.
@@ -191,9 +197,13 @@ impl Supervisor {
             }
             own.details.as_mut()?.lineage.base = history.lineage.base;
         }
+        if !history.has_served && matches!(history.origin, Origin::Restored | Origin::Backup) {
+            history.descent.restored_from = source_members(&node.meta_row(RESTORED_FROM).unwrap_or_default());
+        }
         let guard = Guard::new(
             own,
             history,
+            absences,
             &node.view()?,
             self.quorum,
             self.random,
@@ -202,93 +212,44 @@ impl Supervisor {
         *self.state.lock().await = Some(State {
             announced: announced(&guard),
             guard,
-            saved: (self.initial.0.record().clone(), self.initial.1.clone()),
+            saved: (
+                self.initial.profile.record().clone(),
+                self.initial.history.clone(),
+            ),
             began,
             version: 0,
-            foreign: Vec::new(),
         });
         Some(())
     }
 
-    async fn run(&self, node: &dyn Node) {
-        if self.begin(node).await.is_none() {
+    async fn run(self: &Arc<Self>, node: &Arc<dyn Node>) {
+        if self.begin(&**node).await.is_none() {
             return;
         }
-        let mut polls = BTreeMap::<MemberId, Poll>::new();
-        let mut requests = FuturesUnordered::new();
-        while let Some((own, version, targets)) = self.update(Guard::tick).await {
-            yield_after_blocking().await;
-            polls.retain(|id, _| targets.iter().any(|target| target.id == *id));
-            for target in targets {
-                let is_connected =
-                    node.is_connected(target.id) && !target.has_moved && !self.gate.denies(target.id.0);
-                let is_due = |poll: &Poll| poll.is_due(&target, &own, version, is_connected);
-                if polls.get(&target.id).is_none_or(is_due) {
-                    let (sent, delivered, is_running) = (Instant::now(), None, true);
-                    polls.insert(
-                        target.id,
-                        Poll {
-                            sent,
-                            delivered,
-                            is_running,
-                        },
-                    );
-                    let own = own.clone();
-                    requests.push(async move { (self.ask(&target, &own).await, target, version) });
-                }
-            }
-            let is_starting = own.record().stage == Stage::New || (own.status.is_ready && !own.has_served());
+        // In a task of its own, so that a disk that hangs does not delay the exchange of profiles.
+        let (this, stopping) = (self.clone(), node.clone());
+        tokio::spawn(async move {
             tokio::select! {
                 biased;
-                Some((response, target, version)) = requests.next() => {
-                    if let Some(poll) = polls.get_mut(&target.id) {
-                        (poll.is_running, poll.delivered) = (false, response.as_ref().map(|_| version));
-                    }
-                    self.update(|guard, now| match response {
-                        Some((url, other)) => guard.on_response(&target, url, other, now),
-                        None => guard.on_silence(&target),
-                    })
-                    .await;
-                }
-                () = self.changed.notified() => {}
-                () = node.ready(), if !own.status.is_ready => {}
-                () = sleep(if is_starting { TICK } else { POLL_INTERVAL }) => {}
+                () = stopping.stopped() => {}
+                _ = this.failed() => {}
+                () = this.keep_files() => {}
             }
-        }
+        });
+        self.poll(&**node).await;
     }
 
-    /// Returns the profile from the first URL of a member that responds.
-    async fn ask(&self, target: &Target, own: &Profile) -> Option<(String, Profile)> {
-        for url in &target.urls {
-            let request = async {
-                match target.is_peer {
-                    true => self.network.exchange(url, own).await,
-                    false => match self
-                        .network
-                        .probe(url, own.caller().filter(|_| target.is_called).as_ref())
-                        .await
-                    {
-                        Answer::Running(other) => Some(*other),
-                        Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
-                    },
-                }
-            };
-            if let Ok(Some(other)) = timeout(POLL_TIMEOUT, request).await {
-                return Some((url.clone(), other));
-            }
-        }
-        None
-    }
-
-    /// Passes an event to the guard, and makes its state durable. Returns the profile, its version, and the members to ask.
-    async fn update(&self, event: impl FnOnce(&mut Guard, Duration)) -> Option<(Profile, u64, Vec<Target>)> {
+    /// Passes an event to the guard, and makes its state durable.
+    async fn update(&self, event: impl FnOnce(&mut Guard, Duration)) -> Option<Round> {
         let node = self.node.get()?;
         let mut locked = self.state.lock().await;
         let state = locked.as_mut()?;
         let (before, was_held_back) = (state.guard.profile().record().stage, state.guard.is_held_back());
-        state.guard.set_view(&node.view()?);
+        state
+            .guard
+            .set_view(&node.view()?, &|member| node.is_connected(member));
         for member in std::mem::take(&mut *self.rejected.lock()) {
-            state.guard.on_rejected_request(member);
+            state.guard.on_rejected_request(member, state.began.elapsed());
         }
         event(&mut state.guard, state.began.elapsed());
         // No await follows: a caller that disconnects must not cancel the step between a decision and its record.
@@ -312,19 +273,22 @@ impl Supervisor {
             self.may_serve
                 .send_if_modified(|may| !std::mem::replace(may, true));
         }
-        state.report_foreign(&**node);
-        Some((
-            state.guard.profile().clone(),
-            state.version,
-            state.guard.targets(),
-        ))
+        Some(Round {
+            has_rivals: self.reports.publish(guard, &**node),
+            own: guard.profile().clone(),
+            version: state.version,
+            targets: guard.targets(),
+            time_of_day: guard.time_of_day(),
+        })
     }
 
     /// Stores what has changed. Fails if this member must stop.
     fn commit(&self, state: &mut State) -> Result<(), Error> {
         let (own, history) = (state.guard.profile(), state.guard.history());
         if let Some(conflict) = state.guard.conflict() {
-            return Err(blocking(|| yield_to(&conflict, own, &self.disk, &self.layout)));
+            return Err(blocking(|| {
+                yield_to(&conflict, own, state.guard.rivals(), &self.disk, &self.layout)
+            }));
         }
         if *history != state.saved.1 {
             match blocking(|| history.store(&self.disk, &self.layout)) {
@@ -366,7 +330,13 @@ impl Supervisor {
 }
 
 /// Records a conflict if it must outlast a restart. Returns the error with which the member stops.
-pub(crate) fn yield_to(conflict: &Conflict, own: &Profile, disk: &Disk, layout: &Layout) -> Error {
+pub(crate) fn yield_to(
+    conflict: &Conflict,
+    own: &Profile,
+    rivals: Rivals,
+    disk: &Disk,
+    layout: &Layout,
+) -> Error {
     match conflict {
         Conflict::Removed => return Error::Removed,
         Conflict::Follows(_) => return Error::Restart,
@@ -375,7 +345,12 @@ pub(crate) fn yield_to(conflict: &Conflict, own: &Profile, disk: &Disk, layout: 
     let mut message = conflict.explain(own, layout);
     if let Some(urls) = conflict.lasting_urls(own) {
         let (directory, urls) = (Some(own.record().directory), urls.to_vec());
-        if let Err(error) = (Superseded { directory, urls }).store(disk, layout) {
+        let superseded = Superseded {
+            directory,
+            urls,
+            rivals: Some(rivals),
+        };
+        if let Err(error) = history::store(disk, &layout.superseded(), &superseded) {
             message = format!(
                 "{message}. Do not start it before that, because this could not be recorded: {error}"
             );
@@ -388,49 +363,16 @@ fn is_full(error: &files::Error) -> bool {
     error.to_string().contains("No space left on device")
 }
 
-fn announced(guard: &Guard) -> (Status, Vec<Member>, bool, bool, u64) {
-    let own = guard.profile();
-    (
-        own.status.clone(),
-        own.members.clone(),
-        own.has_leader(),
-        own.has_served(),
-        guard.term(),
-    )
-}
-
-impl State {
-    fn report_foreign(&mut self, node: &dyn Node) {
-        let foreign = self.guard.foreign_urls();
-        if foreign == self.foreign {
-            return;
-        }
-        for url in foreign.iter().filter(|url| !self.foreign.contains(url)) {
-            error!(
-                url,
-                "peer has another history of this cluster, or has lost its data; exchanging nothing with it"
-            );
-        }
-        let problem = || format!("the members at {} have another history", foreign.join(", "));
-        node.set_problem((!foreign.is_empty()).then(problem));
-        self.foreign = foreign;
+/// Returns the profile without the parts that change all the time, and the term.
+fn announced(guard: &Guard) -> (Profile, u64) {
+    let mut own = guard.profile().clone();
+    if let Some(details) = &mut own.details {
+        (
+            details.lineage,
+            details.age_ms,
+            details.usage,
+            details.auth_revision,
+        ) = Default::default();
     }
-}
-
-impl Poll {
-    fn is_due(&self, target: &Target, own: &Profile, version: u64, is_connected: bool) -> bool {
-        let interval = match self.delivered {
-            // A connection attempt to a machine that was down can hang for seconds, and a process that starts there
-            // listens for less time.
-            _ if self.is_running && target.is_called && !is_connected => POLL_INTERVAL,
-            _ if self.is_running => return false,
-            _ if !target.is_peer && target.is_called => POLL_INTERVAL,
-            _ if !target.is_peer => SLOW_POLL_INTERVAL,
-            Some(delivered) if delivered != version => return true,
-            Some(_) if is_connected && own.record().stage.id().is_some() => return false,
-            _ if is_connected => SLOW_POLL_INTERVAL,
-            _ => POLL_INTERVAL,
-        };
-        self.sent.elapsed() >= interval
-    }
+    (own, guard.term())
 }

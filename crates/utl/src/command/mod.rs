@@ -43,6 +43,7 @@ pub fn run(cli: Cli) -> Result {
         Command::Downgrade(flags) => downgrade::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),
         Command::Convert(flags) => convert::run(flags, timeout),
+        Command::History(command) => crate::history::run(command, format()?),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
             let name = crate::cli::program_name();

@@ -136,6 +136,17 @@ pub fn leader_priority(priority: u64) -> Result<u16, SettingsError> {
     priority.try_into().map_err(wrong)
 }
 
+pub fn unused_member_id(text: &str) -> Result<Option<u64>, SettingsError> {
+    let wrong = |_| {
+        SettingsError(format!(
+            "--unsafe-unused-member-id must be a hexadecimal ID as in `member list`, not {text:?}"
+        ))
+    };
+    let text = Some(text.trim()).filter(|text| !text.is_empty());
+    text.map(|text| u64::from_str_radix(text, 16).map_err(wrong))
+        .transpose()
+}
+
 pub fn auto_compaction(values: &Values, warnings: &mut Vec<String>) -> Result<AutoCompaction, SettingsError> {
     let retention = values.auto_compaction_retention.trim();
     let counts_revisions = values.auto_compaction_mode == "revision";

@@ -147,6 +147,8 @@ pub struct Config {
     pub security: Security,
     /// Let several processes bind the same port.
     pub reuse_port: bool,
+    /// An ID with which no process has run, as the operator states.
+    pub unused_member_id: Option<u64>,
     /// Do not sync writes. A crash may lose all data.
     pub unsafe_no_fsync: bool,
     /// Remove all other members and continue alone.
@@ -313,6 +315,7 @@ impl Config {
             console_descriptors: value::path(&values.console_descriptors),
             security: Security::of_member(&values, &mut warnings)?,
             reuse_port: values.socket_reuse_port,
+            unused_member_id: derived::unused_member_id(&values.unsafe_unused_member_id)?,
             unsafe_no_fsync: values.unsafe_no_fsync,
             force_new_cluster: values.force_new_cluster,
             features: Features::parse(&settings.feature_gates())?,

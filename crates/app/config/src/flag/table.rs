@@ -328,6 +328,8 @@ flags! {
             "Vote without lost entries up to INDEX; can lose writes";
         "unsafe-no-fsync" Bool, "", "false" => Full,
             "Do not sync to disk; a crash loses data; for tests only";
+        "unsafe-unused-member-id" Text, "ID", "" => Full,
+            "Join with this ID without proof; can lose writes";
     }
 
     "Other flags of etcd" {

@@ -64,8 +64,8 @@ impl Handle {
         if let Some(archive) = &self.node.options.archive {
             errors.extend(archive.problem(self.node.clock.time_of_day()));
         }
-        errors.extend(self.node.history_problem.lock().clone());
         errors.extend(self.node.fitness.lock().problems.values().cloned());
+        errors.extend(self.node.divergence.problem.lock().clone());
         if let Some(damage) = self.damage() {
             errors.push(format!(
                 "the {} is corrupt: {}",

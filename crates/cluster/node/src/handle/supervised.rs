@@ -11,6 +11,13 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 use storage::ColumnFamily;
 
+impl Handle {
+    /// Sets the source of the number of client connections that `quorateutl history show` prints.
+    pub fn count_clients_with(&self, count: impl Fn() -> usize + Send + Sync + 'static) {
+        let _ = self.node.divergence.count_clients.set(Box::new(count));
+    }
+}
+
 #[async_trait]
 impl Node for WeakHandle {
     fn view(&self) -> Option<NodeView> {
@@ -22,6 +29,14 @@ impl Node for WeakHandle {
             .poll(&mut Context::from_waker(Waker::noop()))
             .is_ready();
         view.has_leader = handle.leader().is_some();
+        view.auth_revision = handle.auth().revision();
+        view.clients = handle
+            .node
+            .divergence
+            .count_clients
+            .get()
+            .map_or(0, |count| count() as u64);
+        view.time_of_day = handle.node.clock.time_of_day();
         Some(view)
     }
 
@@ -69,8 +84,31 @@ impl Node for WeakHandle {
 
     fn set_problem(&self, problem: Option<String>) {
         if let Some(handle) = self.upgrade() {
-            *handle.node.history_problem.lock() = problem;
+            *handle.node.divergence.problem.lock() = problem;
         }
+    }
+
+    fn set_diverged(&self, members: usize, is_split_brain: bool) {
+        if let Some(handle) = self.upgrade() {
+            handle.node.divergence.members.set(members as i64);
+            handle.node.divergence.split_brain.set(is_split_brain.into());
+        }
+    }
+
+    async fn has_quorum(&self) -> bool {
+        match self.upgrade() {
+            Some(handle) => handle.read_barrier().await.is_ok(),
+            None => false,
+        }
+    }
+
+    fn meta_row(&self, key: &str) -> Option<Vec<u8>> {
+        let row = self
+            .upgrade()?
+            .view()
+            .snapshot()
+            .get(ColumnFamily::Meta, key.as_bytes());
+        Some(row.ok()??.to_vec())
     }
 
     fn campaign(&self) {

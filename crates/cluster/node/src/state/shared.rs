@@ -1,6 +1,7 @@
 //! State of a node apart from its raft engine. It exists before the engine starts, because the engine's apply thread
 //! and observer use it.
 
+use super::divergence::Divergence;
 use super::fitness::{Fitness, Problem};
 use super::leadership::LeadershipState;
 use crate::handle::sites::replica::ReplicaState;
@@ -29,8 +30,7 @@ pub(crate) struct Shared {
     pub member: MemberId,
     pub cluster: ClusterId,
     pub founding: OnceLock<u128>,
-    /// Message about peers with another history.
-    pub history_problem: parking_lot::Mutex<Option<String>>,
+    pub divergence: Divergence,
     pub clock: Clock,
     pub state: Arc<AppliedState>,
     pub store: ActiveStore,
@@ -93,6 +93,7 @@ impl Shared {
         hub.set_waker(wakeups.watch.clone().into());
         Ok(Shared {
             metrics: Metrics::register(&options, member)?,
+            divergence: Divergence::new(&options.registry)?,
             integrity: Integrity::new(&options.registry)?,
             leadership: LeadershipState::new(clock.clone()),
             replica: ReplicaState::default(),
@@ -116,7 +117,6 @@ impl Shared {
             member,
             cluster,
             founding: OnceLock::new(),
-            history_problem: parking_lot::Mutex::default(),
             clock,
             state,
             hub,

@@ -86,6 +86,12 @@ impl Network for Prober {
             .await;
         sent.ok()
     }
+
+    async fn refuses(&self, url: &str) -> bool {
+        let Ok(url) = url.parse() else { return false };
+        let attempt = self.0.connect(url).await;
+        attempt.is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused)
+    }
 }
 
 fn invalid(url: &str) -> Error {

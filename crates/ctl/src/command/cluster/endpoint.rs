@@ -12,6 +12,12 @@ use clap::{Args, Subcommand};
 use client::Client;
 use client::pb::etcdserverpb::{AlarmType, HashKvRequest, RangeRequest, StatusRequest, StatusResponse};
 use tokio::time::Instant;
+
+/// Beginning of the error in the status of a member that takes writes beside another history.
+const SPLIT_BRAIN: &str = "split brain: ";
+const COMPARE_HISTORIES: &str = "Compare both sides with `quorateutl history show --data-dir DIR` on the member's machine.\n\
+    See docs/emergency.md#two-histories-have-met";
+
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[
     Page {
@@ -96,8 +102,13 @@ async fn health(context: &Context, endpoints: Vec<String>) -> Result {
     let unhealthy = found.iter().filter(|health| !health.error.is_empty());
     if context.printer.format == Format::Simple {
         for health in unhealthy.clone() {
+            let cause = if health.error.starts_with(SPLIT_BRAIN) {
+                ""
+            } else {
+                "failed to commit proposal: "
+            };
             eprintln!(
-                "{} is unhealthy: failed to commit proposal: {}",
+                "{} is unhealthy: {cause}{}",
                 health.endpoint,
                 advice::without_transport_errors(&health.error)
             );
@@ -106,6 +117,12 @@ async fn health(context: &Context, endpoints: Vec<String>) -> Result {
     let Some(first) = unhealthy.clone().next() else {
         return Ok(());
     };
+    if unhealthy
+        .clone()
+        .any(|health| health.error.starts_with(SPLIT_BRAIN))
+    {
+        return Err(Failure::error(format!("unhealthy cluster\n{COMPARE_HISTORIES}")));
+    }
     Err(Failure::error(match advice::find(context, &first.error).await {
         Some(advice) => format!("unhealthy cluster\n{advice}"),
         None => "unhealthy cluster".to_owned(),
@@ -136,7 +153,7 @@ async fn check(context: &Context, endpoint: String) -> Health {
         Err(error) if !error.is(model::Rejection::PermissionDenied) => error.to_string(),
         _ => match alarm::list(&client).await {
             Err(_) => "Unable to fetch the alarm list".to_owned(),
-            Ok(response) if response.alarms.is_empty() => String::new(),
+            Ok(response) if response.alarms.is_empty() => split_brain(&client, &endpoint).await,
             Ok(response) => {
                 let name = |alarm: &client::pb::etcdserverpb::AlarmMember| match alarm.alarm() {
                     AlarmType::Nospace => "NOSPACE ",
@@ -153,6 +170,22 @@ async fn check(context: &Context, endpoint: String) -> Health {
         took,
         error,
     }
+}
+
+/// Returns the member's report of a split brain, or an empty text. Another history that takes no writes is only a warning,
+/// because liveness probes run this command.
+async fn split_brain(client: &Client, endpoint: &str) -> String {
+    // A user who may not read the status still gets the other checks.
+    let errors = client.status(StatusRequest {}).await.unwrap_or_default().errors;
+    let report = errors.iter().find(|error| error.contains("another history"));
+    let report = report.map_or_else(String::new, |report| {
+        crate::print::console::printable(report.as_bytes())
+    });
+    if report.is_empty() || report.starts_with(SPLIT_BRAIN) {
+        return report;
+    }
+    eprintln!("Warning: {endpoint} reports that {report}");
+    String::new()
 }
 
 /// Returns the status of one endpoint, and the connection to it. The inner error concerns only this endpoint.

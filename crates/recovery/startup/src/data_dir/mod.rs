@@ -22,7 +22,7 @@ mod downgrade;
 mod etcd_members;
 mod import;
 pub(crate) mod log;
-mod new_member;
+pub(crate) mod new_member;
 pub(crate) mod open;
 mod owner;
 pub(crate) mod placeholder;

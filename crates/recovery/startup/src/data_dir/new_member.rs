@@ -8,10 +8,31 @@ use backup::{BboltReader, Restored};
 use membership::{Change, Cluster, RowFamily};
 use model::{LogIndex, MemberId, Term};
 use raft_engine::consensus::{HardState, bootstrap_entries};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily};
 use wal::{Metadata, Record, SnapshotMarker, Wal};
+
+/// Key of the row with the IDs of the members in the restored snapshot. By them, that cluster recognizes its data.
+pub(crate) const RESTORED_FROM: &str = "restored_from";
+
+/// Returns the value of that row: hexadecimal IDs, each followed by a comma.
+fn source_row(snapshot: &BboltReader) -> backup::Result<Vec<u8>> {
+    let (mut row, mut members) = (Vec::new(), snapshot.rows("members")?);
+    while let Some((id, _)) = members.next()? {
+        row.extend(id.iter().chain(b","));
+    }
+    Ok(row)
+}
+
+/// Returns the IDs in that row.
+pub(crate) fn source_members(row: &[u8]) -> BTreeSet<u64> {
+    let text = String::from_utf8_lossy(row);
+    text.split(',')
+        .filter_map(|id| u64::from_str_radix(id, 16).ok())
+        .collect()
+}
 
 /// One of the first members of a cluster.
 #[derive(Clone, Debug)]
@@ -42,6 +63,12 @@ impl NewMember {
                 rows.put(family, row.key, row.value.unwrap_or_default());
             }
         }
+        // The restore does not need the old members, so it also works if they are unreadable.
+        rows.put(
+            ColumnFamily::Meta,
+            RESTORED_FROM,
+            source_row(snapshot).unwrap_or_default(),
+        );
         self.applied().store(&mut rows, true);
         let restored = snapshot.restore(backend, bump, rows);
         restored.map_err(|error| Error::Failed(error.to_string()))

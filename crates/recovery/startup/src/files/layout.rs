@@ -27,6 +27,20 @@ impl Layout {
         }
     }
 
+    pub fn data_dir(&self) -> &Path {
+        self.member.parent().unwrap_or(&self.member)
+    }
+
+    /// Returns the data directory as a word of a command that works in any directory.
+    pub fn shell_word(&self) -> String {
+        let path = std::path::absolute(self.data_dir()).unwrap_or_else(|_| self.data_dir().to_owned());
+        let text = path.to_string_lossy();
+        match text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
+            true => text.into_owned(),
+            false => format!("'{}'", text.replace('\'', r"'\''")),
+        }
+    }
+
     /// Returns the directory of etcd's database and `.snap` files.
     pub fn snap(&self) -> PathBuf {
         self.member.join("snap")
@@ -85,6 +99,21 @@ impl Layout {
     /// Returns the path of the file that keeps a member from starting after it has yielded to another history.
     pub fn superseded(&self) -> PathBuf {
         self.member.join("superseded")
+    }
+
+    /// Returns the path of the times at which other members were absent.
+    pub fn absences(&self) -> PathBuf {
+        self.member.join("absences")
+    }
+
+    /// Returns the path of the other histories that the member meets.
+    pub fn rivals(&self) -> PathBuf {
+        self.member.join("rivals")
+    }
+
+    /// Returns the path of an operator's choice for the member's history.
+    pub fn kept(&self) -> PathBuf {
+        self.member.join("kept")
     }
 
     /// Returns the path of a promotion that has begun.

@@ -98,7 +98,9 @@ impl Founder {
     pub fn tick(&mut self, now: Duration) {
         self.peers.retain(|_, (at, _)| now < *at + STATUS_LIFETIME);
         self.refusing.retain(|_, at| now < *at + STATUS_LIFETIME);
+        let before = self.own.record.clone();
         self.agree(now, true);
+        self.check_invariants(&before);
     }
 
     /// Handles the response from a peer URL of `member`.
@@ -116,6 +118,7 @@ impl Founder {
         if peer.record.cluster != self.own.record.cluster || member == self.own.record.member {
             return;
         }
+        let before = self.own.record.clone();
         match self.own.relation(&peer) {
             Relation::Same => self.follow(&peer.record),
             Relation::Foreign => self.note_foreign(&peer.record),
@@ -125,6 +128,29 @@ impl Founder {
             self.peers.insert(member, (now, peer));
         }
         self.agree(now, false);
+        self.check_invariants(&before);
+    }
+
+    /// Checks the promises on which other members rely. Breaking one could give two histories the same ID.
+    fn check_invariants(&self, before: &Record) {
+        let record = &self.own.record;
+        assert!(
+            before.stage.id().is_none() || record.stage == before.stage,
+            "a founding ID never changes"
+        );
+        assert!(
+            record.stage != Stage::New || before.stage == Stage::New,
+            "a member is never new again"
+        );
+        assert!(
+            record.promised >= before.promised,
+            "a promise is never taken back"
+        );
+        let mut known = before.directories.iter().filter(|_| before.stage.id().is_some());
+        assert!(
+            known.all(|(member, number)| record.directories.get(member) == Some(number)),
+            "a recorded directory never changes"
+        );
     }
 
     /// Handles a member whose lineage or cluster ID shows another history, whatever its status says.
@@ -148,6 +174,11 @@ impl Founder {
         if self.own.record.stage == Stage::New && !self.own.members.contains_key(&member) {
             self.own.has_heard = true;
         }
+    }
+
+    /// Forgets that members with data have called.
+    pub(crate) fn forget_calls(&mut self) {
+        self.own.has_heard = false;
     }
 
     /// Returns the voters of another founding, if they are so many that this member must stop.

@@ -1,10 +1,12 @@
-//! The files `member/history`, `member/superseded` and `member/peers`. Earlier versions ignore them.
+//! The files `member/history` and `member/peers`, and the form of all files about histories.
 
+use super::choice::Choices;
 use super::profile::Origin;
 use crate::Settings;
 use crate::files::disk::read_existing;
 use crate::files::error::At;
 use crate::files::{Disk, Layout, Result};
+use crate::founding::Stage;
 use lineage::Lineage;
 use membership::Member;
 use serde::de::DeserializeOwned;
@@ -37,6 +39,39 @@ pub(crate) struct History {
     /// The replicas that continue in this founding, if it began with the promotion of a standby.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub promoted: Option<BTreeSet<u64>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub descent: Descent,
+    /// `None` until the member has served, and in the directory of an earlier version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_served: Option<FirstServed>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub choices: Choices,
+    /// Revision of the users and roles.
+    #[serde(skip_serializing_if = "is_default")]
+    pub auth_revision: u64,
+}
+
+/// The clusters that a founding has come from. Members that join it take this over.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Descent {
+    /// IDs of the members in the snapshot that it was restored from.
+    pub restored_from: BTreeSet<u64>,
+    /// The foundings that it was forced from, at the address that the forced member had in them.
+    pub replaced: Vec<Stage>,
+    /// Revision of the users and roles that have authorized its promotion.
+    pub promoted_with: Option<u64>,
+}
+
+/// The time and the place at which a member has begun to serve its history.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct FirstServed {
+    pub at_ms: u64,
+    pub peer_urls: Vec<String>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl History {
@@ -57,26 +92,6 @@ impl History {
     }
 }
 
-/// The record of a member that has yielded to another history. Without it, the member would serve again whenever it
-/// restarts while the other history is unreachable.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Superseded {
-    /// Number of the data directory; `None` if the file is damaged.
-    pub directory: Option<u64>,
-    /// Peer URLs at which the other history has responded.
-    pub urls: Vec<String>,
-}
-
-impl Superseded {
-    pub fn load(layout: &Layout) -> Result<Option<Superseded>> {
-        Ok(load(&layout.superseded())?.map(Option::unwrap_or_default))
-    }
-
-    pub fn store(&self, disk: &Disk, layout: &Layout) -> Result<()> {
-        store(disk, &layout.superseded(), self)
-    }
-}
-
 /// Reads the peer URLs at which this member has met its cluster while it had no data.
 pub(crate) fn load_hints(layout: &Layout) -> Result<BTreeSet<String>> {
     Ok(load(&layout.peers())?.flatten().unwrap_or_default())
@@ -87,15 +102,18 @@ pub(crate) fn store_hints(disk: &Disk, layout: &Layout, urls: &BTreeSet<String>)
     store(disk, &layout.peers(), urls)
 }
 
-/// Writes a line of JSON, and a line with its CRC-32C.
-pub(super) fn store(disk: &Disk, path: &Path, value: &impl Serialize) -> Result<()> {
-    let json = serde_json::to_string(value).at(path)?;
-    let text = format!("{json}\n{:08x}\n", crc32c::crc32c(json.as_bytes()));
-    disk.replace_file(path, text.as_bytes())
+/// Returns a line of JSON, and a line with its CRC-32C.
+pub(super) fn encode(value: &impl Serialize) -> serde_json::Result<String> {
+    let json = serde_json::to_string(value)?;
+    Ok(format!("{json}\n{:08x}\n", crc32c::crc32c(json.as_bytes())))
+}
+
+pub(crate) fn store(disk: &Disk, path: &Path, value: &impl Serialize) -> Result<()> {
+    disk.replace_file(path, encode(value).at(path)?.as_bytes())
 }
 
 /// Returns `None` if there is no file, and `Some(None)` if it is damaged.
-pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<Option<T>>> {
+pub(crate) fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<Option<T>>> {
     let decode = |bytes: &[u8]| {
         let (json, sum) = str::from_utf8(bytes).ok()?.trim_end().split_once('\n')?;
         let is_intact = u32::from_str_radix(sum, 16).ok()? == crc32c::crc32c(json.as_bytes());
@@ -114,6 +132,7 @@ pub(super) fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<Option<T>>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::Superseded;
 
     /// Later versions must read this text.
     const STORED: &str = r#"{"directory":7,"origin":"forced","has_served":true,"had_force_flag":true,"lineage":{"head":9,"founding":"000000000000000100000000000000ff","ancestors":[{"founding":null,"index":5}],"base":null,"terms":[{"term":2,"first":4,"last":9,"is_whole":true,"command":[5,77]}],"checksums":{}},"members":[{"id":1,"peerURLs":["http://a:1"]}],"former":[],"forced_at":[],"size_before_force":3}"#;

@@ -1,31 +1,46 @@
 //! All decisions of a running member about its own history and that of its peers, without I/O.
 
+use super::absences::{Absences, Finding};
 use super::conflict::{Conflict, judge};
-use super::file::History;
+use super::contacts::{Contacts, Problem};
+use super::file::{FirstServed, History};
 use super::gate::Gate;
-use super::profile::{Origin, Profile, overlap};
+use super::objection::{Founders, Objection};
+use super::profile::{Origin, Profile, Usage, overlap};
 use super::promotion;
+use super::rivals::{Kept, Rivals};
+use super::witness::{RoundTrip, Witness};
 use crate::founding::{Founder, LISTEN_TIME, Quorum, Stage, View};
-use crate::lobby::CALLERS_MAX;
 use crate::{NodeView, PromotionBug};
 use membership::Member;
 use model::MemberId;
 use seeded_bugs::seeded_bug;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time after which a profile is forgotten.
-const PROFILE_LIFETIME: Duration = Duration::from_secs(5);
+/// Time after its start for which a new history waits for the finding of a cluster that has called it.
+const FINDING_WAIT: Duration = Duration::from_secs(3);
+/// Time after a force in which the removed machines may return, and are therefore asked.
+const FORMER_LIFETIME_MS: u64 = 7 * 24 * 3600 * 1000;
+/// Time after a start in which each of them has been asked.
+const FORMER_WAIT: Duration = Duration::from_secs(60);
+/// Time after a choice for which the members of the dropped history are called.
+const CHOICE_CALLS_MS: u64 = 600_000;
 /// Removed members in a profile. Any others learn of their removal when they connect.
 const REMOVED_MAX: usize = 1024;
 
 /// A member whose address must be asked.
+#[derive(Clone)]
 pub(crate) struct Target {
     pub id: MemberId,
     pub urls: Vec<String>,
-    /// Whether it gets this member's profile. Former members and a possible twin are only observed.
+    /// Whether it is another member of this cluster.
     pub is_peer: bool,
+    /// Whether it gets this member's profile. Otherwise it is only observed.
+    pub is_told: bool,
+    /// Whether silence at its address must be examined, see [`Guard::on_vacancy`].
+    pub is_watched: bool,
     /// Whether a process without data at its address must hear from this member.
     pub is_called: bool,
     /// Whether a process with its ID has called from another address. A connection then says nothing about `urls`.
@@ -42,13 +57,16 @@ pub(crate) struct Guard {
     term: u64,
     /// Term at which the history has last taken the lineage.
     recorded_term: Option<u64>,
-    /// Latest profiles by the URL that they came from, and by the IDs of callers, with their times.
-    responses: BTreeMap<String, (Duration, Profile)>,
-    callers: BTreeMap<(u64, u64), (Duration, Profile)>,
+    contacts: Contacts,
+    witness: Witness,
+    /// Time until which a cluster with data holds this member back, if it is empty.
+    held_until: Duration,
+    /// The latest choice that an operator has made in this data directory.
+    kept: Option<Kept>,
     /// Members that have called from another address than the listed one.
     moved: BTreeSet<MemberId>,
-    /// The reason to stop that the backup's destination has given.
-    marked: Option<Conflict>,
+    /// The profile that a promoted member has left in the backup's destination.
+    mark: Option<Profile>,
     gate: Arc<Gate>,
     /// Members and processes that may pass the gate once their data directories are recorded.
     accepted: Vec<(u64, Option<u64>)>,
@@ -58,6 +76,7 @@ impl Guard {
     pub fn new(
         own: Profile,
         history: History,
+        absences: Absences,
         view: &NodeView,
         quorum: Quorum,
         random: u128,
@@ -69,14 +88,16 @@ impl Guard {
             history,
             term: 0,
             recorded_term: None,
-            responses: BTreeMap::new(),
-            callers: BTreeMap::new(),
+            contacts: Contacts::default(),
+            witness: Witness::new(absences),
+            held_until: Duration::ZERO,
+            kept: None,
             moved: BTreeSet::new(),
-            marked: None,
+            mark: None,
             gate,
             accepted: Vec::new(),
         };
-        guard.set_view(view);
+        guard.set_view(view, &|_| false);
         guard
     }
 
@@ -88,6 +109,15 @@ impl Guard {
         &self.history
     }
 
+    pub fn absences(&self) -> &Absences {
+        &self.witness.absences
+    }
+
+    /// Returns the time of day of the last view, in milliseconds.
+    pub fn time_of_day(&self) -> u64 {
+        self.witness.now()
+    }
+
     /// Returns the term of the last applied entry. Two histories can part only at an election.
     pub fn term(&self) -> u64 {
         self.term
@@ -97,8 +127,8 @@ impl Guard {
         self.founder.is_held_back() && self.own.status.has_heard
     }
 
-    /// Takes note of the applied state.
-    pub fn set_view(&mut self, view: &NodeView) {
+    /// Takes note of the applied state, and of the connections.
+    pub fn set_view(&mut self, view: &NodeView, is_connected: &dyn Fn(MemberId) -> bool) {
         self.founder.set_view(founder_view(view));
         // A member that joins passes through earlier lists, which lack itself and perhaps all present members.
         let id = MemberId(self.own.record().member);
@@ -109,11 +139,7 @@ impl Guard {
                 .iter()
                 .filter(|it| self.own.members.iter().all(|known| known.id != it.id))
             {
-                self.responses.retain(|url, _| !added.peer_urls.contains(url));
-            }
-            // An operator removes the address of a rival after stopping it. One that still runs calls again.
-            if members.len() < self.own.members.len() {
-                self.callers.clear();
+                self.contacts.forget(&added.peer_urls);
             }
             self.own.members = members;
         }
@@ -131,7 +157,24 @@ impl Guard {
                 .former
                 .retain(|it| !peers.iter().any(|peer| overlap(&peer.peer_urls, &it.peer_urls)));
         }
+        history.auth_revision = view.auth_revision;
+        if history.origin == Origin::Forced && history.promoted.is_some() && !history.has_served {
+            history.descent.promoted_with = Some(view.auth_revision);
+        }
+        let now = view.time_of_day.as_millis() as u64;
         if let Some(details) = &mut self.own.details {
+            let write_age_ms = details
+                .usage
+                .filter(|_| self.own.status.is_ready)
+                .and_then(|before| match before.revision == view.revision {
+                    true => Some(before.write_age_ms? + now.saturating_sub(self.witness.now())),
+                    false => Some(0),
+                });
+            details.usage = Some(Usage {
+                revision: view.revision,
+                write_age_ms,
+                clients: view.clients,
+            });
             details.has_leader = view.has_leader;
             details.former.clone_from(&history.former);
             details.removed = view.cluster.removed().take(REMOVED_MAX).map(|id| id.0).collect();
@@ -142,70 +185,134 @@ impl Guard {
             }
         }
         self.term = view.term;
+        self.witness.observe(now, &self.own, &|member| {
+            is_connected(member) && !self.gate.denies(member.0)
+        });
         self.sync();
     }
 
     /// Lets time pass.
     pub fn tick(&mut self, now: Duration) {
-        self.responses.retain(|_, (at, _)| now < *at + PROFILE_LIFETIME);
-        self.callers.retain(|_, (at, _)| now < *at + PROFILE_LIFETIME);
+        self.contacts.expire(now);
+        if now >= self.held_until {
+            self.founder.forget_calls();
+        }
         self.founder.tick(now);
+        let age_ms = self.own.details.as_ref().and_then(|details| details.age_ms);
+        // An earlier version has not recorded the time of the force.
+        if now >= FORMER_WAIT && age_ms.unwrap_or(now.as_millis() as u64) > FORMER_LIFETIME_MS {
+            self.history
+                .former
+                .retain(|former| self.contacts.has_rival_at(&self.own, &former.peer_urls));
+        }
         self.sync();
-        if self.own.status.is_ready && self.has_listened(now) && self.conflict().is_none() {
+        if !self.history.has_served
+            && self.own.status.is_ready
+            && self.has_listened(now)
+            && self.conflict().is_none()
+        {
             self.history.has_served = true;
+            let first = FirstServed {
+                at_ms: self.time_of_day(),
+                peer_urls: self.own.advertised().to_vec(),
+            };
+            self.history.first_served = Some(first).filter(|first| first.at_ms > 0);
             self.sync();
         }
     }
 
-    /// Returns whether a cluster that counts on this address would have called by now. A restored member that is alone
-    /// needs no other member's answer, so it cannot learn of such a cluster in any other way.
-    pub fn has_listened(&self, now: Duration) -> bool {
-        self.history.has_served || self.history.origin != Origin::Restored || now >= LISTEN_TIME
+    /// Returns whether a cluster that counts on this address has had the time to object. The verdict is the same if it
+    /// calls later, but clients have then seen the wrong data.
+    fn has_listened(&self, now: Duration) -> bool {
+        let is_disputed = self
+            .contacts
+            .rivals(&self.own)
+            .any(|rival| rival.profile.has_leader());
+        match self.history.origin {
+            _ if self.own.is_founder() && is_disputed => now >= FINDING_WAIT,
+            Origin::Restored => now >= LISTEN_TIME,
+            _ => true,
+        }
     }
 
-    /// Handles the response from the peer URL of a target.
-    pub fn on_response(&mut self, target: &Target, url: String, mut other: Profile, now: Duration) {
+    /// Handles the response from the peer URL of a target, to a request from the time of day `sent`. Returns the number of
+    /// a process that must yield if this cluster confirms its quorum, see [`Guard::on_quorum`].
+    pub fn on_response(
+        &mut self,
+        target: &Target,
+        url: String,
+        mut other: Profile,
+        sent: u64,
+        now: Duration,
+    ) -> Option<u64> {
+        let process = other.process();
         if target.is_peer {
             if !other.has_founding {
                 other.status.record.member = target.id.0;
             }
             self.learn(&other, other.record().member == target.id.0, now);
         }
-        self.responses.insert(url, (now, other));
+        let times = RoundTrip {
+            sent,
+            received: self.time_of_day(),
+        };
+        self.contacts.on_response(url, other, times, now);
+        self.sync();
+        let findings = self.contacts.findings(&self.own, self.absences());
+        process.filter(|process| findings.get(process) == Some(&Finding::KeptWorking))
+    }
+
+    /// Handles a read barrier that began after the response of this process.
+    pub fn on_quorum(&mut self, process: u64) {
+        self.witness.on_quorum(process);
+        self.sync();
     }
 
     /// Forgets the responses of a target that no longer responds.
     pub fn on_silence(&mut self, target: &Target) {
-        self.responses.retain(|url, _| !target.urls.contains(url));
+        self.contacts.forget(&target.urls);
+        self.sync();
+    }
+
+    /// Handles a target whose machine is reachable, and runs no process with data.
+    pub fn on_vacancy(&mut self, target: &Target) {
+        self.witness.on_vacancy(target.id);
+        self.on_silence(target);
+    }
+
+    /// Handles the choice that an operator has made in this data directory.
+    pub fn on_kept(&mut self, kept: Kept) {
+        self.history.choices.merge(&kept.choices);
+        self.kept = Some(kept);
+        self.sync();
     }
 
     /// Handles the profile that another member has sent.
     pub fn on_call(&mut self, other: Profile, now: Duration) {
         self.learn(&other, false, now);
-        let ids = (other.record().cluster, other.record().member);
-        let listed = self.own.members.iter().find(|it| it.id.0 == ids.1);
+        let listed = self
+            .own
+            .members
+            .iter()
+            .find(|it| it.id.0 == other.record().member);
         if let Some((listed, details)) = listed.zip(other.details.as_ref())
             && !overlap(&listed.peer_urls, &details.peer_urls)
         {
             self.moved.insert(listed.id);
         }
-        if self.callers.len() < CALLERS_MAX || self.callers.contains_key(&ids) {
-            self.callers.insert(ids, (now, other));
-        }
+        self.contacts.on_call(other, now);
     }
 
     /// Handles the profile that a promoted member has left in the backup's destination.
     #[seeded_bug(PromotionBug::MarkIgnored, return)]
     pub fn on_mark(&mut self, other: &Profile) {
-        let url = other.own_entry().and_then(|it| it.peer_urls.first());
-        let conflict = url.and_then(|url| promotion::judge(&self.own, url, other));
-        // A replica can follow only a member that responds.
-        self.marked = conflict.filter(|it| matches!(it, Conflict::Promoted(_)));
+        self.mark = Some(other.clone());
     }
 
     /// Handles a rejected request of a member with this cluster's ID.
-    pub fn on_rejected_request(&mut self, member: u64) {
+    pub fn on_rejected_request(&mut self, member: u64, now: Duration) {
         self.founder.on_call(member);
+        self.held_until = now + Objection::Lasting.lifetime();
         self.sync();
     }
 
@@ -213,11 +320,25 @@ impl Guard {
         let record = other.record();
         let process = other.details.as_ref().map(|it| it.process);
         if record.cluster != self.own.record().cluster {
-            if self.is_claimed_by(other) {
+            let founders = Founders {
+                cluster: self.own.record().cluster,
+                members: &self.own.members,
+                token: self.own.details.as_ref().and_then(|details| details.token),
+                own: self.own.advertised(),
+            };
+            let objection = founders.objection_of(other);
+            if objection != Objection::None && other.member_at(founders.own).is_some() {
+                self.held_until = self.held_until.max(now + objection.lifetime());
                 self.founder.on_foreign(record);
             }
         } else {
             let is_foreign = self.own.is_foreign_to(other);
+            if is_foreign {
+                self.held_until = now + Objection::Lasting.lifetime();
+            }
+            if let Some(choices) = self.own.shared_choices(other) {
+                self.history.choices.merge(choices);
+            }
             if self.own.has_diverged_from(other) || self.own.knows_lost_disk_of(other) {
                 self.founder.on_foreign(record);
             } else if other.has_founding || self.own.record().stage == Stage::New {
@@ -240,25 +361,36 @@ impl Guard {
 
     /// Returns the reason to stop, if there is one.
     pub fn conflict(&self) -> Option<Conflict> {
-        let responses: Vec<_> = self.responses.iter().map(|(url, (_, it))| (url, it)).collect();
-        let callers: Vec<_> = self.callers.values().map(|(_, it)| it).collect();
-        judge(&self.own, &responses, &callers).or_else(|| self.marked.clone())
+        let (responses, callers): (Vec<_>, Vec<_>) = (
+            self.contacts.responses().collect(),
+            self.contacts.callers().collect(),
+        );
+        judge(&self.own, &responses, &callers).or_else(|| {
+            let mark = self.mark.as_ref().filter(|mark| !self.own.is_kept_beside(mark))?;
+            let conflict = promotion::judge(&self.own, mark.own_entry()?.peer_urls.first()?, mark);
+            // A replica can follow only a member that responds.
+            conflict.filter(|conflict| matches!(conflict, Conflict::Promoted(_)))
+        })
     }
 
-    /// Returns the peer URLs of the members with another history that have this cluster's addresses, or claim this one's.
-    pub fn foreign_urls(&self) -> Vec<String> {
-        let is_foreign =
-            |other: &Profile| self.own.is_foreign_to(other) && !promotion::awaits(&self.own, other);
-        let responses = self.responses.iter().filter(|(url, (_, other))| {
-            self.own.member_at(std::slice::from_ref(url)).is_some() && is_foreign(other)
-        });
-        let callers = self.callers.values().map(|(_, other)| other);
-        let callers = callers.filter(|other| self.is_claimed_by(other) && is_foreign(other));
-        let callers = callers.filter_map(|other| other.own_entry()?.peer_urls.first());
-        let mut urls: Vec<String> = responses.map(|(url, _)| url).chain(callers).cloned().collect();
-        urls.sort();
-        urls.dedup();
-        urls
+    /// Returns the other histories that have this cluster's addresses, or list this member's.
+    pub fn problem(&self) -> Problem {
+        self.contacts.problem(&self.own)
+    }
+
+    /// Describes this history and those others.
+    pub fn rivals(&self) -> Rivals {
+        let peers = self
+            .contacts
+            .responses()
+            .map(|(_, other)| other)
+            .filter(|other| !self.own.is_foreign_to(other));
+        let rivals = self.contacts.rivals(&self.own).map(|rival| rival.profile);
+        Rivals::new(
+            self.time_of_day(),
+            &self.own,
+            peers.chain(rivals).chain(&self.mark),
+        )
     }
 
     /// Returns the members to ask.
@@ -266,46 +398,96 @@ impl Guard {
         let id = self.own.record().member;
         // Until a forced cluster has its size again, the machines that it has lost may return without data.
         let is_short = self.own.members.len() < self.history.size_before_force;
+        let unused = self.witness.unused();
         let target = |member: &Member, is_peer| Target {
             id: member.id,
             urls: member.peer_urls.clone(),
             is_peer,
+            is_told: is_peer || self.contacts.has_rival_at(&self.own, &member.peer_urls),
+            is_watched: !self.own.has_leader() && unused.contains(&member.id.0),
             is_called: is_peer || (is_short && member.id.0 != id),
             has_moved: self.moved.contains(&member.id),
         };
         let members = &self.own.members;
         let peers = members.iter().filter(|it| it.id.0 != id);
-        let has_moved = |own: &&Member| members.len() > 1 && !overlap(&own.peer_urls, self.advertised());
+        let has_moved = |own: &&Member| members.len() > 1 && !overlap(&own.peer_urls, self.own.advertised());
         let observed = self
             .history
             .former
             .iter()
             .chain(self.own.own_entry().filter(has_moved));
         let observed = observed.filter(|it| it.id.0 == id || !members.iter().any(|peer| peer.id == it.id));
-        (peers
+        let mut targets: Vec<Target> = peers
             .map(|it| target(it, true))
-            .chain(observed.map(|it| target(it, false))))
-        .collect()
-    }
-
-    fn advertised(&self) -> &[String] {
-        self.own.details.as_ref().map_or(&[], |it| &it.peer_urls)
-    }
-
-    fn is_claimed_by(&self, other: &Profile) -> bool {
-        other.member_at(self.advertised()).is_some()
+            .chain(observed.map(|it| target(it, false)))
+            .collect();
+        let kept = self
+            .kept
+            .iter()
+            .filter(|kept| self.time_of_day().abs_diff(kept.at_ms) < CHOICE_CALLS_MS);
+        for url in kept
+            .flat_map(|kept| &kept.urls)
+            .filter(|url| !self.own.advertised().contains(url))
+        {
+            if !targets
+                .iter()
+                .any(|target| target.is_told && target.urls.contains(url))
+            {
+                let dropped = super::profile::unnamed(0, vec![url.clone()]);
+                targets.push(Target {
+                    is_told: true,
+                    is_called: false,
+                    ..target(&dropped, false)
+                });
+            }
+        }
+        targets
     }
 
     /// Copies the state of the founding and the history into the profile.
     fn sync(&mut self) {
+        self.check_invariants();
         self.own.status.clone_from(self.founder.status());
+        let mut findings = self.contacts.findings(&self.own, self.absences());
+        for (process, finding) in &mut findings {
+            *finding = self.witness.attest(*process, *finding);
+        }
         if let Some(details) = &mut self.own.details {
+            let first = self.history.first_served.as_ref();
+            details.age_ms = first.and_then(|first| self.witness.now().checked_sub(first.at_ms));
+            (details.findings, details.unused) = (findings, self.witness.unused());
+            details.descent = Some(self.history.descent.clone());
+            details.choices.clone_from(&self.history.choices);
+            details.auth_revision = self.history.auth_revision;
             details.lineage.founding = self.own.status.record.stage.id().map(|id| id.0);
             details.has_served = self.history.has_served;
             // A cluster of etcd or an earlier version gets its ID between two elections.
             if self.recorded_term.is_some() {
                 self.history.lineage.founding = details.lineage.founding;
             }
+        }
+    }
+
+    /// Compares the new state with the profile, which other members may have seen.
+    fn check_invariants(&self) {
+        let (sent, record) = (self.own.record(), self.founder.record());
+        let identity = |record: &crate::founding::Record| (record.cluster, record.member, record.directory);
+        assert_eq!(
+            identity(sent),
+            identity(record),
+            "a running member keeps its identity"
+        );
+        assert!(
+            self.history.has_served || !self.own.has_served(),
+            "a history that has served is never new again"
+        );
+        let choices = self.own.details.iter().flat_map(|details| &details.choices.0);
+        for choice in choices {
+            let round = self.history.choices.round(choice.dropped);
+            debug_assert!(
+                round == 0 || round >= choice.round,
+                "a choice is never taken back"
+            );
         }
     }
 }
@@ -356,7 +538,15 @@ mod tests {
             ClusterId(9),
             history.members.clone(),
         )));
-        let mut guard = Guard::new(own, history, &view, Quorum::Majority, 0, Arc::default());
+        let mut guard = Guard::new(
+            own,
+            history,
+            Absences::default(),
+            &view,
+            Quorum::Majority,
+            0,
+            Arc::default(),
+        );
         let moved = |guard: &Guard| Vec::from_iter(guard.targets().iter().map(|it| it.has_moved));
         guard.on_call(other.clone(), Duration::ZERO);
         assert_eq!(moved(&guard), [false, false]);
@@ -365,27 +555,33 @@ mod tests {
         assert_eq!(moved(&guard), [true, false]);
     }
 
-    /// Catches a cluster that yields for good to a member that the operator has just stopped and removed.
+    /// Catches a forced cluster that calls the machines of its former members for ever.
     #[test]
-    fn an_earlier_call_does_not_count_after_a_removal() {
-        let ((own, history), (rival, _)) = (member(1, 3, 7), member(3, 4, 8));
-        let view = |size: usize| {
-            let cluster = Cluster::from_members(ClusterId(9), history.members[..size].to_vec());
-            NodeView::new(Arc::new(cluster))
-        };
+    fn former_addresses_expire() {
+        let (own, mut history) = member(1, 1, 7);
+        history.former = vec![unnamed(2, vec!["http://2:1".to_owned()])];
+        history.first_served = Some(FirstServed {
+            at_ms: 1,
+            peer_urls: Vec::new(),
+        });
+        let mut view = NodeView::new(Arc::new(Cluster::from_members(
+            ClusterId(9),
+            history.members.clone(),
+        )));
         let mut guard = Guard::new(
             own,
-            history.clone(),
-            &view(3),
+            history,
+            Absences::default(),
+            &view,
             Quorum::Majority,
             0,
             Arc::default(),
         );
-        guard.on_call(rival.clone(), Duration::ZERO);
-        assert_eq!(guard.conflict(), None);
-        guard.set_view(&view(2));
-        assert_eq!(guard.conflict(), None);
-        guard.on_call(rival, Duration::ZERO);
-        assert!(matches!(guard.conflict(), Some(Conflict::Usurper(_))));
+        for (days, targets) in [(6, 1), (8, 0)] {
+            view.time_of_day = Duration::from_secs(days * 86_400);
+            guard.set_view(&view, &|_| false);
+            guard.tick(FORMER_WAIT);
+            assert_eq!(guard.targets().len(), targets, "after {days} days");
+        }
     }
 }

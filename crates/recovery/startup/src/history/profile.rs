@@ -1,6 +1,8 @@
 //! The message in which a member describes its history, and the comparison of two of them.
 
-use super::file::History;
+use super::absences::Finding;
+use super::choice::{Choices, HistoryId};
+use super::file::{Descent, History};
 use crate::founding::{Record, Relation, Stage, Status};
 use crate::{Caller, StartBug};
 use lineage::Lineage;
@@ -8,7 +10,7 @@ use membership::Member;
 use model::MemberId;
 use seeded_bugs::seeded_bug;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The way in which a data directory has entered its cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -62,6 +64,32 @@ pub(crate) struct Details {
     pub former: Vec<Member>,
     /// The replicas that continue in its founding, if that began with the promotion of a standby.
     pub promoted: Option<BTreeSet<u64>>,
+    /// `None` for a version that sends none of the following fields.
+    pub descent: Option<Descent>,
+    /// Time since it has first served this history.
+    pub age_ms: Option<u64>,
+    /// Whether it has advertised other peer URLs then.
+    pub has_moved: bool,
+    /// Digest of its `--initial-cluster-token`.
+    pub token: Option<u32>,
+    pub auth_revision: u64,
+    /// Its findings about the processes with another history at the addresses of its members.
+    pub findings: BTreeMap<u64, Finding>,
+    /// The members that have never run, as it has observed since it last had a leader.
+    pub unused: BTreeSet<u64>,
+    pub choices: Choices,
+    /// `None` until its store is open.
+    pub usage: Option<Usage>,
+}
+
+/// The figures that help an operator to choose between two histories.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Usage {
+    pub revision: i64,
+    /// Time since the revision has changed, if this process has seen that.
+    pub write_age_ms: Option<u64>,
+    pub clients: u64,
 }
 
 /// The fields that follow those of the status in its JSON object.
@@ -91,6 +119,13 @@ impl Profile {
             has_served: history.has_served,
             former: history.former.clone(),
             promoted: history.promoted.clone(),
+            descent: Some(history.descent.clone()),
+            has_moved: history
+                .first_served
+                .as_ref()
+                .is_some_and(|first| !overlap(&first.peer_urls, peer_urls)),
+            auth_revision: history.auth_revision,
+            choices: history.choices.clone(),
             lineage,
             ..Details::default()
         });
@@ -205,6 +240,84 @@ impl Profile {
 
     pub(crate) fn former(&self) -> &[Member] {
         self.details.as_ref().map_or(&[], |it| &it.former)
+    }
+
+    pub(crate) fn process(&self) -> Option<u64> {
+        Some(self.details.as_ref()?.process)
+    }
+
+    pub(crate) fn advertised(&self) -> &[String] {
+        self.details.as_ref().map_or(&[], |details| &details.peer_urls)
+    }
+
+    pub(crate) fn has_moved(&self) -> bool {
+        self.details.as_ref().is_some_and(|details| details.has_moved)
+    }
+
+    pub(crate) fn descent(&self) -> Option<&Descent> {
+        self.details.as_ref()?.descent.as_ref()
+    }
+
+    pub(crate) fn history_id(&self) -> HistoryId {
+        HistoryId::of(self.record())
+    }
+
+    /// Returns whether its data directory has begun a cluster, empty or from a snapshot.
+    pub(crate) fn is_founder(&self) -> bool {
+        matches!(self.origin(), Origin::Empty | Origin::Backup | Origin::Restored)
+    }
+
+    /// Returns whether it runs a version with findings and choices.
+    pub(crate) fn sends_findings(&self) -> bool {
+        self.descent().is_some()
+    }
+
+    pub(crate) fn finding(&self, other: &Profile) -> Option<Finding> {
+        self.details.as_ref()?.findings.get(&other.process()?).copied()
+    }
+
+    /// Returns the round of the latest choice for its history and against that of `other`, or 0.
+    pub(crate) fn round_against(&self, other: &Profile) -> u64 {
+        self.details
+            .as_ref()
+            .map_or(0, |details| details.choices.round(other.history_id()))
+    }
+
+    /// Returns whether an operator has kept its history instead of that of `other`.
+    pub(crate) fn is_kept_beside(&self, other: &Profile) -> bool {
+        self.round_against(other) > other.round_against(self) && self.is_foreign_to(other)
+    }
+
+    /// Returns the choices of `other`, if it has the same history.
+    pub(crate) fn shared_choices<'a>(&self, other: &'a Profile) -> Option<&'a Choices> {
+        let details = other.details.as_ref()?;
+        (self.shares_founding(other) && !self.is_foreign_to(other)).then_some(&details.choices)
+    }
+
+    /// Returns whether its founding continues the log of that of `parent`.
+    pub(crate) fn was_forced_from(&self, parent: &Profile) -> bool {
+        let founding = parent.record().stage.id().map(|id| id.0);
+        let mut branches = self.lineage().into_iter().flat_map(|lineage| &lineage.ancestors);
+        self.record().cluster == parent.record().cluster
+            && parent.record().stage != Stage::New
+            && !self.shares_founding(parent)
+            && branches.any(|branch| branch.founding == founding)
+    }
+
+    /// Returns the other members in its list.
+    pub(crate) fn peers(&self) -> impl Iterator<Item = &Member> {
+        self.members
+            .iter()
+            .filter(|member| member.id.0 != self.record().member)
+    }
+
+    /// Returns the member in whose place `other` responds at `url`. A member that has never started has no place, because
+    /// `member add` accepts any address.
+    pub(crate) fn place_of(&self, url: &str, other: &Profile) -> Option<&Member> {
+        let listed = self
+            .peers()
+            .find(|member| member.peer_urls.iter().any(|listed| listed == url))?;
+        (!listed.client_urls.is_empty() || listed.id.0 == other.record().member).then_some(listed)
     }
 
     /// Returns its own entry in its list of members.

@@ -3,7 +3,7 @@
 //! A promotion is a forced founding that keeps the other replicas of the site. Those follow it with their data if
 //! [`lineage::compare`] finds nothing in their logs that the new history lacks. All other members stop.
 
-use super::conflict::{Conflict, was_forced_from};
+use super::conflict::Conflict;
 use super::file;
 use super::profile::Profile;
 use crate::PromotionBug;
@@ -70,7 +70,7 @@ impl Promotion {
 
 /// Returns whether the history of `child` has replaced that of `parent` through a promotion.
 pub(crate) fn was_promoted_from(child: &Profile, parent: &Profile) -> bool {
-    child.promoted().is_some() && parent.record().stage != Stage::New && was_forced_from(child, parent)
+    child.promoted().is_some() && child.was_forced_from(parent)
 }
 
 /// Returns whether the promoted history of `child` expects the member `parent` to follow it.
@@ -86,11 +86,19 @@ pub(crate) fn awaits(child: &Profile, parent: &Profile) -> bool {
 /// Returns what a member must do if `other`, which responds at `url`, was promoted from its history.
 pub(crate) fn judge(own: &Profile, url: &str, other: &Profile) -> Option<Conflict> {
     if !awaits(other, own) {
-        return was_promoted_from(other, own).then(|| Conflict::Promoted(vec![url.to_owned()]));
+        let is_replaced = was_promoted_from(other, own) && !has_newer_users(own, other);
+        return is_replaced.then(|| Conflict::Promoted(vec![url.to_owned()]));
     }
     // A replica that has only begun to follow lacks the terms to compare a log with.
     let lineage = other.lineage()?;
     (lineage.head > lineage.ancestors.last()?.index).then(|| Conflict::Follows(url.to_owned()))
+}
+
+/// Returns whether the password that has authorized a promotion may have been replaced in this cluster.
+fn has_newer_users(own: &Profile, promoted: &Profile) -> bool {
+    let used = promoted.descent().and_then(|descent| descent.promoted_with);
+    used.zip(own.details.as_ref())
+        .is_some_and(|(used, own)| own.auth_revision > used)
 }
 
 /// Returns whether a stopped member has no entries that `promoted` lacks. `last` is the index and the term of its last

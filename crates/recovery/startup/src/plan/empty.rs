@@ -1,4 +1,5 @@
-//! The start of a member without data. It never founds or restores while a member with data calls it or can be reached.
+//! The start of a member without data. It never founds or restores while a member of its cluster has data, and calls it
+//! or can be reached.
 
 use super::{Empty, Facts, HELD_BACK, Step, found, join, replica};
 use crate::founding::{LISTEN_TIME, Stage};
@@ -110,11 +111,15 @@ fn is_own_restore_running(facts: &Facts) -> bool {
 fn knows_of_data(facts: &Facts, empty: &Empty) -> bool {
     let reports_data = |answer: &Answer| match answer {
         Answer::Empty { was_called, .. } => *was_called,
-        Answer::Running(other) => other.status.has_heard || !other.record().is_empty(),
+        Answer::Running(other) => {
+            facts.is_related(other.record().cluster) && (other.status.has_heard || !other.record().is_empty())
+        }
         Answer::Silent | Answer::Starting => false,
     };
-    facts.was_listed
-        || !facts.callers.is_empty()
+    facts
+        .callers
+        .keys()
+        .any(|(cluster, _)| facts.is_related(*cluster))
         || empty.joined.is_some()
         || facts.answers.values().any(reports_data)
 }

@@ -3,17 +3,19 @@
 use super::Step;
 use crate::data_dir::NewMember;
 use crate::founding::Record;
-use crate::history::{History, Profile, Promotion, Superseded};
+use crate::history::{
+    Absences, Founders, History, Kept, Objection, Profile, Promotion, RoundTrip, Superseded, examine,
+    token_digest,
+};
 use crate::lobby::CALLERS_MAX;
-use crate::{Answer, Caller, Initial, Restored};
+use crate::{Answer, Caller, Initial, Restored, Settings};
 use membership::Member;
 use model::MemberId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Time after which the calls of a cluster that does not list this address are forgotten. They can come from an old DNS
-/// record.
-const STRAY_CALL_LIFETIME: Duration = Duration::from_secs(6);
+/// Time without a call after which a member counts as gone if a process without its data has its address.
+const CALL_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The contents of the data directory.
 #[derive(Clone, Debug)]
@@ -48,6 +50,41 @@ pub(crate) struct Stored {
     pub last_term: u64,
     pub promotion: Option<Promotion>,
     pub superseded: Option<Superseded>,
+    pub absences: Absences,
+}
+
+impl Stored {
+    /// Takes note of the choice that an operator has made in this data directory.
+    pub fn keep(&mut self, kept: Option<Kept>) {
+        if let Some((kept, details)) = kept.zip(self.profile.details.as_mut()) {
+            self.history.choices.merge(&kept.choices);
+            details.choices.clone_from(&self.history.choices);
+        }
+    }
+
+    /// Takes note of the choices that its peers know, and examines the other histories at their addresses.
+    pub fn learn(&mut self, answers: &[(String, Answer)], times: RoundTrip) {
+        let (own, mut findings) = (&self.profile, BTreeMap::new());
+        // The list of members may come from the flags, so the running member must not get this observation.
+        let mut absences = self.absences.clone();
+        absences.observe(times.received, false, own.peers().map(|member| (member, false)));
+        for (url, other) in answers
+            .iter()
+            .filter_map(|(url, answer)| Some((url, with_data(answer)?)))
+        {
+            if own
+                .shared_choices(other)
+                .is_some_and(|choices| self.history.choices.merge(choices))
+            {
+                self.superseded = None;
+            }
+            findings.extend(examine(&absences, own, url, other, times));
+        }
+        if let Some(details) = &mut self.profile.details {
+            details.findings = findings;
+            details.choices.clone_from(&self.history.choices);
+        }
+    }
 }
 
 /// The input of [`super::next_step`].
@@ -59,10 +96,10 @@ pub(crate) struct Facts {
     pub initial: Option<Initial>,
     /// The responses since the last pause, by peer URL.
     pub answers: BTreeMap<String, Answer>,
-    /// The members that have called, by cluster and member ID.
+    /// The members with data that have called, or have responded and list this address, by cluster and member ID.
     pub callers: BTreeMap<(u64, u64), Call>,
-    /// Whether a cluster that lists this address has responded at any time.
-    pub was_listed: bool,
+    /// The objections of the clusters that have responded. One that has only called counts as this member's own.
+    objections: BTreeMap<u64, Objection>,
     /// The peer URLs of this member as its cluster spells them, once that was checked.
     pub aliases: Option<Vec<String>>,
     pub backup_members: Option<Result<Vec<Member>, String>>,
@@ -78,8 +115,6 @@ pub(crate) struct Facts {
 pub(crate) struct Call {
     pub peer_urls: Vec<String>,
     pub last: Duration,
-    /// Whether its cluster is known not to list this address.
-    pub is_stray: bool,
 }
 
 impl Facts {
@@ -90,7 +125,7 @@ impl Facts {
             initial: None,
             answers: BTreeMap::new(),
             callers: BTreeMap::new(),
-            was_listed: false,
+            objections: BTreeMap::new(),
             aliases: None,
             backup_members: None,
             restored: None,
@@ -99,42 +134,141 @@ impl Facts {
         }
     }
 
-    /// Lets time pass, and adds the calls that have arrived. `own` are the peer URLs of this member.
-    pub fn advance(&mut self, elapsed: Duration, calls: Vec<Caller>, own: &[String]) {
+    /// Lets time pass, and adds the calls that have arrived.
+    pub fn advance(&mut self, elapsed: Duration, calls: Vec<Caller>, settings: &Settings) {
         self.elapsed = elapsed;
         for caller in calls {
-            let ids = (caller.cluster, caller.member);
-            if self.callers.len() < CALLERS_MAX || self.callers.contains_key(&ids) {
-                if !self.callers.contains_key(&ids) {
-                    // The caller may have founded its cluster after its last answer.
-                    self.answers.clear();
-                }
-                let known = self.callers.remove(&ids).filter(|_| caller.peer_urls.is_empty());
-                let call = Call {
-                    peer_urls: known.map_or(caller.peer_urls, |known| known.peer_urls),
-                    last: elapsed,
-                    is_stray: false,
-                };
-                self.callers.insert(ids, call);
+            if self.add_call(caller) {
+                // The caller may have founded its cluster after its last answer.
+                self.answers.clear();
             }
         }
-        for profile in self.answers.values().filter_map(with_data) {
-            let is_listed = profile.member_at(own).is_some();
-            self.was_listed |= is_listed;
-            let calls = self.callers.iter_mut();
-            for (_, call) in calls.filter(|((cluster, _), _)| *cluster == profile.record().cluster) {
-                call.is_stray = !is_listed;
+        let (mut objections, mut listing) = (BTreeMap::new(), Vec::new());
+        for (url, other) in self.responders() {
+            let Record { cluster, member, .. } = *other.record();
+            let objection = objections.entry(cluster).or_insert(Objection::None);
+            *objection = self.objection_of(settings, url, other).max(*objection);
+            if other.member_at(&settings.peer_urls).is_some() {
+                listing.push(Caller {
+                    cluster,
+                    member,
+                    peer_urls: vec![url.clone()],
+                });
             }
         }
-        self.callers
-            .retain(|_, call| !call.is_stray || elapsed < call.last + STRAY_CALL_LIFETIME);
+        for caller in listing {
+            self.add_call(caller);
+        }
+        self.objections
+            .retain(|known, _| self.callers.keys().any(|(cluster, _)| cluster == known));
+        self.objections.extend(objections);
+        self.callers.retain(|(cluster, _), call| {
+            let is_gone = call
+                .peer_urls
+                .iter()
+                .filter_map(|url| self.answers.get(url))
+                .any(is_empty);
+            let objection = self
+                .objections
+                .get(cluster)
+                .map_or(Objection::Lasting, |objection| Objection::Passing.max(*objection));
+            elapsed
+                < call.last
+                    + if is_gone {
+                        CALL_PAUSE_MAX
+                    } else {
+                        objection.lifetime()
+                    }
+        });
     }
 
-    /// Returns the members with data that have responded, with their URLs.
-    pub fn running(&self) -> impl Iterator<Item = (&String, &Profile)> {
+    /// Returns whether the caller is a new one.
+    fn add_call(&mut self, caller: Caller) -> bool {
+        let ids = (caller.cluster, caller.member);
+        let known = self.callers.remove(&ids);
+        let is_new = known.is_none() && self.callers.len() < CALLERS_MAX;
+        if self.callers.len() < CALLERS_MAX {
+            let known = known.filter(|_| caller.peer_urls.is_empty());
+            let peer_urls = known.map_or(caller.peer_urls, |known| known.peer_urls);
+            self.callers.insert(
+                ids,
+                Call {
+                    peer_urls,
+                    last: self.elapsed,
+                },
+            );
+        }
+        is_new
+    }
+
+    fn objection_of(&self, settings: &Settings, url: &str, other: &Profile) -> Objection {
+        let initial = self
+            .initial
+            .as_ref()
+            .filter(|_| !settings.is_existing && !settings.is_replica);
+        let Some(Initial {
+            founders: Ok((cluster, _)),
+            is_from_dns,
+            ..
+        }) = initial
+        else {
+            return other
+                .member_at(&settings.peer_urls)
+                .map_or(Objection::Passing, |_| Objection::Lasting);
+        };
+        let mut members: Vec<Member> = cluster.members().cloned().collect();
+        if *is_from_dns {
+            members.iter_mut().for_each(|member| member.name.clear());
+        }
+        let founders = Founders {
+            cluster: cluster.id().0,
+            members: &members,
+            token: Some(token_digest(&settings.token)),
+            own: &settings.peer_urls,
+        };
+        let taken = members.iter().filter(|member| {
+            let mut found = self.answers_of(member).filter_map(with_data);
+            found.any(|found| found.record().cluster == other.record().cluster)
+        });
+        // Flags that cannot found a cluster without those addresses are meant for joining.
+        // Beside a cluster that serves at one of them, the founding would be a split brain.
+        let spare = if settings.joins_by_itself() || other.has_leader() {
+            0
+        } else {
+            members.len().saturating_sub(1) / 2
+        };
+        let was_met = matches!(&self.directory, Directory::Empty(empty) if empty.hints.contains(url));
+        match founders.objection_of(other) {
+            Objection::None if taken.count() > spare || (was_met && founders.shares_token(other)) => {
+                Objection::Passing
+            }
+            objection => objection,
+        }
+    }
+
+    /// Returns the clusters beside which this member may found its own.
+    pub fn unrelated(&self) -> BTreeSet<u64> {
+        self.objections
+            .keys()
+            .copied()
+            .filter(|cluster| !self.is_related(*cluster))
+            .collect()
+    }
+
+    pub(super) fn is_related(&self, cluster: u64) -> bool {
+        self.objections.get(&cluster) != Some(&Objection::None)
+    }
+
+    fn responders(&self) -> impl Iterator<Item = (&String, &Profile)> {
         self.answers
             .iter()
             .filter_map(|(url, answer)| Some((url, with_data(answer)?)))
+    }
+
+    /// Returns the members with data that have responded, with their URLs. Those of unrelated clusters are left out.
+    pub fn running(&self) -> impl Iterator<Item = (&String, &Profile)> {
+        self.responders()
+            .filter(|(_, other)| self.is_related(other.record().cluster))
     }
 
     /// Returns the step that asks those of `urls` that were not asked yet, if there are any.
@@ -148,11 +282,7 @@ impl Facts {
 
     /// Returns whether a process without data has responded at a URL of this member.
     pub(super) fn is_empty(&self, member: &Member) -> bool {
-        self.answers_of(member).any(|answer| match answer {
-            Answer::Empty { .. } => true,
-            Answer::Running(profile) => profile.record().is_empty(),
-            Answer::Silent | Answer::Starting => false,
-        })
+        self.answers_of(member).any(is_empty)
     }
 
     pub(super) fn answers_of<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Answer> {
@@ -181,6 +311,14 @@ impl Restored {
             Restored::Nothing => 0,
             Restored::Cluster(id) => id.0,
         }
+    }
+}
+
+fn is_empty(answer: &Answer) -> bool {
+    match answer {
+        Answer::Empty { .. } => true,
+        Answer::Running(profile) => profile.record().is_empty(),
+        Answer::Silent | Answer::Starting => false,
     }
 }
 

@@ -4,7 +4,7 @@
 use super::{Empty, Entry, Facts, HELD_BACK, Step, replica};
 use crate::data_dir::NewMember;
 use crate::founding::{Candidate, EMPTY_REVISION, Seeds, Stage};
-use crate::history::{Origin, Profile, overlap};
+use crate::history::{Origin, Profile, overlap, token_digest};
 use crate::{Initial, Settings, StartBug};
 use membership::{Cluster, Member};
 use model::{ClusterId, MemberId};
@@ -74,22 +74,21 @@ pub(super) fn decide(
         .0
         .iter()
         .all(|(_, other)| other.details.is_some() && !is_led(other));
+    let refuse = |reason: String| refuse_used_id(settings, initial, cluster.0[0].1, reason);
     let refusal = match (unused, listed.first()) {
         (Some((member, responder)), _) => match cluster.missing_witnesses(member.id, responder.1) {
-            Some(silent) if !is_resumed(member.id) => Step::Wait(format!(
-                "cannot confirm that member {} has never started, because {silent} does not respond; start it. If it is \
-                 lost for good, continue from a member with data with --force-new-cluster",
-                member.id
-            )),
+            Some(silent) if !is_resumed(member.id) && settings.unused_member_id != Some(member.id) => {
+                Step::Wait(unconfirmed(member.id, &silent))
+            }
             _ => return enter(settings, initial, member.id, *responder),
         },
-        (None, Some((member, _))) if has_no_quorum => Step::Stop(format!(
+        (None, Some((member, _))) if has_no_quorum => refuse(format!(
             "member {} has already been bootstrapped: its data directory is lost or wrong. Mount the right one, or start the \
              other members and replace this one with `quoratectl member remove` and `member add`. If they are lost for \
              good, continue from a member with data with --force-new-cluster",
             member.id
         )),
-        (None, Some((member, _))) => Step::Stop(format!(
+        (None, Some((member, _))) => refuse(format!(
             "member {id} has already been bootstrapped: its data directory is lost or wrong. Mount the right one, or \
              replace the member: run `quoratectl member remove {id}` and `quoratectl member add {} --learner \
              --peer-urls {}`, start it again, and promote it",
@@ -105,6 +104,28 @@ pub(super) fn decide(
         )),
         Some(_) => Step::Admit(cluster.0.iter().map(|(url, _)| (*url).clone()).collect()),
         None => refusal,
+    }
+}
+
+fn unconfirmed(id: MemberId, silent: &str) -> String {
+    format!(
+        "cannot confirm that member {id} has never started, because {silent} does not respond; start it. If you are sure \
+         that no process has run with this ID, start this member with --unsafe-unused-member-id={id}; if one has, \
+         acknowledged writes can be lost"
+    )
+}
+
+/// Ends a member whose ID was used. If its flags describe another cluster, the operator may be replacing the running one
+/// machine by machine, so it waits.
+fn refuse_used_id(settings: &Settings, initial: &Initial, running: &Profile, reason: String) -> Step {
+    // A restore changes the ID of a cluster, but not the token in the settings of its members.
+    let token = running.details.as_ref().and_then(|details| details.token);
+    let may_found = !settings.is_existing && token != Some(token_digest(&settings.token));
+    match &initial.founders {
+        Ok((cluster, _)) if may_found && cluster.id().0 != running.record().cluster => Step::Wait(format!(
+            "{reason}. To found a new cluster at this address instead, stop the members of that one"
+        )),
+        _ => Step::Stop(reason),
     }
 }
 
@@ -263,7 +284,8 @@ impl Responders<'_> {
     }
 
     /// Returns the voters that do not respond, if they and an earlier process with this ID could have been a quorum. The
-    /// members that respond would know nothing of that. A leader does, because it has all committed entries.
+    /// members that respond would know nothing of that. A leader does, because it has all committed entries. So does a
+    /// member that has found the address vacant ever since it last had a leader.
     #[seeded_bug(StartBug::OneWitnessSuffices, return None)]
     fn missing_witnesses(&self, id: MemberId, listing: &Profile) -> Option<String> {
         let responds = |voter: &&Member| {
@@ -280,6 +302,11 @@ impl Responders<'_> {
             |other: &Profile| !other.has_founding && other.members.iter().all(|it| it.client_urls.is_empty());
         let is_confirmed = silent.len() + 1 < quorum
             || silent.is_empty()
+            || self
+                .0
+                .iter()
+                .filter_map(|(_, other)| other.details.as_ref())
+                .any(|details| details.unused.contains(&id.0))
             || self
                 .0
                 .iter()

@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 
 /// The reason why empty members wait, with the next step.
 pub(crate) const HELD_BACK: &str = "a member with data of this cluster has called; mount the data directories again, or \
-     continue from that member with --force-new-cluster; to begin without data, stop that member and restart this one";
+     continue from that member with --force-new-cluster; to begin without data, stop that member and restart this one, \
+     or choose another --initial-cluster-token";
 
 /// The next thing that a starting member does.
 #[derive(Clone, Debug)]

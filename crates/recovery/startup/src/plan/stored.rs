@@ -2,21 +2,12 @@
 
 use super::{Entry, Facts, Step, Stored};
 use crate::history::promotion::can_follow;
-use crate::history::{Conflict, Profile, judge, overlap, refuses_force};
+use crate::history::{Conflict, Profile, judge, keep_command, overlap, refuses_force};
 use crate::{Answer, Settings};
-use membership::{Cluster, Member};
-use model::MemberId;
+use membership::Member;
 
 pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Step {
     let own = &stored.profile;
-    if let Some(owner) = other_owner(settings, MemberId(own.record().member)) {
-        return Step::Stop(format!(
-            "the data directory {} belongs to member {owner:?}, but this member is {:?}; two members with the same data \
-             would corrupt the cluster. Use this member's own directory, or remove --initial-cluster if this is intended",
-            settings.data_dir.display(),
-            settings.name
-        ));
-    }
     // A promotion has just asked the old site, and must not wait for it again.
     let is_asked = |it: &&Member| {
         stored
@@ -78,18 +69,6 @@ impl Stored {
     }
 }
 
-/// Returns the owner's name if the data directory belongs to another member of `--initial-cluster`.
-fn other_owner(settings: &Settings, stored: MemberId) -> Option<String> {
-    let first = Cluster::bootstrap(
-        &settings.listed().filter(|_| !settings.is_existing)?,
-        &settings.token,
-    )
-    .ok()?;
-    let owner = first.member(stored)?;
-    (owner.name != settings.name && first.member_by_name(&settings.name).is_some())
-        .then(|| owner.name.clone())
-}
-
 /// Returns whether other members respond, and make a quorum with this one. Forcing such a cluster again would discard the
 /// writes that this member has missed.
 fn has_quorum(own: &Profile, responses: &[(&String, &Profile)]) -> bool {
@@ -108,7 +87,7 @@ fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) 
         .is_some_and(|it| overlap(&it.peer_urls, &settings.peer_urls));
     match responses
         .iter()
-        .find(|(_, other)| is_in_place && refuses_force(own, other))
+        .find(|(url, other)| is_in_place && refuses_force(own, url, other))
     {
         Some((url, _)) => Step::Stop(format!(
             "the member at {url} was already forced to a new cluster, and --force-new-cluster belongs on one member only. \
@@ -128,15 +107,20 @@ fn after_yielding(
     let mut found = responses.iter().filter(|(url, _)| urls.contains(url)).peekable();
     let has_answer = found.peek().is_some();
     let has_other_history = found.any(|(_, other)| own.is_foreign_to(other));
-    if has_answer && !has_other_history {
+    // This member had an outdated list: its cluster works, and has given those addresses up.
+    let is_outdated = own.member_at(urls).is_some()
+        && responses.iter().any(|(_, other)| {
+            other.has_leader() && !own.is_foreign_to(other) && other.member_at(urls).is_none()
+        });
+    if (has_answer && !has_other_history) || is_outdated {
         return None;
     }
     let text = format!(
-        "this member has yielded to another history at {}. To keep the data of this member, stop those members, delete \
-         {} here and wherever it exists, and start again. Otherwise move its data directory away, and add the member \
-         to their cluster with an empty one",
+        "this member has yielded to another history at {}. To keep the other data, move this data directory away, and add \
+         the member to that cluster with an empty one. To keep this data instead, run {} and start again, which stops the \
+         other side",
         urls.join(", "),
-        settings.layout().superseded().display()
+        keep_command(&settings.layout())
     );
     Some(if has_answer {
         Step::Stop(text)

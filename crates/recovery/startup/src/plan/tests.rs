@@ -115,24 +115,85 @@ fn a_member_founds_a_cluster_with_an_etcd_that_waits_for_its_first_quorum() {
 }
 
 #[test]
-fn only_the_calls_of_a_cluster_that_does_not_list_the_address_are_forgotten() {
+fn a_cluster_holds_an_empty_member_back_until_it_is_gone() {
     let call = Caller {
         cluster: cluster(THREE).id().0,
-        member: 7,
+        member: cluster(THREE).member_by_name("b").unwrap().id.0,
         peer_urls: vec![url("b")],
     };
-    for (answers, may_found) in [
-        (vec![etcd("b", members("b=http://b:1", "b"))], true),
-        (vec![etcd("b", members(THREE, "abc"))], false),
-        (vec![], false),
+    let (listing, stray) = (
+        etcd("b", members(THREE, "abc")),
+        etcd("b", members("b=http://b:1", "b")),
+    );
+    // The answers at the time of the call, those some seconds later, and whether the member then founds a cluster.
+    for (first, later, seconds, may_found) in [
+        (vec![stray], vec![], 10, true),
+        (vec![listing.clone()], vec![], 60, false),
+        (vec![], vec![], 60, false),
+        (vec![listing.clone()], vec![listing.clone()], 600, false),
+        (vec![listing.clone()], vec![], 600, true),
+        (vec![listing], vec![empty_process("b")], 5, true),
     ] {
         let (settings, mut facts) = empty_member("a=http://a:1");
-        facts.advance(facts.elapsed, vec![call.clone()], &settings.peer_urls);
-        assert!(!matches!(decide(&settings, &facts, &answers), Step::Run(_)));
-        facts.answers.extend(answers);
-        facts.advance(Duration::from_secs(60), Vec::new(), &settings.peer_urls);
-        facts.answers.clear();
-        assert_eq!(matches!(decide(&settings, &facts, &[]), Step::Run(_)), may_found);
+        facts.advance(facts.elapsed, vec![call.clone()], &settings);
+        assert!(!matches!(decide(&settings, &facts, &first), Step::Run(_)));
+        facts.answers.extend(first);
+        facts.advance(facts.elapsed, Vec::new(), &settings);
+        facts.answers = later.into_iter().collect();
+        facts.advance(Duration::from_secs(seconds), Vec::new(), &settings);
+        assert_eq!(
+            matches!(decide(&settings, &facts, &[]), Step::Run(_)),
+            may_found,
+            "{facts:?}"
+        );
+    }
+}
+
+#[test]
+fn only_a_cluster_that_serves_at_its_address_keeps_another_one_from_being_founded() {
+    // The old cluster's name for this address, its token, whether it has a leader, and whether it still lists the address.
+    for (name, token, has_leader, is_listed, may_found) in [
+        ("a", "", false, true, false),
+        ("a", "", true, false, false),
+        ("a", "old", true, true, false),
+        ("a", "old", false, true, true),
+        ("old", "", false, true, true),
+        ("a", "old", true, false, true),
+        ("old", "", true, false, true),
+    ] {
+        let mut history = History {
+            members: members("b=http://b:1", "b"),
+            ..History::default()
+        };
+        let record = Record::at_start(None, (9, history.members[0].id.0), Start::Force(FoundingId(2)), 3);
+        let list = if is_listed {
+            &mut history.members
+        } else {
+            &mut history.former
+        };
+        list.extend(members(&format!("{name}=http://a:1"), name));
+        let mut old = Profile::of_files(record, &history, 4, &[url("b")]);
+        let details = old.details.as_mut().unwrap();
+        (details.has_leader, details.token) = (has_leader, Some(crate::history::token_digest(token)));
+        let (settings, mut facts) = empty_member("a=http://a:1");
+        facts.advance(facts.elapsed, Vec::from_iter(old.caller()), &settings);
+        facts.answers.insert(url("b"), Answer::Running(Box::new(old)));
+        facts.advance(facts.elapsed, Vec::new(), &settings);
+        match decide(&settings, &facts, &[]) {
+            Step::Run(Entry::Found(_)) if may_found => {}
+            Step::Wait(_) if !may_found => {}
+            step => panic!("{step:?} for {name:?}, {token:?}, {has_leader}, {is_listed}"),
+        }
+    }
+}
+
+#[test]
+fn the_operator_can_state_that_one_id_is_unused() {
+    let (mut settings, facts) = empty_member(THREE);
+    for (stated, started, runs) in [("a", "bc", true), ("c", "bc", false), ("a", "abc", false)] {
+        settings.unused_member_id = Some(cluster(THREE).member_by_name(stated).unwrap().id);
+        let step = decide(&settings, &facts, &[etcd("b", members(THREE, started))]);
+        assert_eq!(matches!(step, Step::Run(_)), runs, "{step:?}");
     }
 }
 
@@ -168,10 +229,10 @@ fn a_restore_takes_the_flags_only_if_they_name_new_machines() {
 }
 
 #[test]
-fn the_directory_of_another_initial_member_is_refused() {
+fn flags_never_make_a_member_refuse_its_directory() {
     let (settings, _) = empty_member(THREE);
     let id = |name| cluster(THREE).member_by_name(name).unwrap().id.0;
-    for (member, is_refused) in [(id("b"), true), (id("a"), false), (7, false)] {
+    for member in [id("b"), id("a"), 7] {
         let record = Record::at_start(None, (1, member), Start::Force(FoundingId(2)), 3);
         let facts = Facts::new(Directory::Stored(Box::new(Stored {
             profile: Profile::of_files(record, &History::default(), 4, &settings.peer_urls),
@@ -181,10 +242,11 @@ fn the_directory_of_another_initial_member_is_refused() {
             last_term: 2,
             promotion: None,
             superseded: None,
+            absences: Default::default(),
         })));
-        assert_eq!(
-            matches!(decide(&settings, &facts, &[]), Step::Stop(_)),
-            is_refused
-        );
+        assert!(matches!(
+            decide(&settings, &facts, &[]),
+            Step::Run(Entry::Restart)
+        ));
     }
 }

@@ -6,7 +6,9 @@ use crate::files::disk::open_existing;
 use crate::files::error::{At, fail, unreadable_log};
 use crate::files::{Disk, Error, Layout, Result};
 use crate::founding::{self, FoundingId, Record, Stage, Start};
-use crate::history::{History, Origin, Profile, Promotion, Superseded, load_hints, overlap, unnamed};
+use crate::history::{
+    Descent, History, Kept, Origin, Profile, Promotion, Superseded, load, load_hints, overlap, unnamed,
+};
 use crate::plan::{Directory, Empty, Entry, Stored};
 use crate::{Settings, repair};
 use lineage::{Branch, Lineage};
@@ -159,7 +161,9 @@ pub(crate) fn inspect(
         (history.lineage.head, history.lineage.terms) = Default::default();
     }
     let superseded = Superseded::load(&layout)?;
-    let stored = Stored {
+    let kept = Kept::load(&layout, &record)?;
+    let mut stored = Stored {
+        absences: load(&layout.absences())?.flatten().unwrap_or_default(),
         promotion: Promotion::read(&layout)?.filter(|it| it.belongs_to(&record)),
         superseded: superseded.filter(|it| it.directory.is_none_or(|number| number == record.directory)),
         profile: with_listed_peers(
@@ -171,6 +175,7 @@ pub(crate) fn inspect(
         last_index: log.last_index,
         last_term: log.last_term,
     };
+    stored.keep(kept);
     Ok((Directory::Stored(Box::new(stored)), locked))
 }
 
@@ -274,6 +279,12 @@ pub(crate) fn identity(
                 .map(|it| it.ancestors.clone())
                 .unwrap_or_default();
             history.promoted = running.promoted().cloned();
+            history.descent = running.descent().cloned().unwrap_or_default();
+            history.choices = running
+                .details
+                .as_ref()
+                .map(|details| details.choices.clone())
+                .unwrap_or_default();
             (
                 Record::at_start(None, ids, Start::Join(Some(running.record())), number),
                 history,
@@ -313,7 +324,19 @@ fn forced(settings: &Settings, stored: &Stored, random: u128) -> (Record, Histor
         .is_some_and(|it| overlap(&it.peer_urls, &settings.peer_urls));
     let others = own.members.iter().filter(|member| member.id.0 != before.member);
     let former = others.chain(&stored.history.former).filter(|_| is_in_place);
+    let replaced = [&before.stage]
+        .into_iter()
+        .chain(&stored.history.descent.replaced);
     let history = History {
+        descent: Descent {
+            restored_from: stored.history.descent.restored_from.clone(),
+            replaced: replaced
+                .copied()
+                .filter(|_| is_in_place)
+                .take(ANCESTORS_MAX)
+                .collect(),
+            promoted_with: None,
+        },
         origin: Origin::Forced,
         lineage,
         members: own.own_entry().into_iter().cloned().collect(),
@@ -362,6 +385,7 @@ fn following(stored: &Stored, promoted: &Profile) -> (Record, History) {
         origin: Origin::Joined,
         members: promoted.members.clone(),
         promoted: promoted.promoted().cloned(),
+        descent: promoted.descent().cloned().unwrap_or_default(),
         ..History::default()
     };
     history.lineage.ancestors = promoted
@@ -411,6 +435,7 @@ pub(crate) fn store(settings: &Settings, disk: &Disk, record: &Record, history: 
         founding::file::store(disk, &layout, record)?;
     }
     disk.remove_file(&layout.superseded())?;
+    disk.remove_file(&layout.rivals())?;
     // Until the log has entries, the next start is one without data.
     if record.has_history {
         disk.remove_file(&layout.peers())?;

@@ -8,10 +8,10 @@ pub use repairs::begin_repair;
 use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging};
 use crate::files::Disk;
 use crate::files::blocking::blocking;
-use crate::history::{Origin, Profile, Promotion, overlap, store_hints};
+use crate::history::{Absences, Kept, Origin, Profile, Promotion, Rivals, RoundTrip, overlap, store_hints};
 use crate::plan::replica::RAISE_LIMIT;
 use crate::plan::{Directory, Entry, Facts, Step, next_step};
-use crate::supervisor::yield_to;
+use crate::supervisor::{Recorded, yield_to};
 use crate::{
     Activity, Addition, Answer, Environment, Error, Lobby, Network, NewReplica, Restored, Settings,
     Supervisor,
@@ -97,7 +97,12 @@ pub async fn start(
             Step::Stop(reason) => return run.discard_staging().and(Err(Error::Failed(reason))),
             Step::Yield(conflict) => {
                 let own = run.profile().ok_or(Error::Removed)?;
-                return Err(yield_to(&conflict, own, &run.disk, &settings.layout()));
+                let rivals = Rivals::new(
+                    run.time_of_day(),
+                    own,
+                    run.facts.running().map(|(_, other)| other),
+                );
+                return Err(yield_to(&conflict, own, rivals, &run.disk, &settings.layout()));
             }
         }
     }
@@ -128,6 +133,10 @@ impl Run<'_> {
             Directory::Stored(stored) => Some(&stored.profile),
             Directory::Damaged | Directory::Empty(_) => None,
         }
+    }
+
+    fn time_of_day(&self) -> u64 {
+        self.environment.time_of_day().as_millis() as u64
     }
 
     /// Reads the data directory. The ports of a damaged member stay closed, so that clients and members turn elsewhere.
@@ -168,7 +177,8 @@ impl Run<'_> {
     fn refresh(&mut self) -> Result<(), Error> {
         let (facts, own) = (&mut self.facts, &self.settings.peer_urls);
         let elapsed = self.opened.map_or(Duration::ZERO, |opened| opened.elapsed());
-        facts.advance(elapsed, self.lobby.take_calls(), own);
+        facts.advance(elapsed, self.lobby.take_calls(), self.settings);
+        self.lobby.set_unrelated(facts.unrelated());
         if !facts.answers.is_empty() {
             facts.disagrees_since = facts
                 .is_disputed()
@@ -182,9 +192,12 @@ impl Run<'_> {
         let is_seeded = facts
             .running()
             .any(|(url, _)| seeds.clone().any(|seed| seed == url));
+        let is_own = |member: &Member| {
+            member.name == self.settings.name || member.name.is_empty() || self.settings.joins_by_itself()
+        };
         let listing = facts
             .running()
-            .filter(|(_, other)| other.member_at(own).is_some());
+            .filter(|(_, other)| other.member_at(own).is_some_and(is_own));
         let met: BTreeSet<String> = listing.map(|(url, _)| url.clone()).collect();
         let Directory::Empty(empty) = &mut facts.directory else {
             self.lobby.close();
@@ -212,7 +225,12 @@ impl Run<'_> {
             let answer = timeout(limit, network.probe(&url, caller)).await;
             (url, answer.unwrap_or(Answer::Silent))
         });
+        let sent = self.time_of_day();
         let answers = join_all(asked).await;
+        let received = self.time_of_day();
+        if let Directory::Stored(stored) = &mut self.facts.directory {
+            stored.learn(&answers, RoundTrip { sent, received });
+        }
         self.facts.answers.extend(answers);
     }
 
@@ -324,11 +342,13 @@ impl Run<'_> {
         let random = self.environment.random() as u32 % 256;
         self.pause(PAUSE + PAUSE * random / 256).await;
         self.facts.admitted = None;
-        // The operator may have deleted the file that keeps this member from running.
-        if let Directory::Stored(stored) = &mut self.facts.directory {
-            stored
-                .superseded
-                .take_if(|_| !self.settings.layout().superseded().try_exists().unwrap_or(true));
+        // The operator may have kept this history.
+        let layout = self.settings.layout();
+        if let Directory::Stored(stored) = &mut self.facts.directory
+            && !layout.superseded().try_exists().unwrap_or(true)
+        {
+            stored.superseded = None;
+            stored.keep(Kept::load(&layout, stored.profile.record()).ok().flatten());
         }
         if self
             .facts
@@ -387,21 +407,7 @@ impl Run<'_> {
                 info!(%member, %cluster, "joining the running cluster");
             }
         }
-        let listed = history
-            .members
-            .iter()
-            .find(|it| it.id == member)
-            .map(|it| &it.peer_urls);
-        if matches!(entry, Entry::Force) && listed.is_some_and(|urls| !overlap(urls, &settings.peer_urls)) {
-            let command = format!(
-                "quoratectl member update {member} --peer-urls {}",
-                settings.peer_urls.join(",")
-            );
-            warn!(
-                command,
-                "the cluster lists this member at another address; correct that before you add members"
-            );
-        }
+        warn_of_other_address(settings, &entry, member, &history.members);
         self.lobby.close();
         self.discard_staging()?;
         self.environment.report(Activity::Reading);
@@ -437,10 +443,18 @@ impl Run<'_> {
         };
         let own = Profile::of_files(record, &history, self.process, &settings.peer_urls);
         let random = self.environment.random();
+        let absences = match self.facts.directory {
+            Directory::Stored(stored) if history.has_served => stored.absences,
+            _ => Absences::default(),
+        };
         let supervisor = Supervisor::new(
             settings,
             (self.disk, self.network),
-            (own, history),
+            Recorded {
+                profile: own,
+                history,
+                absences,
+            },
             random,
             listened,
         );
@@ -452,5 +466,30 @@ impl Run<'_> {
             directory,
             supervisor: Arc::new(supervisor),
         })
+    }
+}
+
+/// Warns if the other members look for this one at another address. As in etcd, its data directory decides who it is.
+fn warn_of_other_address(settings: &Settings, entry: &Entry, own: model::MemberId, members: &[Member]) {
+    let listed = members.iter().find(|member| member.id == own);
+    let Some(listed) = listed.filter(|listed| !overlap(&listed.peer_urls, &settings.peer_urls)) else {
+        return;
+    };
+    let command = format!(
+        "quoratectl member update {own} --peer-urls {}",
+        settings.peer_urls.join(",")
+    );
+    match entry {
+        Entry::Force => warn!(
+            command,
+            "the cluster lists this member at another address; correct that before you add members"
+        ),
+        Entry::Restart if members.len() > 1 => warn!(
+            command,
+            "listed-name" = listed.name,
+            "listed-urls" = listed.peer_urls.join(","),
+            "the cluster lists this member at another address; if it has moved, correct that"
+        ),
+        _ => {}
     }
 }

@@ -43,7 +43,7 @@ pub struct VoterSurvey {
 impl Supervisor {
     /// Returns whether the founding of this member began with a promotion.
     pub fn is_promoted(&self) -> bool {
-        self.initial.1.promoted.is_some()
+        self.initial.history.promoted.is_some()
     }
 
     /// Asks all voters. Returns `None` if this member is starting or stopping.
@@ -116,7 +116,7 @@ impl Supervisor {
     /// before the member serves. Never completes if it must stop at once.
     pub async fn use_marks(self: &Arc<Self>, marks: Arc<dyn PromotionMarks>) {
         // A founding that has never served has no successor.
-        if self.initial.1.has_served
+        if self.initial.history.has_served
             && let Ok(Some(mark)) = timeout(FIRST_MARK_TIMEOUT, self.read_mark(&*marks)).await
         {
             self.judge_mark(&mark).await;
@@ -164,7 +164,7 @@ impl Supervisor {
     async fn leave_mark(&self, marks: &dyn PromotionMarks) -> bool {
         let branch = self
             .initial
-            .1
+            .history
             .lineage
             .ancestors
             .last()

@@ -42,7 +42,7 @@ async fn has(cluster: &Cluster, member: usize, key: &str) -> bool {
     e2e_tests::eventually(PATIENCE, get).await.count() == 1
 }
 
-/// Catches a directory that the empty cluster overwrites or changes, and members that continue beside a forced one.
+/// Catches a directory that the empty cluster overwrites or changes, and a force that stops a cluster it never was in.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_of_the_previous_founding_is_refused_unchanged() {
     let mut cluster = Cluster::start(3).await;
@@ -69,6 +69,21 @@ async fn a_directory_of_the_previous_founding_is_refused_unchanged() {
     cluster.members[0].replace_flag("force-new-cluster", &["--force-new-cluster=true".to_owned()]);
     cluster.members[0].start();
     assert!(has(&cluster, 0, "real").await && !has(&cluster, 0, "empty").await);
+    for member in &cluster.members[1..] {
+        member.wait_for_log("split brain").await;
+    }
+    assert!(has(&cluster, 2, "empty").await && !has(&cluster, 2, "real").await);
+}
+
+/// Catches members that continue beside a forced one, and the released way back by deleting a file.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_yield_to_a_forced_one_until_their_record_is_deleted() {
+    let mut cluster = Cluster::start(3).await;
+    put(&cluster, 0, "before").await;
+    cluster.members[0].kill();
+    cluster.members[0].replace_flag("force-new-cluster", &["--force-new-cluster=true".to_owned()]);
+    cluster.members[0].start();
+    put(&cluster, 0, "forced").await;
     for member in &mut cluster.members[1..] {
         assert!(!member.wait(PATIENCE).await.success());
         assert!(member.log().contains("permanently removed from the cluster"));
@@ -84,7 +99,7 @@ async fn a_directory_of_the_previous_founding_is_refused_unchanged() {
         fs::remove_file(member.data_dir().join("member/superseded")).unwrap();
     }
     put(&cluster, 1, "later").await;
-    assert!(has(&cluster, 2, "empty").await && !has(&cluster, 2, "real").await);
+    assert!(has(&cluster, 2, "before").await && !has(&cluster, 2, "forced").await);
 }
 
 /// Catches a cluster that gets no ID after an upgrade, or a different one on each member.

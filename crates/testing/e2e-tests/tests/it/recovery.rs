@@ -68,9 +68,18 @@ async fn the_first_member_of_a_grown_cluster_is_replaced_with_its_old_flags() {
     assert_ne!(cluster.member_id(0).await, old);
 }
 
-/// Fault: a cluster that was founded while the real one was down continues beside it, or takes its data.
+fn history(command: &str, member: &Member) -> String {
+    ok(&[
+        "history",
+        command,
+        "--data-dir",
+        member.data_dir().to_str().unwrap(),
+    ])
+}
+
+/// Fault: a cluster that was founded while the old one was down stops, stops that one, or serves beside it without a report.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_cluster_yields_when_the_real_one_returns() {
+async fn both_sides_report_a_split_brain_until_one_is_kept() {
     let mut cluster = grow(Setup::default()).await;
     put(&cluster, 1, "real").await;
     cluster.members.iter_mut().for_each(Member::kill);
@@ -78,14 +87,64 @@ async fn an_empty_cluster_yields_when_the_real_one_returns() {
     cluster.members[0].start();
     put(&cluster, 0, "empty").await;
     cluster.members[1..].iter_mut().for_each(Member::start);
-    assert!(!cluster.members[0].wait(TIMEOUT).await.success());
-    assert!(cluster.members[0].log().contains("has a history of its own"));
+    for member in &cluster.members {
+        member.wait_for_log("split brain").await;
+        crate::repair::wait_for_metric(member, "quorate_split_brain 1").await;
+        eventually(TIMEOUT, async || {
+            let health = std::process::Command::new(e2e_tests::binary("QUORATECTL_BIN", "quoratectl"))
+                .args(["--endpoints", &member.client_url(), "endpoint", "health"])
+                .output()?;
+            let (said, shown) = (String::from_utf8(health.stderr)?, history("show", member));
+            let has_all = cluster
+                .members
+                .iter()
+                .all(|member| shown.contains(&member.peer_url()));
+            match !health.status.success() && said.contains("is unhealthy: split brain") && has_all {
+                true => Ok(()),
+                false => Err(std::io::Error::other(said + &shown).into()),
+            }
+        })
+        .await;
+    }
     assert!(has(&cluster, 1, "real").await && !has(&cluster, 1, "empty").await);
 
-    cluster.members[1..].iter_mut().for_each(Member::kill);
-    std::fs::remove_file(cluster.members[0].data_dir().join("member/superseded")).unwrap();
+    history("keep", &cluster.members[1]);
+    assert!(!cluster.members[0].wait(TIMEOUT).await.success());
+    assert!(
+        cluster.members[0]
+            .log()
+            .contains("an operator has kept another history")
+    );
+    crate::repair::wait_for_metric(&cluster.members[2], "quorate_diverged_peers 0").await;
+
+    history("keep", &cluster.members[0]);
     cluster.members[0].start();
+    for member in &mut cluster.members[1..] {
+        assert!(!member.wait(TIMEOUT).await.success());
+    }
     assert!(has(&cluster, 0, "empty").await);
+}
+
+/// Fault: a snapshot that was restored with the tool's default names serves beside the majority, or stops it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_is_restored_beside_its_quorum_yields() {
+    let mut cluster = Cluster::start(3).await;
+    put(&cluster, 0, "early").await;
+    let (snapshot, data_dir) = (cluster.dir().join("backup.db"), cluster.members[0].data_dir());
+    cluster.members[0].save_snapshot(&snapshot);
+    lose_disk(&mut cluster.members[0]);
+    put(&cluster, 1, "late").await;
+    ok(&[
+        "snapshot",
+        "restore",
+        snapshot.to_str().unwrap(),
+        "--data-dir",
+        data_dir.to_str().unwrap(),
+    ]);
+    cluster.members[0].start();
+    assert!(!cluster.members[0].wait(TIMEOUT).await.success());
+    assert!(cluster.members[0].log().contains("has a history of its own"));
+    assert!(has(&cluster, 2, "late").await);
 }
 
 /// Fault: the first member restores the backup alone, and the others never find their cluster.

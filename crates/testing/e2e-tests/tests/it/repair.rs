@@ -112,7 +112,7 @@ async fn read_all(member: &Member) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn wait_for_metric(member: &Member, line: &str) {
+pub async fn wait_for_metric(member: &Member, line: &str) {
     eventually(TIMEOUT, async || {
         let (_, metrics) = e2e_tests::get(member.client_port, "/metrics").await?;
         anyhow::ensure!(

@@ -1,5 +1,6 @@
 //! The operator's actions, right and wrong, and the faults between them.
 
+mod meetings;
 mod promotion;
 mod standby;
 
@@ -17,7 +18,7 @@ use std::fs;
 type Action = fn(&mut Site, usize) -> Result<(), Violation>;
 
 /// Each gets a host that has flags.
-const ACTIONS: [(&str, Action); 40] = [
+const ACTIONS: [(&str, Action); 46] = [
     ("restart", Site::restart),
     ("stop", |site, host| {
         site.stop(host);
@@ -70,6 +71,15 @@ const ACTIONS: [(&str, Action); 40] = [
     ("switch sites", Site::switch_sites),
     ("lose the first site", Site::lose_first_site),
     ("force a promotion", Site::force_promotion),
+    ("begin beside a quorum", Site::begin_beside_quorum),
+    ("replace a lost cluster", Site::replace_lost_cluster),
+    ("reuse a machine", Site::reuse_machine),
+    ("keep a history", Site::keep_history),
+    ("bring the quorum back", Site::bring_quorum_back),
+    (
+        "lose a member behind a partition",
+        Site::lose_member_behind_partition,
+    ),
 ];
 
 pub fn initial_cluster(hosts: impl IntoIterator<Item = usize>) -> String {

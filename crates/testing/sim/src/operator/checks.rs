@@ -2,6 +2,8 @@
 //!
 //! Each write has a key of its own, so the keys of a member show its history without any help from the product.
 
+mod authority;
+
 use super::site::{HOSTS, Site};
 use super::writes::{Writes, writes_of};
 use crate::oracle::Violation;
@@ -29,6 +31,7 @@ struct Acknowledged {
 /// The knowledge of the checks.
 #[derive(Default)]
 pub struct Checks {
+    pub acts: authority::Acts,
     sent: u32,
     /// Time until which the clients send nothing.
     pub quiet_until: Nanos,
@@ -49,7 +52,7 @@ pub struct Checks {
     pub volume_changes: u64,
     /// Time at which the operator has last replaced a volume.
     pub mounted_at: Nanos,
-    /// Time since which two hosts with diverged histories have been in conflict.
+    /// Time since which two hosts with diverged histories have shared an address without both reporting it.
     conflicts: BTreeMap<(usize, usize), Nanos>,
     /// The members that the backup named when the process of a host restored it.
     restored: [Option<Vec<membership::Member>>; HOSTS],
@@ -68,7 +71,7 @@ impl Checks {
         state.iter().copied().find(is_stray)
     }
 
-    /// Returns whether two hosts serve histories of which one must stop.
+    /// Returns whether two hosts serve different histories, and have yet to report that.
     pub fn has_conflicts(&self) -> bool {
         !self.conflicts.is_empty()
     }
@@ -132,6 +135,10 @@ impl Site {
             volume.yielded_at = None;
         }
         if started.is_forced {
+            self.checks
+                .acts
+                .forced
+                .extend(volume.founding.filter(|_| volume.address == Some(number)));
             // A flag that was left in the settings is not a decision of the operator.
             if !std::mem::replace(&mut volume.has_force_flag, true) {
                 volume.forced_from = volume.founding.filter(|_| volume.address == Some(number));
@@ -151,6 +158,7 @@ impl Site {
         for write in std::mem::take(&mut *self.checks.arrived.clone().lock()) {
             self.check_write(write)?;
         }
+        self.note_quorums();
         self.check_forks()
     }
 
@@ -193,6 +201,12 @@ impl Site {
             if is_final || may_have_lost {
                 (volume.writes, volume.founding, member.was_seen) = (writes, node.founding(), true);
                 self.checks.read_at[number] = node.applied().0;
+            }
+        }
+        if is_serving && !volume.has_served {
+            volume.served_since = Some(self.now);
+            if !volume.has_joined && !volume.has_founded {
+                self.checks.acts.restores.push(self.now);
             }
         }
         volume.has_served |= is_serving;
@@ -312,8 +326,27 @@ impl Site {
         Ok(())
     }
 
-    /// Checks that two histories do not both acknowledge writes for long while one serves at an address of the other, or
-    /// both were forced from one cluster.
+    /// Returns the errors in the status of a host that runs.
+    pub(super) fn problems(&self, host: usize) -> Option<Vec<String>> {
+        let process = self.hosts[host].process()?;
+        // Outside its runtime, the backup would read the real clock.
+        Some(
+            process
+                .within(|| process.node.status(&process.node.root()))
+                .ok()?
+                .errors,
+        )
+    }
+
+    pub(super) fn reports_other_history(&self, host: usize) -> bool {
+        self.problems(host)
+            .iter()
+            .flatten()
+            .any(|error| error.contains("another history"))
+    }
+
+    /// Checks that two histories do not both acknowledge writes for long, unless both report it. That applies if one lists
+    /// the address of the other for a peer, or if both were forced from one cluster.
     fn check_forks(&mut self) -> Result<(), Violation> {
         let before = std::mem::take(&mut self.checks.conflicts);
         let pairs = (0..HOSTS).flat_map(|one| (0..HOSTS).map(move |other| (one, other)));
@@ -324,21 +357,13 @@ impl Site {
             if !has_served(first) || !has_served(second) || mine.is_subset(theirs) || theirs.is_subset(mine) {
                 continue;
             }
-            // A machine that the operator has added to another cluster belongs there.
-            // So does a copy that has kept the address of its original in its own entry.
-            let is_alone = second
-                .node()
-                .is_some_and(|node| node.cluster().members().len() == 1);
-            let is_early = is_alone && second.volume.has_founded;
             let is_peer = |it: &membership::Member| Some(it.id) != first.node().map(Handle::member_id);
-            let listed = self
-                .listed(one, other)
-                .filter(|it| (is_early || !it.client_urls.is_empty()) && is_peer(it));
-            let has_address =
-                listed.is_some() && !second.volume.has_joined && self.listed(other, other).is_some();
+            let has_address = self.listed(one, other).filter(is_peer).is_some();
             let are_siblings =
                 first.volume.forced_from.is_some() && first.volume.forced_from == second.volume.forced_from;
-            if !has_address && !are_siblings {
+            if (!has_address && !are_siblings)
+                || (self.reports_other_history(one) && self.reports_other_history(other))
+            {
                 continue;
             }
             let since = before.get(&(one, other)).copied().unwrap_or(self.now);
@@ -346,7 +371,7 @@ impl Site {
             if self.checks.acknowledged_at[one].min(self.checks.acknowledged_at[other]) > since + NOTICE_TIME
             {
                 return Err(format!(
-                    "h{one} and h{other} both acknowledge writes, with different histories"
+                    "h{one} and h{other} both acknowledge writes, with different histories and without a report"
                 ));
             }
         }

@@ -114,6 +114,7 @@ impl Site {
             Profile::of_earlier_program(&host.url, node.cluster_id().0, members)
         };
         match request {
+            Request::Connect(response) => drop(response.send(false)),
             Request::Probe(_, response) if host.flags.is_earlier => {
                 drop(response.send(Answer::Running(Box::new(earlier()))));
             }
@@ -189,9 +190,11 @@ impl Site {
             .starting
             .as_ref()
             .and_then(|it| it.lobby.lock().clone());
+        let is_closed = lobby.is_none();
         let lobby = lobby.filter(|lobby| lobby.is_empty());
         let note = |caller: Option<Caller>| lobby.as_ref().zip(caller).map(|(lobby, it)| lobby.on_call(it));
         match request {
+            Request::Connect(response) => drop(response.send(is_closed)),
             Request::Probe(caller, response) => {
                 note(caller);
                 drop(response.send(lobby.map_or(Answer::Silent, |lobby| Answer::Empty {

@@ -171,9 +171,7 @@ impl Site {
                 self.record(&format!("the operator continues from h{host}"));
                 self.count("recoveries by force");
 
-                // The manual has the operator delete this file on the member whose data is kept.
-                let _ = std::fs::remove_file(self.hosts[host].volume.dir.join("member/superseded"));
-                self.checks.volume_changes += u64::from(self.hosts[host].volume.yielded_at.is_some());
+                self.keep_history(host)?;
                 self.begin_force(host);
             }
             (None, Some(snapshot)) => {
@@ -259,16 +257,7 @@ impl Site {
                     "h{voter} lacks writes of the data that the operator has kept"
                 ));
             }
-            let problems = |site: &Site| {
-                let process = site.hosts[voter].process()?;
-                // Outside its runtime, the backup would read the real clock.
-                Some(
-                    process
-                        .within(|| process.node.status(&process.node.root()))
-                        .ok()?
-                        .errors,
-                )
-            };
+            let problems = |site: &Site| site.problems(voter);
             if !self.run_until(30 * SECOND, |site| problems(site).is_some_and(|it| it.is_empty()))? {
                 return Err(format!("h{voter} keeps reporting {:?}", problems(self)));
             }

@@ -251,7 +251,8 @@ impl Site {
 
     fn on_failure(&mut self, number: usize, error: &Error) -> Result<(), Violation> {
         /// The outcomes that a member may report, by a part of their message.
-        const EXPECTED: [(&str, &str); 22] = [
+        const EXPECTED: [(&str, &str); 23] = [
+            ("an operator has kept another history", "stops: dropped"),
             ("was promoted, and continues without", "stops: old site"),
             ("starts again for the promotion", "starts again for a promotion"),
             ("Raise --max-learners", "stops: too many learners"),
@@ -284,6 +285,7 @@ impl Site {
             return Err(format!("h{number} has stopped unexpectedly: {message}"));
         };
         self.count(outcome);
+        self.check_authority(number, outcome)?;
         match *outcome {
             "stops: outvoted" => self.check_outvoted(number)?,
             "stops: corrupt" if !self.hosts[number].volume.is_damaged() => {
@@ -293,7 +295,11 @@ impl Site {
         }
         let volume = &self.hosts[number].volume;
         let has_data = volume.has_served || !volume.has_founded;
-        if matches!(*outcome, "stops: replaced" | "stops: usurper" | "stops: old site") && has_data {
+        if matches!(
+            *outcome,
+            "stops: replaced" | "stops: usurper" | "stops: old site" | "stops: dropped"
+        ) && has_data
+        {
             // The response that it has yielded to can be from a volume that was replaced a moment ago.
             let is_outdated = self.now <= self.checks.mounted_at + STEP;
             self.hosts[number].volume.yielded_at = Some(self.checks.volume_changes - u64::from(is_outdated));

@@ -16,6 +16,7 @@ fn no_action_of_an_operator_forks_or_loses_data() {
     let stops = [
         "replaced",
         "usurper",
+        "dropped",
         "has yielded",
         "outvoted",
         "used ID",
@@ -100,11 +101,11 @@ fn each_procedure_survives_a_crash_after_each_step() {
 #[cfg(feature = "bugs")]
 mod seeded {
     use super::*;
-    use startup::StartBug;
     use startup::data_dir::{DataDirBug, StagingBug};
     use startup::engines::EngineBug;
     use startup::founding::FoundingBug;
     use startup::repair::RepairBug;
+    use startup::{AuthorityBug, StartBug};
 
     const ETCD: &str = "go back to etcd and forth";
 
@@ -152,10 +153,9 @@ mod seeded {
             StartBug::RestoreTrustsFlags => "lose all disks",
             StartBug::OneWitnessSuffices => "lose a member that only some have met",
             StartBug::LineageNotCompared => "roll back the majority",
-            StartBug::UsurperContinues => "wipe while others are down",
-            StartBug::ForcedOutMembersContinue | StartBug::YieldForgotten | StartBug::SiblingsContinue => {
-                "force after an outage"
-            }
+            StartBug::UsurperContinues => "begin beside a quorum",
+            StartBug::ForcedOutMembersContinue => "replace a lost cluster",
+            StartBug::YieldForgotten | StartBug::SiblingsContinue => "force after an outage",
         };
         let others = [
             (
@@ -174,6 +174,23 @@ mod seeded {
                 .iter()
                 .map(|bug| (bug.path(), action(bug), None))
                 .chain(others),
+        );
+    }
+
+    #[test]
+    fn bugs_of_the_evidence_are_found() {
+        let action = |bug: &AuthorityBug| match bug {
+            AuthorityBug::RestoreAlwaysWins => "begin beside a quorum",
+            AuthorityBug::RestoreReplacesNothing => "replace a lost cluster",
+            AuthorityBug::OutagesForgotten
+            | AuthorityBug::CallerNotReported
+            | AuthorityBug::ChoiceIgnored => "reuse a machine",
+            AuthorityBug::UnwatchedAddressUnused => "lose a member behind a partition",
+        };
+        find(
+            AuthorityBug::ALL
+                .iter()
+                .map(|bug| (bug.path(), action(bug), None)),
         );
     }
 

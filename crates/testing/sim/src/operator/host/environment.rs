@@ -22,6 +22,8 @@ use tokio::sync::oneshot::{self, Sender};
 /// A request to a peer URL.
 pub enum Request {
     Probe(Option<Caller>, Sender<Answer>),
+    /// A connection attempt. The response is whether the port is closed.
+    Connect(Sender<bool>),
     Exchange(Box<Profile>, Sender<Option<Profile>>),
     Admit(u64, Sender<Option<Result<MemberId, String>>>),
     /// A request to the client port of the same host.
@@ -62,6 +64,10 @@ impl Network for Requests {
             .await
     }
 
+    async fn refuses(&self, url: &str) -> bool {
+        self.send(url, Request::Connect).await
+    }
+
     async fn exchange(&self, url: &str, own: &Profile) -> Option<Profile> {
         self.send(url, |sender| Request::Exchange(Box::new(own.clone()), sender))
             .await
@@ -97,6 +103,10 @@ impl Environment for Surroundings {
 
     fn random(&mut self) -> u128 {
         self.clock.random()
+    }
+
+    fn time_of_day(&self) -> std::time::Duration {
+        self.clock.time_of_day()
     }
 
     fn network(&self) -> Arc<dyn Network> {

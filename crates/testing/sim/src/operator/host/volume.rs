@@ -43,6 +43,8 @@ pub struct Volume {
     pub writes: Writes,
     /// Whether a process on it has had a quorum.
     pub has_served: bool,
+    /// Time at which a process on it has first served.
+    pub served_since: Option<crate::world::time::Nanos>,
     /// Whether it began as a further member of a running cluster.
     pub has_joined: bool,
     /// Whether it began as a first member of a cluster without data.
@@ -82,6 +84,7 @@ impl Volume {
             stores: Arc::default(),
             writes: Writes::default(),
             has_served: false,
+            served_since: None,
             has_joined: false,
             has_founded: false,
             has_force_flag: false,

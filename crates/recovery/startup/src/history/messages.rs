@@ -1,0 +1,72 @@
+//! The messages with which a member stops because of another history. Each names the way out.
+
+use super::conflict::Conflict;
+use super::profile::Profile;
+use crate::files::Layout;
+
+/// Returns the command that keeps the history of this member.
+pub(crate) fn keep_command(layout: &Layout) -> String {
+    format!("`quorateutl history keep --data-dir {}`", layout.shell_word())
+}
+
+impl Conflict {
+    /// Returns the message for the operator.
+    pub fn explain(&self, own: &Profile, layout: &Layout) -> String {
+        let (member, dir) = (own.record().member, layout.data_dir().display());
+        let keep = format!(
+            "run {} and start again, which stops the other side",
+            keep_command(layout)
+        );
+        let choice = format!(
+            "Its data is unchanged. To keep the other data, move this directory away, and add the member to that cluster \
+             with an empty one. To keep this data instead, {keep}"
+        );
+        match self {
+            Conflict::Removed => "the member has been permanently removed from the cluster".to_owned(),
+            Conflict::Follows(url) => format!("the replica at {url} was promoted"),
+            Conflict::Promoted(urls) => format!(
+                "the standby site at {} was promoted, and continues without the data directory {dir}. Its data is \
+                 unchanged, and may have writes that the standby lacks. To make this member a standby, move the directory \
+                 away, and start it with --replica and the new site in --initial-cluster. To go back to this data instead, \
+                 {keep}",
+                urls.join(", "),
+            ),
+            Conflict::Copy(urls) => format!(
+                "the data directory {dir} is a copy of member {member:x}, which is running at {}; two processes must \
+                 not share a member ID. Stop one of them, or start this one with --force-new-cluster to use the copy alone",
+                urls.join(", ")
+            ),
+            Conflict::LostDisk(urls) | Conflict::Outvoted(urls)
+                if own.record().is_empty() || matches!(self, Conflict::LostDisk(_)) =>
+            {
+                format!(
+                    "member {member:x} has already been bootstrapped in the cluster at {}: its data directory {dir} is \
+                     lost or wrong; mount the right one, or empty it, remove the member from the cluster and add it again",
+                    urls.join(", ")
+                )
+            }
+            Conflict::LostDisk(urls) | Conflict::Outvoted(urls) => format!(
+                "the data directory {dir} belongs to another founding of this cluster than the members at {}, or has \
+                 other writes: they were started empty, restored, rolled back or forced to a new cluster, or this \
+                 directory was. Its data is unchanged. If it is the right data, stop those members and start them on \
+                 their previous directories, or start this one with --force-new-cluster. Otherwise move this directory \
+                 away, remove the member from the cluster and add it again",
+                urls.join(", ")
+            ),
+            Conflict::Replaced(urls) => format!(
+                "the member has been permanently removed from the cluster: the cluster at {} was forced or restored \
+                 without the data directory {dir}. {choice}",
+                urls.join(", ")
+            ),
+            Conflict::Usurper(urls) => format!(
+                "the data directory {dir} has a history of its own, but the cluster at {} has other data and lists this \
+                 address as its member. {choice}",
+                urls.join(", ")
+            ),
+            Conflict::Dropped(urls) => format!(
+                "an operator has kept another history, at {}, instead of the data directory {dir}. {choice}",
+                urls.join(", ")
+            ),
+        }
+    }
+}

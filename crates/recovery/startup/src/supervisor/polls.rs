@@ -1,0 +1,169 @@
+//! The requests with which a running member sends its profile, and gets those of the others.
+
+use super::{Supervisor, TICK};
+use crate::files::blocking::yield_after_blocking;
+use crate::founding::Stage;
+use crate::history::{Guard, Profile, Target};
+use crate::{Answer, Node};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use model::MemberId;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Interval of requests to a member that is not connected. Shorter than [`crate::founding::LISTEN_TIME`].
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
+/// Interval of requests to a former member, and to a connected one while the cluster lacks a founding ID or has a rival.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Time limit of a request.
+const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The state of the guard from which requests are sent.
+pub(super) struct Round {
+    pub own: Profile,
+    /// Number of the changes of the profile that peers get at once.
+    pub version: u64,
+    pub targets: Vec<Target>,
+    pub time_of_day: u64,
+    pub has_rivals: bool,
+}
+
+/// The last request to a member.
+struct Poll {
+    sent: Instant,
+    /// Version of the profile that the member has received.
+    delivered: Option<u64>,
+    is_running: bool,
+}
+
+enum Outcome {
+    Response(String, Box<Profile>),
+    /// The machine is reachable, and runs no process with data.
+    Vacancy,
+    Silence,
+}
+
+impl Supervisor {
+    /// Asks the other members until this one fails.
+    pub(super) async fn poll(&self, node: &dyn Node) {
+        let mut polls = BTreeMap::<(MemberId, Vec<String>), Poll>::new();
+        let key = |target: &Target| (target.id, target.urls.clone());
+        let (mut requests, mut barriers) = (FuturesUnordered::new(), FuturesUnordered::new());
+        while let Some(round) = self.update(Guard::tick).await {
+            yield_after_blocking().await;
+            polls.retain(|known, _| round.targets.iter().any(|target| key(target) == *known));
+            for target in &round.targets {
+                let is_connected =
+                    node.is_connected(target.id) && !target.has_moved && !self.gate.denies(target.id.0);
+                if polls
+                    .get(&key(target))
+                    .is_none_or(|poll| poll.is_due(target, &round, is_connected))
+                {
+                    polls.insert(
+                        key(target),
+                        Poll {
+                            sent: Instant::now(),
+                            delivered: None,
+                            is_running: true,
+                        },
+                    );
+                    let (own, target, version, sent) = (
+                        round.own.clone(),
+                        target.clone(),
+                        round.version,
+                        round.time_of_day,
+                    );
+                    requests.push(async move { (self.ask(&target, &own).await, target, version, sent) });
+                }
+            }
+            let own = &round.own;
+            let is_starting = own.record().stage == Stage::New || (own.status.is_ready && !own.has_served());
+            tokio::select! {
+                biased;
+                Some((outcome, target, version, sent)) = requests.next() => {
+                    if let Some(poll) = polls.get_mut(&key(&target)) {
+                        poll.is_running = false;
+                        poll.delivered = matches!(outcome, Outcome::Response(..)).then_some(version);
+                    }
+                    if let Some(process) = self.on_outcome(&target, outcome, sent).await {
+                        barriers.push(async move { node.has_quorum().await.then_some(process) });
+                    }
+                }
+                Some(confirmed) = barriers.next() => {
+                    if let Some(process) = confirmed {
+                        self.update(|guard, _| guard.on_quorum(process)).await;
+                    }
+                }
+                () = self.changed.notified() => {}
+                () = node.ready(), if !own.status.is_ready => {}
+                () = sleep(if is_starting { TICK } else { POLL_INTERVAL }) => {}
+            }
+        }
+    }
+
+    /// Returns the process for which the guard needs a read barrier.
+    async fn on_outcome(&self, target: &Target, outcome: Outcome, sent: u64) -> Option<u64> {
+        let mut newcomer = None;
+        let event = |guard: &mut Guard, now: Duration| match outcome {
+            Outcome::Response(url, other) => newcomer = guard.on_response(target, url, *other, sent, now),
+            Outcome::Vacancy => guard.on_vacancy(target),
+            Outcome::Silence => guard.on_silence(target),
+        };
+        self.update(event).await?;
+        newcomer
+    }
+
+    /// Returns the profile from the first URL of a member that responds.
+    async fn ask(&self, target: &Target, own: &Profile) -> Outcome {
+        for url in &target.urls {
+            let request = async {
+                if target.is_told {
+                    return self.network.exchange(url, own).await.map(Box::new);
+                }
+                let caller = own.caller().filter(|_| target.is_called);
+                match self.network.probe(url, caller.as_ref()).await {
+                    Answer::Running(other) => Some(other),
+                    Answer::Silent | Answer::Empty { .. } | Answer::Starting => None,
+                }
+            };
+            if let Ok(Some(other)) = timeout(POLL_TIMEOUT, request).await {
+                return Outcome::Response(url.clone(), other);
+            }
+        }
+        match target.is_watched && timeout(POLL_TIMEOUT, self.is_vacant(target)).await == Ok(true) {
+            true => Outcome::Vacancy,
+            false => Outcome::Silence,
+        }
+    }
+
+    async fn is_vacant(&self, target: &Target) -> bool {
+        for url in &target.urls {
+            if !self.network.refuses(url).await
+                && !matches!(self.network.probe(url, None).await, Answer::Empty { .. })
+            {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+impl Poll {
+    fn is_due(&self, target: &Target, round: &Round, is_connected: bool) -> bool {
+        let is_settled = round.own.record().stage.id().is_some() && !round.has_rivals;
+        let interval = match self.delivered {
+            // A connection attempt to a machine that was down can hang for seconds, and a process that starts there
+            // listens for less time.
+            _ if self.is_running && target.is_called && !is_connected => POLL_INTERVAL,
+            _ if self.is_running => return false,
+            _ if !target.is_peer && target.is_called => POLL_INTERVAL,
+            _ if !target.is_peer => SLOW_POLL_INTERVAL,
+            Some(delivered) if delivered != round.version => return true,
+            Some(_) if is_connected && is_settled => return false,
+            _ if is_connected => SLOW_POLL_INTERVAL,
+            _ => POLL_INTERVAL,
+        };
+        self.sent.elapsed() >= interval
+    }
+}

@@ -1,0 +1,186 @@
+//! Procedures after which two histories meet, or a new member meets a cluster without a quorum. If nothing else has
+//! happened before, each has one right outcome.
+
+use super::initial_cluster;
+use crate::operator::error::text;
+use crate::operator::host::{Flags, VOTERS};
+use crate::operator::site::Site;
+use crate::oracle::Violation;
+use crate::world::time::SECOND;
+use node::Environment;
+
+fn others(host: usize) -> impl Iterator<Item = usize> {
+    (0..VOTERS).filter(move |other| *other != host)
+}
+
+impl Site {
+    /// Returns whether the cluster is undisturbed. Its members then do not crash, which would be an outage.
+    fn is_calm(&mut self) -> Result<bool, Violation> {
+        let is_calm = self.is_undisturbed();
+        if is_calm {
+            self.hosts.iter().for_each(|host| host.crashes.plan(None));
+            self.run_for(SECOND)?;
+        }
+        Ok(is_calm && self.is_undisturbed())
+    }
+
+    fn await_service(&mut self, host: usize) -> Result<bool, Violation> {
+        self.start(host);
+        self.run_until(8 * SECOND, |site| site.hosts[host].serving().is_some())
+    }
+
+    /// Founds an empty cluster of one with another token. Returns whether it serves.
+    fn found_alone(&mut self, host: usize) -> Result<bool, Violation> {
+        self.wipe(host)?;
+        let flags = Flags {
+            name: format!("h{host}"),
+            initial_cluster: initial_cluster([host]),
+            token: "another".to_owned(),
+            ..Flags::default()
+        };
+        let usual = std::mem::replace(&mut self.hosts[host].flags, flags);
+        let serves = self.await_service(host)?;
+        self.hosts[host].flags = usual;
+        // The rest of the run expects the usual settings at every member.
+        self.stop(host);
+        Ok(self.await_service(host)? && serves)
+    }
+
+    fn restore_alone(&mut self, host: usize) -> Result<bool, Violation> {
+        let (snapshot, token) = (
+            self.rng.pick(&self.snapshots).clone(),
+            *self.rng.pick(&["first", "second"]),
+        );
+        self.restore_on(host, &[host], (&snapshot, token, 0))?;
+        self.await_service(host)
+    }
+
+    /// Expects that either `host` or the two others serve, and that the other side has yielded.
+    fn expect_winner(&mut self, what: &str, host: usize, wins: bool) -> Result<(), Violation> {
+        self.expect(what, 15 * SECOND, |site| {
+            (0..VOTERS).all(|other| match (other == host) == wins {
+                true => site.hosts[other].serving().is_some(),
+                false => site.hosts[other].volume.yielded_at.is_some() && site.hosts[other].node().is_none(),
+            })
+        })
+    }
+
+    /// One machine is restored or started empty while the others work, and cannot reach it.
+    pub(super) fn begin_beside_quorum(&mut self, host: usize) -> Result<(), Violation> {
+        let (host, is_calm) = (host % VOTERS, self.is_calm()?);
+        self.cut = 1 << host;
+        self.run_for(4 * SECOND)?;
+        let serves = match self.rng.percent(50) {
+            true => self.restore_alone(host)?,
+            false => self.found_alone(host)?,
+        };
+        let pause = self.rng.within(0, 5 * SECOND);
+        self.run_for(pause)?;
+        self.heal();
+        match is_calm && serves {
+            true => self.expect_winner("the stop of the newcomer", host, false),
+            false => Ok(()),
+        }
+    }
+
+    /// All machines fail, and one is restored or forced. The others return, and sometimes the operator prefers them.
+    pub(super) fn replace_lost_cluster(&mut self, host: usize) -> Result<(), Violation> {
+        let (host, is_calm) = (host % VOTERS, self.is_calm()?);
+        self.stop_others(host)?;
+        match self.rng.percent(50) {
+            true => drop(self.restore_alone(host)?),
+            false => {
+                self.begin_force(host);
+                self.await_service(host)?;
+                self.hosts[host].flags.force = false;
+            }
+        }
+        self.run_for(2 * SECOND)?;
+        self.cut = u32::from(self.rng.percent(50)) << host;
+        others(host).for_each(|other| self.start(other));
+        self.run_for(3 * SECOND)?;
+        self.heal();
+        if is_calm {
+            self.expect_winner("the stop of the old members", host, true)?;
+        }
+        if is_calm && self.rng.percent(50) {
+            self.keep_history((host + 1) % VOTERS)?;
+            self.expect_winner("the return to the old members", host, false)?;
+        }
+        Ok(())
+    }
+
+    /// The cluster is given up, and one machine gets a new one. Then the old machines are switched on.
+    pub(super) fn reuse_machine(&mut self, host: usize) -> Result<(), Violation> {
+        let (host, is_calm) = (host % VOTERS, self.is_calm()?);
+        self.stop_others(host)?;
+        self.stop(host);
+        self.run_for(3 * SECOND)?;
+        let serves = self.found_alone(host)?;
+        self.run_for(3 * SECOND)?;
+        others(host).for_each(|other| self.start(other));
+        self.run_for(4 * SECOND)?;
+        if !is_calm || !serves {
+            return Ok(());
+        }
+        self.expect("the report of a split brain", 10 * SECOND, |site| {
+            (0..VOTERS).all(|host| site.hosts[host].serving().is_some() && site.reports_other_history(host))
+        })?;
+        let kept = self.rng.below(VOTERS as u64) as usize;
+        self.keep_history(kept)?;
+        self.expect_winner("the stop of the dropped side", host, kept == host)
+    }
+
+    /// Runs `quorateutl history keep`.
+    pub(in crate::operator) fn keep_history(&mut self, host: usize) -> Result<(), Violation> {
+        let (dir, now) = (
+            &self.hosts[host].volume.dir,
+            self.clock.time_of_day().as_millis() as u64,
+        );
+        if dir.join("member").exists() && startup::keep_history(dir, now).map_err(text)?.is_some() {
+            self.hosts[host].crashes.settle();
+            self.record(&format!("the history of h{host} is kept"));
+            self.checks.acts.has_chosen = true;
+            self.checks.volume_changes += 1;
+        }
+        Ok(())
+    }
+
+    /// Replaces the member at `new` in the list, without starting its successor. Returns whether that has worked.
+    fn announce_successor(&mut self, host: usize, new: usize) -> Result<bool, Violation> {
+        self.wipe(new)?;
+        self.run_for(2 * SECOND)?;
+        self.remove_at(host, new)?;
+        let is_added = self.announce(host, new, false)?.is_some();
+        self.run_for(SECOND).map(|()| is_added)
+    }
+
+    /// A second voter fails before an added one has started.
+    pub(super) fn bring_quorum_back(&mut self, host: usize) -> Result<(), Violation> {
+        let (host, is_calm) = (host % VOTERS, self.is_calm()?);
+        let (lost, new) = ((host + 1) % VOTERS, (host + 2) % VOTERS);
+        let is_added = self.announce_successor(host, new)?;
+        self.stop(lost);
+        self.run_for(4 * SECOND)?;
+        match self.await_service(new)? {
+            false if is_calm && is_added => Err("the added member does not bring the quorum back".to_owned()),
+            _ => Ok(()),
+        }
+    }
+
+    /// An added voter runs only while one member is cut off. Then it loses its disk, and the third member fails.
+    pub(super) fn lose_member_behind_partition(&mut self, host: usize) -> Result<(), Violation> {
+        let (behind, new) = ((host + 1) % VOTERS, (host + 2) % VOTERS);
+        if !self.announce_successor(host, new)? {
+            return Ok(());
+        }
+        self.start(new);
+        self.run_until(2 * SECOND, |site| site.hosts[new].member.is_some())?;
+        self.cut = 1 << behind;
+        self.run_for(6 * SECOND)?;
+        self.stop(host);
+        self.wipe_and_start(new)?;
+        self.heal();
+        self.run_for(4 * SECOND)
+    }
+}

@@ -1,0 +1,66 @@
+//! The opposite of the check for forks: a member stops for good only after an act of the operator that means this. The
+//! check knows what the operator has done and when, and nothing of the evidence that members use.
+
+use crate::operator::site::{HOSTS, Site};
+use crate::oracle::Violation;
+use crate::world::time::{Nanos, SECOND};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Time within which the order of two events at different machines is not defined.
+const SIMULTANEOUS: Nanos = 2 * SECOND;
+
+/// The acts of the operator, and the state of the clusters at that time.
+#[derive(Default)]
+pub struct Acts {
+    /// The foundings of which a member was forced or promoted at its own address.
+    pub forced: BTreeSet<u128>,
+    /// The times at which restored members began to serve.
+    pub restores: Vec<Nanos>,
+    pub has_chosen: bool,
+    /// The foundings that had a quorum, at each step.
+    quorums: BTreeMap<Nanos, BTreeSet<u128>>,
+}
+
+impl Acts {
+    fn quorums_around(&self, time: Nanos) -> impl Iterator<Item = &BTreeSet<u128>> {
+        self.quorums
+            .range(time - SIMULTANEOUS..=time + SIMULTANEOUS)
+            .map(|(_, quorums)| quorums)
+    }
+}
+
+impl Site {
+    pub(super) fn note_quorums(&mut self) {
+        let led = (0..HOSTS).filter_map(|host| {
+            let leader = self.hosts[host].node().filter(|node| node.is_leader())?;
+            let reached = (0..HOSTS).filter(|other| self.reaches(host, *other));
+            let nodes = reached.filter_map(|other| self.hosts[other].node());
+            let voters = nodes.filter(|node| node.founding() == leader.founding() && !node.is_learner());
+            (voters.count() > leader.cluster().voters().count() / 2).then_some(leader.founding()?)
+        });
+        let led = led.collect();
+        self.checks.acts.quorums.insert(self.now, led);
+    }
+
+    pub(in crate::operator) fn check_authority(&self, host: usize, outcome: &str) -> Result<(), Violation> {
+        let (acts, volume) = (&self.checks.acts, &self.hosts[host].volume);
+        let Some((own, since)) = volume.founding.zip(volume.served_since) else {
+            return Ok(());
+        };
+        // A copy knows nothing of the time in which its original has worked.
+        let is_copy = self.checks.rolled_back.contains(&Some(own));
+        let was_lost =
+            |time: &Nanos| is_copy || acts.quorums_around(*time).any(|quorums| !quorums.contains(&own));
+        let is_meant = match outcome {
+            "stops: replaced" | "stops: old site" => {
+                acts.forced.contains(&own) || acts.restores.iter().any(was_lost)
+            }
+            "stops: usurper" => is_copy || acts.quorums_around(since).flatten().any(|other| *other != own),
+            "stops: dropped" => acts.has_chosen,
+            _ => true,
+        };
+        is_meant
+            .then_some(())
+            .ok_or(format!("h{host} {outcome}, which the operator has not asked for"))
+    }
+}

@@ -1,0 +1,122 @@
+//! `history show` and `history keep`: the two sides of a split brain, as one member has recorded them.
+
+use crate::Result;
+use clap::{Args, Subcommand, ValueHint};
+use ctl::manual::Page;
+use ctl::print::Format;
+use ctl::print::console::printable;
+use ctl::{Failure, go, write_out};
+use jiff::Timestamp;
+use startup::{Rivals, Side};
+use std::path::PathBuf;
+
+/// Age from which a record is not that of a running member, which renews it every two seconds.
+const OLD_MS: u64 = 10_000;
+
+pub const PAGES: &[Page] = &[
+    Page {
+        path: "history show",
+        args: &[],
+        examples: &[(
+            "Compare the sides of a split brain",
+            "quorateutl history show --data-dir=/var/lib/quorate",
+        )],
+    },
+    Page {
+        path: "history keep",
+        args: &[],
+        examples: &[(
+            "Keep the side of this member, and stop the other",
+            "quorateutl history keep --data-dir=/var/lib/quorate",
+        )],
+    },
+];
+
+#[derive(Subcommand, Debug)]
+pub enum History {
+    /// Show the history of a running or stopped member beside the others that it has met
+    Show(Member),
+    /// Keep the history of this member. The members of the others stop, and keep their data
+    Keep(Member),
+}
+
+#[derive(Args, Debug)]
+pub struct Member {
+    /// Data directory of Quorate
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    data_dir: PathBuf,
+}
+
+pub fn run(command: &History, format: Format) -> Result {
+    if !matches!(format, Format::Simple | Format::Table) {
+        return Err(Failure::arguments("history prints only a table"));
+    }
+    let now_ms = Timestamp::now().as_millisecond().unsigned_abs();
+    let text = match command {
+        History::Show(member) => match Rivals::load(&member.data_dir).map_err(Failure::error)? {
+            Some(rivals) => {
+                describe(&rivals, now_ms)
+                    + "Run `quorateutl history keep` at a member of the side that you want to keep.\n"
+            }
+            None => "This member has recorded no other history.\n".to_owned(),
+        },
+        History::Keep(member) => {
+            let kept = startup::keep_history(&member.data_dir, now_ms).map_err(Failure::error)?;
+            let rivals = kept.ok_or_else(|| Failure::error(
+                "this member has recorded no other history, so nothing was changed; use a member that reports one, or has yielded to one",
+            ))?;
+            describe(&rivals, now_ms) + &next_steps(&rivals)
+        }
+    };
+    write_out(text.as_bytes())
+}
+
+fn time(ms: u64) -> String {
+    Timestamp::from_second((ms / 1000) as i64)
+        .unwrap_or_default()
+        .to_string()
+}
+
+fn describe(rivals: &Rivals, now_ms: u64) -> String {
+    if rivals.sides.is_empty() {
+        return "This member has yielded to another history, and has not recorded the details.\n".to_owned();
+    }
+    let known = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
+    let row = |(position, side): (usize, &Side)| {
+        vec![
+            if position == 0 { "this" } else { "other" }.to_owned(),
+            printable(side.members.join(" ").as_bytes()),
+            side.voters.to_string(),
+            printable(side.origin.as_bytes()),
+            side.has_leader.to_string(),
+            known(side.revision.map(|revision| revision.to_string())),
+            known(side.written_at_ms.map(time)),
+            known(side.clients.map(|clients| clients.to_string())),
+        ]
+    };
+    let header = [
+        "SIDE",
+        "MEMBERS SEEN",
+        "VOTERS",
+        "ORIGIN",
+        "HAS LEADER",
+        "REVISION",
+        "LAST WRITE",
+        "CLIENTS",
+    ];
+    let table = go::table(&header, &Vec::from_iter(rivals.sides.iter().enumerate().map(row)));
+    let at = time(rivals.at_ms);
+    match (rivals.has_yielded, now_ms.abs_diff(rivals.at_ms) > OLD_MS) {
+        (true, _) => format!("This member has yielded at {at}. The figures are from that time.\n{table}"),
+        (false, true) => format!("This member does not seem to run. The figures are from {at}.\n{table}"),
+        (false, false) => table,
+    }
+}
+
+fn next_steps(rivals: &Rivals) -> String {
+    let others = match rivals.sides.len() > 1 && rivals.sides.iter().all(|side| side.follows_choice) {
+        true => "The other side stops when this one reaches it, and keeps its data.",
+        false => "Stop the members of the other side yourself: not all of them can follow this choice.",
+    };
+    format!("Recorded the choice for this side. Start its members, unless they run.\n{others}\n")
+}
