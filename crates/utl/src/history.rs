@@ -1,6 +1,5 @@
 //! `history show` and `history keep`: the two sides of a split brain, as one member has recorded them.
 
-use crate::Result;
 use clap::{Args, Subcommand, ValueHint};
 use ctl::manual::Page;
 use ctl::print::Format;
@@ -47,7 +46,7 @@ pub struct Member {
     data_dir: PathBuf,
 }
 
-pub fn run(command: &History, format: Format) -> Result {
+pub fn run(command: &History, format: Format) -> Result<(), Failure> {
     if !matches!(format, Format::Simple | Format::Table) {
         return Err(Failure::arguments("history prints only a table"));
     }
