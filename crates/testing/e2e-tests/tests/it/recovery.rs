@@ -92,7 +92,7 @@ async fn both_sides_report_a_split_brain_until_one_is_kept() {
         crate::repair::wait_for_metric(member, "quorate_split_brain 1").await;
         eventually(TIMEOUT, async || {
             let health = std::process::Command::new(e2e_tests::binary("QUORATECTL_BIN", "quoratectl"))
-                .args(["--endpoints", &member.client_url(), "endpoint", "health"])
+                .args(["--endpoints", &member.endpoint(), "endpoint", "health"])
                 .output()?;
             let (said, shown) = (String::from_utf8(health.stderr)?, history("show", member));
             let has_all = cluster
