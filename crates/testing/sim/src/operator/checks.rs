@@ -298,7 +298,8 @@ impl Site {
             return Ok(());
         };
         self.checks.acknowledged_at[host] = self.now;
-        if self.hosts[host].volume.yielded_at == Some(self.checks.volume_changes) {
+        let is_kept = self.checks.acts.kept == Some(founding);
+        if !is_kept && self.hosts[host].volume.yielded_at == Some(self.checks.volume_changes) {
             return Err(format!(
                 "h{host} has yielded to another history, but acknowledges a write"
             ));

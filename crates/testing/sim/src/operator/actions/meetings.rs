@@ -141,6 +141,7 @@ impl Site {
             self.hosts[host].crashes.settle();
             self.record(&format!("the history of h{host} is kept"));
             self.checks.acts.has_chosen = true;
+            self.checks.acts.kept = self.hosts[host].volume.founding;
             self.checks.volume_changes += 1;
         }
         Ok(())

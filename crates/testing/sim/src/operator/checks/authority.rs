@@ -17,6 +17,8 @@ pub struct Acts {
     /// The times at which restored members began to serve.
     pub restores: Vec<Nanos>,
     pub has_chosen: bool,
+    /// The founding that was kept last. Its members can yield once more before that choice reaches them.
+    pub kept: Option<u128>,
     /// The foundings that had a quorum, at each step.
     quorums: BTreeMap<Nanos, BTreeSet<u128>>,
 }
