@@ -169,6 +169,8 @@ impl Site {
             };
         };
         self.count("promotions of the standby");
+        // Before time passes, in which the promoted member can crash.
+        let founding = self.hosts[promoted].node().and_then(Handle::founding);
         if !is_down
             && self.hosts[promoted]
                 .flags
@@ -178,7 +180,6 @@ impl Site {
         {
             self.expect_old_site_to_stop("the stop of the old site through the backup")?;
         }
-        let founding = self.hosts[promoted].node().and_then(Handle::founding);
         let follows = |site: &Site, host: usize| {
             let node = site.hosts[host].serving();
             node.is_some_and(|node| node.founding() == founding && node.leader().is_some())
