@@ -175,10 +175,9 @@ impl Site {
         if !self.announce_successor(host, new)? {
             return Ok(());
         }
-        self.start(new);
-        self.run_until(2 * SECOND, |site| site.hosts[new].member.is_some())?;
         self.cut = 1 << behind;
-        self.run_for(6 * SECOND)?;
+        self.await_service(new)?;
+        self.run_for(4 * SECOND)?;
         self.stop(host);
         self.wipe_and_start(new)?;
         self.heal();
