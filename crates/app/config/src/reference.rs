@@ -133,6 +133,7 @@ fn example(flag: &Flag) -> (String, &'static [(&'static str, &'static str)]) {
         "auto-compaction-mode" => ("revision", &[("auto-compaction-retention", "7")]),
         "replace-after" => ("", &[("target-voters", "3")]),
         "leader-loss-timeout" => ("7s", &[]),
+        "unsafe-unused-member-id" => ("7f", &[]),
         "log-outputs" => ("stdout", &[]),
         "enable-log-rotation" => ("true", &[("log-outputs", "file")]),
         "log-rotation-config-json" => (
