@@ -78,14 +78,7 @@ impl Handle {
 
     /// Waits until this member's name and client URLs are published through raft. Serve clients from then on.
     pub async fn ready(&self) {
-        // The sender lives as long as the node.
-        let _ = self
-            .node
-            .notifiers
-            .ready
-            .subscribe()
-            .wait_for(|ready| *ready)
-            .await;
+        self.node.notifiers.ready.wait().await;
     }
 
     /// Receives traced requests that another member has proposed. Ignored if tracing is off.

@@ -85,7 +85,7 @@ impl Monitor {
             return true;
         }
         // Before that, the log may still replay an announcement of an earlier process.
-        if !*node.notifiers.ready.borrow() {
+        if !node.notifiers.ready.is_set() {
             return false;
         }
         let turn = node

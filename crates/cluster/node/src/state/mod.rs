@@ -3,6 +3,7 @@
 mod divergence;
 pub(crate) mod fitness;
 pub(crate) mod inner;
+mod latch;
 mod leadership;
 mod password_queue;
 pub(crate) mod shared;

@@ -3,6 +3,7 @@
 
 use super::divergence::Divergence;
 use super::fitness::{Fitness, Problem};
+use super::latch::Latch;
 use super::leadership::LeadershipState;
 use crate::handle::sites::replica::ReplicaState;
 use crate::integrity::state::Integrity;
@@ -61,13 +62,13 @@ pub(crate) struct Shared {
 #[derive(Default)]
 pub(crate) struct Notifiers {
     /// Set once this member's name and client URLs are published.
-    pub ready: watch::Sender<bool>,
+    pub ready: Latch,
     /// Set when the node has stopped, with the reason.
     pub stopped: watch::Sender<Option<Result<()>>>,
     /// Set if this member was removed from the cluster.
     pub removed: AtomicBool,
     /// Set to stop the background jobs and tasks.
-    pub stopping: watch::Sender<bool>,
+    pub stopping: Latch,
     /// Requests a check of the cluster version: members changed, or this member became leader.
     pub versions: Notify,
     /// The addition of a learner was accepted or rejected.
@@ -139,7 +140,7 @@ impl Shared {
     /// Returns whether this member is known to vote. Until it is ready, its log may still hold its demotion.
     pub fn votes(&self) -> bool {
         let is_listed = || self.state.cluster().voters().any(|voter| voter.id == self.member);
-        self.leadership.leading_term().is_some() || (*self.notifiers.ready.borrow() && is_listed())
+        self.leadership.leading_term().is_some() || (self.notifiers.ready.is_set() && is_listed())
     }
 
     /// Records whether the log or the store is far behind the leader.
@@ -219,23 +220,17 @@ impl Shared {
 
     /// Stops the background jobs and tasks, and ends all watch streams.
     pub fn stop_background(&self) {
-        self.notifiers.stopping.send_replace(true);
+        self.notifiers.stopping.set();
         self.wakeups.wake_all();
         self.hub.close();
     }
 
     pub fn is_stopping(&self) -> bool {
-        *self.notifiers.stopping.borrow()
+        self.notifiers.stopping.is_set()
     }
 
     /// Resolves when the background tasks must stop.
     pub async fn stopping(&self) {
-        // The sender lives as long as `self`.
-        let _ = self
-            .notifiers
-            .stopping
-            .subscribe()
-            .wait_for(|stopping| *stopping)
-            .await;
+        self.notifiers.stopping.wait().await;
     }
 }

@@ -78,8 +78,7 @@ impl Comparison {
 
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let watch = async {
-        // The sender lives as long as the node.
-        let _ = node.notifiers.ready.subscribe().wait_for(|ready| *ready).await;
+        node.notifiers.ready.wait().await;
         loop {
             compare_until_equal(&node).await;
             node.set_problem(Problem::Members, None);

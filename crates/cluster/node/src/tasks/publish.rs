@@ -12,7 +12,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     while !node.is_stopping() {
         match node.publish_attributes().await {
             Ok(_) => {
-                node.notifiers.ready.send_replace(true);
+                node.notifiers.ready.set();
                 return;
             }
             Err(error) => {

@@ -21,11 +21,10 @@ pub(crate) async fn upgrade(node: Arc<NodeInner>) {
     if node.options.keep_cluster_version {
         return;
     }
-    let mut ready = node.notifiers.ready.subscribe();
     // Until then, this member may not know all others.
     tokio::select! {
         biased;
-        _ = ready.wait_for(|ready| *ready) => {}
+        () = node.notifiers.ready.wait() => {}
         () = node.stopping() => return,
     }
     let store = &node.state.store;

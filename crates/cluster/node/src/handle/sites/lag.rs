@@ -52,7 +52,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             let next = sleep(node.options.election_timeout / 2);
             let is_stranded = is_stranded(&node, started);
             node.replica.is_stranded.send_replace(is_stranded);
-            has_served |= is_stranded || *node.notifiers.ready.borrow();
+            has_served |= is_stranded || node.notifiers.ready.is_set();
             if !node.is_replica() {
                 *node.replica.lag.lock() = Lag::default();
                 node.set_behind_leader(false);
