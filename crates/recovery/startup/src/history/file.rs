@@ -49,6 +49,9 @@ pub(crate) struct History {
     /// Revision of the users and roles.
     #[serde(skip_serializing_if = "is_default")]
     pub auth_revision: u64,
+    /// Digest of the `--initial-cluster-token` with which the member has last had a quorum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<u32>,
 }
 
 /// The clusters that a founding has come from. Members that join it take this over.

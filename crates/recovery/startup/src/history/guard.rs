@@ -53,6 +53,8 @@ pub(crate) struct Guard {
     founder: Founder,
     own: Profile,
     history: History,
+    /// Digest of `--initial-cluster-token`. It may be meant for a new cluster, on a machine that was not wiped.
+    token: Option<u32>,
     /// Term of the last applied entry.
     term: u64,
     /// Term at which the history has last taken the lineage.
@@ -84,6 +86,7 @@ impl Guard {
     ) -> Guard {
         let mut guard = Guard {
             founder: Founder::new(own.record().clone(), founder_view(view), quorum, random),
+            token: own.details.as_ref().and_then(|details| details.token),
             own,
             history,
             term: 0,
@@ -153,6 +156,7 @@ impl Guard {
         history.members.clone_from(&self.own.members);
         let peers = &history.members;
         if view.is_ready {
+            history.token = self.token;
             history
                 .former
                 .retain(|it| !peers.iter().any(|peer| overlap(&peer.peer_urls, &it.peer_urls)));
@@ -458,6 +462,7 @@ impl Guard {
             (details.findings, details.unused) = (findings, self.witness.unused());
             details.descent = Some(self.history.descent.clone());
             details.choices.clone_from(&self.history.choices);
+            details.token = self.history.token.or(self.token);
             details.auth_revision = self.history.auth_revision;
             details.lineage.founding = self.own.status.record.stage.id().map(|id| id.0);
             details.has_served = self.history.has_served;
@@ -530,29 +535,50 @@ mod tests {
         )
     }
 
-    /// Catches a cluster that stops calling a member's address while it is connected to a copy of that member elsewhere.
-    #[test]
-    fn a_call_from_another_address_is_noted() {
-        let ((own, history), (mut other, _)) = (member(1, 3, 7), member(2, 3, 7));
+    fn start(own: Profile, history: History) -> (Guard, NodeView) {
         let view = NodeView::new(Arc::new(Cluster::from_members(
             ClusterId(9),
             history.members.clone(),
         )));
-        let mut guard = Guard::new(
-            own,
-            history,
-            Absences::default(),
-            &view,
-            Quorum::Majority,
-            0,
-            Arc::default(),
-        );
+        (
+            Guard::new(
+                own,
+                history,
+                Absences::default(),
+                &view,
+                Quorum::Majority,
+                0,
+                Arc::default(),
+            ),
+            view,
+        )
+    }
+
+    /// Catches a cluster that stops calling a member's address while it is connected to a copy of that member elsewhere.
+    #[test]
+    fn a_call_from_another_address_is_noted() {
+        let ((own, history), (mut other, _)) = (member(1, 3, 7), member(2, 3, 7));
+        let (mut guard, _) = start(own, history);
         let moved = |guard: &Guard| Vec::from_iter(guard.targets().iter().map(|it| it.has_moved));
         guard.on_call(other.clone(), Duration::ZERO);
         assert_eq!(moved(&guard), [false, false]);
         other.details.as_mut().unwrap().peer_urls = vec!["http://copy:1".to_owned()];
         guard.on_call(other, Duration::ZERO);
         assert_eq!(moved(&guard), [true, false]);
+    }
+
+    /// Catches a member that was not wiped, and blocks the new cluster whose flags it has got.
+    #[test]
+    fn a_new_token_counts_only_after_a_quorum() {
+        let (mut own, mut history) = member(1, 3, 7);
+        (history.token, own.details.as_mut().unwrap().token) = (Some(1), Some(2));
+        let (mut guard, mut view) = start(own, history);
+        for (is_ready, token) in [(false, 1), (true, 2)] {
+            view.is_ready = is_ready;
+            guard.set_view(&view, &|_| false);
+            assert_eq!(guard.profile().details.as_ref().unwrap().token, Some(token));
+            assert_eq!(guard.history().token, Some(token));
+        }
     }
 
     /// Catches a forced cluster that calls the machines of its former members for ever.
@@ -564,19 +590,7 @@ mod tests {
             at_ms: 1,
             peer_urls: Vec::new(),
         });
-        let mut view = NodeView::new(Arc::new(Cluster::from_members(
-            ClusterId(9),
-            history.members.clone(),
-        )));
-        let mut guard = Guard::new(
-            own,
-            history,
-            Absences::default(),
-            &view,
-            Quorum::Majority,
-            0,
-            Arc::default(),
-        );
+        let (mut guard, mut view) = start(own, history);
         for (days, targets) in [(6, 1), (8, 0)] {
             view.time_of_day = Duration::from_secs(days * 86_400);
             guard.set_view(&view, &|_| false);

@@ -70,7 +70,7 @@ pub(crate) struct Details {
     pub age_ms: Option<u64>,
     /// Whether it has advertised other peer URLs then.
     pub has_moved: bool,
-    /// Digest of its `--initial-cluster-token`.
+    /// Digest of the `--initial-cluster-token` with which it has last had a quorum, or else of its present one.
     pub token: Option<u32>,
     pub auth_revision: u64,
     /// Its findings about the processes with another history at the addresses of its members.
