@@ -243,6 +243,9 @@ pub trait Node: Send + Sync + 'static {
     /// Sets the metrics: the number of members with another history, and whether both sides take writes.
     fn set_diverged(&self, _members: usize, _is_split_brain: bool) {}
 
+    /// Reports an attempt to read and write the marks of promotions, with the message for its status if that has failed.
+    fn report_marks(&self, _failure: Option<String>) {}
+
     /// Returns whether a quorum confirms a read that begins now.
     async fn has_quorum(&self) -> bool {
         false

@@ -3,6 +3,7 @@
 use super::effects::{EffectRunner, Effects, MemberList};
 use crate::AppliedEntry;
 use crate::requests::traces::AppliedRequest;
+use crate::state::failing_work::Work;
 use crate::state::shared::Shared;
 use crate::store::data_dir::DataDir;
 use apply::Client;
@@ -327,7 +328,15 @@ impl StateMachine for NodeStateMachine {
 
     fn checkpoint(&mut self, dir: &Path) -> Result<(), MachineError> {
         let _timer = self.node.metrics.backend_snapshot.start_timer();
-        Ok(self.node.checkpoint(&self.node.store.backend(), dir)?)
+        let result = self.node.checkpoint(&self.node.store.backend(), dir);
+        let failure = result
+            .as_ref()
+            .err()
+            .map(|error| format!("cannot make a snapshot for another member: {error}"));
+        self.node
+            .failing_work
+            .record(Work::Snapshot, failure, self.node.clock.now());
+        Ok(result?)
     }
 
     #[seeded_bug(SeededBug::WatchNotRestored, self.node.hub.on_snapshot_installed() => ())]

@@ -66,6 +66,7 @@ impl Handle {
         }
         errors.extend(self.node.fitness.lock().problems.values().cloned());
         errors.extend(self.node.divergence.problem.lock().clone());
+        errors.extend(self.node.failing_work.messages(self.node.clock.now()));
         if let Some(damage) = self.damage() {
             errors.push(format!(
                 "the {} is corrupt: {}",

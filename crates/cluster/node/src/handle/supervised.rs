@@ -2,6 +2,7 @@
 
 use super::{Handle, WeakHandle};
 use crate::Error;
+use crate::state::failing_work::Work;
 use async_trait::async_trait;
 use model::{LogIndex, MemberId};
 use mvcc::Read;
@@ -92,6 +93,13 @@ impl Node for WeakHandle {
         if let Some(handle) = self.upgrade() {
             handle.node.divergence.members.set(members as i64);
             handle.node.divergence.split_brain.set(is_split_brain.into());
+        }
+    }
+
+    fn report_marks(&self, failure: Option<String>) {
+        if let Some(Handle { node }) = self.upgrade() {
+            node.failing_work
+                .record(Work::PromotionMark, failure, node.clock.now());
         }
     }
 

@@ -2,6 +2,7 @@
 //! and observer use it.
 
 use super::divergence::Divergence;
+use super::failing_work::FailingWork;
 use super::fitness::{Fitness, Problem};
 use super::latch::Latch;
 use super::leadership::LeadershipState;
@@ -32,6 +33,7 @@ pub(crate) struct Shared {
     pub cluster: ClusterId,
     pub founding: OnceLock<u128>,
     pub divergence: Divergence,
+    pub failing_work: FailingWork,
     pub clock: Clock,
     pub state: Arc<AppliedState>,
     pub store: ActiveStore,
@@ -95,6 +97,7 @@ impl Shared {
         Ok(Shared {
             metrics: Metrics::register(&options, member)?,
             divergence: Divergence::new(&options.registry)?,
+            failing_work: FailingWork::default(),
             integrity: Integrity::new(&options.registry)?,
             leadership: LeadershipState::new(clock.clone()),
             replica: ReplicaState::default(),

@@ -5,23 +5,25 @@ use crate::files::blocking::blocking;
 use crate::founding::FoundingId;
 use crate::history::promotion::has_quorum;
 use crate::history::{Profile, Promotion, overlap};
-use crate::{Answer, Error};
+use crate::{Answer, Error, Node};
 use futures::future::{BoxFuture, join_all};
 use membership::Member;
 use model::{MemberId, Revision};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-use tracing::{debug, info};
+use tracing::{info, warn};
 
 /// Time in which a voter must respond, or counts as lost. It is most of the time that a promotion takes.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time for which a start waits for the backup's destination, and the interval of further requests.
 const FIRST_MARK_TIMEOUT: Duration = Duration::from_secs(1);
 const MARK_INTERVAL: Duration = Duration::from_secs(5);
+/// Time after which a destination that does not respond counts as failing.
+const MARK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A place that both sites may reach although they do not reach each other. It has a mark for each founding that a
-/// promotion has replaced. The caller does not limit the time of these requests.
+/// promotion has replaced. The caller may cancel a request.
 pub trait PromotionMarks: Send + Sync + 'static {
     /// Returns the mark of a founding, if there is one.
     fn read(&self, founding: u128) -> BoxFuture<'_, Result<Option<Vec<u8>>, String>>;
@@ -117,41 +119,51 @@ impl Supervisor {
     pub async fn use_marks(self: &Arc<Self>, marks: Arc<dyn PromotionMarks>) {
         // A founding that has never served has no successor.
         if self.initial.history.has_served
-            && let Ok(Some(mark)) = timeout(FIRST_MARK_TIMEOUT, self.read_mark(&*marks)).await
+            && let Ok(Ok(Some(mark))) = timeout(FIRST_MARK_TIMEOUT, self.read_mark(&*marks)).await
         {
             self.judge_mark(&mark).await;
         }
         let (Some(node), this) = (self.node.get().cloned(), self.clone()) else {
             return;
         };
-        let repeat = async move {
-            let mut is_marked = false;
-            loop {
-                is_marked = is_marked || this.leave_mark(&*marks).await;
-                sleep(MARK_INTERVAL).await;
-                if let Some(mark) = this.read_mark(&*marks).await {
-                    this.judge_mark(&mark).await;
-                }
-            }
-        };
         tokio::spawn(async move {
             tokio::select! {
                 biased;
                 () = node.stopped() => {}
-                () = repeat => {}
+                () = this.follow_marks(&*marks, &*node) => {}
             }
         });
     }
 
-    async fn read_mark(&self, marks: &dyn PromotionMarks) -> Option<Profile> {
-        let founding = self.stage().borrow().id()?;
-        // The backup reports a destination that fails.
-        let mark = marks.read(founding.0).await;
-        Profile::from_json(
-            &mark
-                .inspect_err(|error| debug!(error, "cannot read the mark of a promotion"))
-                .ok()??,
-        )
+    async fn follow_marks(&self, marks: &dyn PromotionMarks, node: &dyn Node) {
+        let (mut left, mut was_failing) = (Ok(false), false);
+        loop {
+            if left != Ok(true) {
+                left = attempt("write", self.leave_mark(marks)).await;
+            }
+            sleep(MARK_INTERVAL).await;
+            let read = attempt("read", self.read_mark(marks)).await;
+            if let Ok(Some(mark)) = &read {
+                self.judge_mark(mark).await;
+            }
+            let failure = left.clone().and(read).err();
+            if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
+                warn!(
+                    error,
+                    "a promotion cannot stop the old site through the backup; will retry"
+                );
+            }
+            was_failing = failure.is_some();
+            node.report_marks(failure);
+        }
+    }
+
+    async fn read_mark(&self, marks: &dyn PromotionMarks) -> Result<Option<Profile>, String> {
+        let Some(founding) = self.stage().borrow().id() else {
+            return Ok(None);
+        };
+        let decode = |json: Vec<u8>| Profile::from_json(&json).ok_or_else(|| "it is damaged".to_owned());
+        marks.read(founding.0).await?.map(decode).transpose()
     }
 
     async fn judge_mark(&self, mark: &Profile) {
@@ -161,7 +173,7 @@ impl Supervisor {
     }
 
     /// Returns whether the founding that this one has replaced needs no further attempt.
-    async fn leave_mark(&self, marks: &dyn PromotionMarks) -> bool {
+    async fn leave_mark(&self, marks: &dyn PromotionMarks) -> Result<bool, String> {
         let branch = self
             .initial
             .history
@@ -171,21 +183,24 @@ impl Supervisor {
             .filter(|_| self.is_promoted());
         let own = self.stage().borrow().id().map(|id| id.0);
         let Some(replaced) = branch.and_then(|it| it.founding).filter(|it| Some(*it) != own) else {
-            return true;
+            return Ok(true);
         };
         let Some(profile) = self.exchange(None).await.filter(|it| it.has_served()) else {
-            return false;
+            return Ok(false);
         };
         if matches!(marks.read(replaced).await, Ok(Some(_))) {
-            return true;
+            return Ok(true);
         }
-        match marks.write(replaced, profile.to_json()).await {
-            Ok(()) => info!("marked the old site as replaced in the backup's destination"),
-            Err(error) => {
-                debug!(error, "cannot store the mark of a promotion");
-                return false;
-            }
-        }
-        true
+        marks.write(replaced, profile.to_json()).await?;
+        info!("marked the old site as replaced in the backup's destination");
+        Ok(true)
     }
+}
+
+/// Limits the time of a request for a mark, and makes its error a message for the operator.
+async fn attempt<T>(verb: &str, request: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    let result = timeout(MARK_TIMEOUT, request)
+        .await
+        .unwrap_or_else(|_| Err("no response".to_owned()));
+    result.map_err(|error| format!("cannot {verb} the mark of a promotion in --backup-destination: {error}"))
 }
