@@ -16,6 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// Interval of requests to a former member, and to a connected one while the cluster lacks a founding ID or has a rival.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval of requests to a connected member that runs etcd. Each costs it new connections, and its successor calls by itself.
+const ETCD_POLL_INTERVAL: Duration = Duration::from_secs(300);
 /// Time limit of a request.
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -35,6 +37,8 @@ struct Poll {
     /// Version of the profile that the member has received.
     delivered: Option<u64>,
     is_running: bool,
+    /// Whether the response was that of etcd, or of a version without profiles, and the connection has lasted since.
+    is_etcd: bool,
 }
 
 enum Outcome {
@@ -56,6 +60,9 @@ impl Supervisor {
             for target in &round.targets {
                 let is_connected =
                     node.is_connected(target.id) && !target.has_moved && !self.gate.denies(target.id.0);
+                polls
+                    .entry(key(target))
+                    .and_modify(|poll| poll.is_etcd &= is_connected);
                 if polls
                     .get(&key(target))
                     .is_none_or(|poll| poll.is_due(target, &round, is_connected))
@@ -66,6 +73,7 @@ impl Supervisor {
                             sent: Instant::now(),
                             delivered: None,
                             is_running: true,
+                            is_etcd: false,
                         },
                     );
                     let (own, target, version, sent) = (
@@ -84,6 +92,7 @@ impl Supervisor {
                 Some((outcome, target, version, sent)) = requests.next() => {
                     if let Some(poll) = polls.get_mut(&key(&target)) {
                         poll.is_running = false;
+                        poll.is_etcd = matches!(&outcome, Outcome::Response(_, other) if !other.has_founding);
                         poll.delivered = matches!(outcome, Outcome::Response(..)).then_some(version);
                     }
                     if let Some(process) = self.on_outcome(&target, outcome, sent).await {
@@ -161,6 +170,9 @@ impl Poll {
             _ if !target.is_peer => SLOW_POLL_INTERVAL,
             Some(delivered) if delivered != round.version => return true,
             Some(_) if is_connected && is_settled => return false,
+            Some(_) if is_connected && self.is_etcd && round.own.status.is_ready && !round.has_rivals => {
+                ETCD_POLL_INTERVAL
+            }
             _ if is_connected => SLOW_POLL_INTERVAL,
             _ => POLL_INTERVAL,
         };
