@@ -228,6 +228,11 @@ impl Handle {
         self.shared.may_hand_over.store(is_enabled, Ordering::Relaxed);
     }
 
+    /// Sets whether this member campaigns only after the others have had two election timeouts to replace a lost leader.
+    pub fn defer_elections(&self, defers: bool) {
+        self.shared.defers_elections.store(defers, Ordering::Relaxed);
+    }
+
     /// Sets whether requests at followers may take one round trip between members instead of two, which is the default. A
     /// follower can then commit [some entries](crate::StateMachine::early_commits) before the leader does.
     pub fn set_one_round_trip(&self, is_enabled: bool) {

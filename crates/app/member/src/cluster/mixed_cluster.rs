@@ -128,7 +128,7 @@ pub async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
     }
 }
 
-/// Lets a replica that a tool has promoted hand leadership back while other members run etcd. `priority` is its
+/// Lets a replica that a tool has promoted campaign last, and hand leadership back, beside etcd. `priority` is its
 /// usual one. A leader that an operator has chosen ignores priorities.
 pub async fn leave_leadership_to_etcd(node: Handle, peers: Peers, priority: u16) {
     let mut was_guest = false;
@@ -138,6 +138,8 @@ pub async fn leave_leadership_to_etcd(node: Handle, peers: Peers, priority: u16)
         let is_guest = votes && peers.etcd_members() > 0;
         node.raft()
             .set_leader_priority(if is_guest { 0 } else { priority });
+        // Also as a learner, because an election can follow its promotion at once.
+        node.raft().defer_elections(peers.etcd_members() > 0);
         if is_guest && !was_guest {
             warn!(
                 "this replica was promoted, and counts towards the quorum of etcd; it hands leadership back while it has --replica"

@@ -186,6 +186,8 @@ impl RaftLoop {
             .accept_log_loss(shared.accepted_loss.load(Ordering::Relaxed));
         self.core
             .allow_handovers(shared.may_hand_over.load(Ordering::Relaxed));
+        self.core
+            .defer_elections(shared.defers_elections.load(Ordering::Relaxed));
         self.handle_event(Event::Tick)?;
         self.publish_health();
         shared

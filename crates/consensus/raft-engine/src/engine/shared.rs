@@ -39,6 +39,7 @@ pub(crate) struct Shared {
     pub health: Mutex<Health>,
     pub priority: AtomicU16,
     pub may_hand_over: AtomicBool,
+    pub defers_elections: AtomicBool,
     pub saves_round_trips: AtomicBool,
     pub joins_by_snapshot: AtomicBool,
     /// The callers that want messages from peers to be dropped.
@@ -79,6 +80,7 @@ impl Shared {
             health: Mutex::default(),
             priority: AtomicU16::new(DEFAULT_LEADER_PRIORITY),
             may_hand_over: AtomicBool::new(true),
+            defers_elections: AtomicBool::new(false),
             saves_round_trips: AtomicBool::new(true),
             joins_by_snapshot: AtomicBool::new(false),
             holds: AtomicU64::new(0),

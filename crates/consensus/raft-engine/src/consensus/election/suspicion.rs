@@ -32,6 +32,10 @@ pub struct Suspicion {
     /// Without PreVote, a wrong suspicion would depose the leader.
     has_pre_vote: bool,
     current: Option<Attempt>,
+    /// Whether this member leaves the first chance to the other voters.
+    pub defers: bool,
+    /// Tick by which their timeouts have ended.
+    deferred_until: u64,
 }
 
 /// An attempt to replace the leader of `term`.
@@ -50,6 +54,8 @@ impl Suspicion {
         Self {
             has_pre_vote,
             current,
+            defers: false,
+            deferred_until: 0,
         }
     }
 
@@ -60,6 +66,9 @@ impl Suspicion {
         if follows_it && !raft.is_promotable() {
             // Raft lets only voters time out, so a learner that is cut off would name its leader for ever.
             raft.forget_leader();
+        } else if follows_it && self.defers {
+            raft.forget_leader();
+            self.deferred_until = raft.now() + TIMEOUTS_MAX * raft.election_ticks() + RETRY_TICKS;
         } else if follows_it && self.has_pre_vote {
             raft.forget_leader();
             self.current = Some(Attempt {
@@ -69,6 +78,11 @@ impl Suspicion {
                 best: None,
             });
         }
+    }
+
+    /// Returns whether the end of the election timeout must not start an election yet.
+    pub fn is_deferring(&self, raft: &RaftNode) -> bool {
+        raft.now() < self.deferred_until
     }
 
     /// Call before raft's own tick.

@@ -104,6 +104,10 @@ impl RaftCore {
         self.lost_tail.set(&self.raft, lost_tail);
     }
 
+    pub(crate) fn defer_elections(&mut self, defers: bool) {
+        self.suspicion.defers = defers;
+    }
+
     pub(crate) fn allow_handovers(&mut self, is_allowed: bool) {
         self.health.may_hand_over = is_allowed;
     }

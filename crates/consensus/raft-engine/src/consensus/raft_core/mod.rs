@@ -191,7 +191,10 @@ impl RaftCore {
         self.lost_tail.tick(&mut self.raft);
         // An election during a write or a snapshot installation would violate assertions in raft, so it is delayed. For
         // the same reason, a member whose disk stalls does not start elections.
-        if self.raft.is_leader() || !self.raft.is_election_due() || self.may_campaign() {
+        if self.raft.is_leader()
+            || !self.raft.is_election_due()
+            || (self.may_campaign() && !self.suspicion.is_deferring(&self.raft))
+        {
             self.raft.tick();
         }
         self.proposer.tick(&self.raft);
