@@ -27,6 +27,14 @@ pub fn find_damage_message(text: &str) -> Option<usize> {
     })
 }
 
+/// Returns whether a text has the system's message for a full disk or an exceeded disk quota.
+pub fn mentions_full_disk(text: &str) -> bool {
+    // glibc and musl word the second one differently.
+    ["No space left on device", "Disk quota exceeded", "Quota exceeded"]
+        .iter()
+        .any(|message| text.contains(message))
+}
+
 /// Syncs a directory, which makes the names in it durable. An empty path is the current directory.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
     let path = if path.as_os_str().is_empty() {

@@ -3,6 +3,7 @@
 mod backoff;
 pub mod fs;
 pub mod go_duration;
+pub mod links;
 mod random;
 mod seeds;
 mod settings_error;

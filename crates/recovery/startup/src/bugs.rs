@@ -82,3 +82,11 @@ seeded_bugs::declare! {
         UnwatchedAddressUnused,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs on a file system without links, which the simulator must find.
+    pub enum LinkBug {
+        /// The file that names the current store is renamed before its contents are durable.
+        PointerNotSynced,
+    }
+}

@@ -360,7 +360,7 @@ pub(crate) fn yield_to(
 }
 
 fn is_full(error: &files::Error) -> bool {
-    error.to_string().contains("No space left on device")
+    support::fs::mentions_full_disk(&error.to_string())
 }
 
 /// Returns the profile without the parts that change all the time, and the term.

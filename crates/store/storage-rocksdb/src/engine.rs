@@ -254,12 +254,15 @@ impl Backend for Engine {
         // There is no RocksDB WAL, so the links would not contain the memtables.
         self.flush()?;
         let checkpoint = Checkpoint::new(self.db.rocks()).map_err(runtime_error)?;
-        checkpoint.create_checkpoint(dir).map_err(|error| {
+        checkpoint.create_checkpoint(dir).or_else(|error| {
             let text: &str = error.as_ref();
             let has_target = dir.parent().is_some_and(Path::is_dir);
             match has_target && text.contains(".sst: No such file or directory") {
-                true => self.db.log.damage.note(Error::Corrupt(text.to_owned())),
-                false => self.db.error(error),
+                true => Err(self.db.log.damage.note(Error::Corrupt(text.to_owned()))),
+                false if has_target && text.contains("while link file") => {
+                    crate::copy::checkpoint(&self.db, dir)
+                }
+                false => Err(self.db.error(error)),
             }
         })?;
         sync_parent(dir).map_err(|e| Error::Engine(format!("{}: {e}", dir.display())))

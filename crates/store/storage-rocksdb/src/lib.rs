@@ -4,6 +4,7 @@
 //! RocksDB's own WAL is off. Writes stay in memtables until a flush, which flushes all column families together and
 //! atomically. After a crash the store is at its last flush, and the raft log has the rest.
 
+mod copy;
 mod cursor;
 mod damaged_compactions;
 mod db;

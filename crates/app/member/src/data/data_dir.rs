@@ -70,7 +70,7 @@ fn user() -> u32 {
 /// Adds advice to an error that was caused by a full disk.
 pub fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
     // Storage engines return ENOSPC only as text.
-    if !format!("{error:#}").contains("No space left on device") {
+    if !support::fs::mentions_full_disk(&format!("{error:#}")) {
         return error;
     }
     let dirs = std::iter::once(&config.data_dir).chain(&config.wal_dir);

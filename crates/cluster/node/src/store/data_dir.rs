@@ -1,7 +1,8 @@
 //! The data directory: `<data-dir>/member` with the WAL in `wal`, transferred snapshots in `snapshots`, and the store
 //! in `store`.
 //!
-//! `store` is a symbolic link to `store.N`. An installed snapshot becomes `store.N+1`, and one rename of the link
+//! `store` is a symbolic link to `store.N`, or a file with that text if the file system has no links.
+//! An installed snapshot becomes `store.N+1`, and one rename of the link
 //! activates it, so a crash leaves either the old or the new store. The old files keep their names, because the old
 //! engine may still open some of them; renaming directories would break that. They are removed when they have no
 //! readers, or at the next start.
@@ -11,6 +12,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use support::fs::sync_dir;
+use support::links::{link_or_copy, may_be_unsupported, read_pointer};
 
 /// Paths of the data directory.
 #[derive(Clone, Debug)]
@@ -52,6 +54,10 @@ impl DataDir {
         if current.is_none() {
             create_private(&data_dir.store_path(1))?;
             data_dir.link_store(1)?;
+        }
+        // The directory may have moved to a file system with links, and earlier versions need one.
+        if let Some(number) = current.filter(|_| data_dir.member.join("store").is_file()) {
+            data_dir.link_store(number)?;
         }
         Ok(data_dir)
     }
@@ -106,7 +112,7 @@ impl DataDir {
         let Ok(found) = fs::symlink_metadata(&unversioned) else {
             return Ok(());
         };
-        if found.is_symlink() {
+        if !found.is_dir() {
             return Ok(());
         }
         let number = self
@@ -122,7 +128,7 @@ impl DataDir {
     }
 
     fn current(&self) -> io::Result<Option<u64>> {
-        match fs::read_link(self.member.join("store")) {
+        match read_pointer(&self.member.join("store")).map(Option::unwrap_or_default) {
             Ok(target) => match store_number(target.as_os_str()) {
                 Some(number) => Ok(Some(number)),
                 None => {
@@ -167,7 +173,14 @@ impl DataDir {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
-        std::os::unix::fs::symlink(format!("store.{number}"), &new)?;
+        let target = format!("store.{number}");
+        match std::os::unix::fs::symlink(&target, &new) {
+            Err(error) if may_be_unsupported(&error) => {
+                fs::write(&new, target)?;
+                fs::File::open(&new)?.sync_all()?;
+            }
+            linked => linked?,
+        }
         failpoint::point!("storeBeforeSwitch");
         fs::rename(&new, self.member.join("store"))?;
         failpoint::point!("storeAfterSwitch");
@@ -199,7 +212,7 @@ fn make_private(path: &Path) {
     }
 }
 
-/// Creates hard links to all files below `from`, which must be on the same file system.
+/// Creates hard links to all files below `from`, or copies of them.
 pub(crate) fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     create_private(to)?;
     for entry in fs::read_dir(from)? {
@@ -208,7 +221,7 @@ pub(crate) fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
         if entry.file_type()?.is_dir() {
             link_tree(&entry.path(), &target)?;
         } else {
-            fs::hard_link(entry.path(), target)?;
+            link_or_copy(&entry.path(), &target)?;
         }
     }
     sync_dir(to)

@@ -94,7 +94,7 @@ pub(crate) fn remove_stores(disk: &Disk, layout: &Layout) -> Result<()> {
         disk.remove_tree(store)?;
     }
     disk.sync_dir(&layout.member)?;
-    if link.is_symlink() {
+    if link.is_symlink() || link.is_file() {
         disk.remove_file(&link)?;
         disk.sync_dir(&layout.member)?;
     }

@@ -213,7 +213,7 @@ fn activate(disk: &Disk, layout: &Layout, mut old: PathBuf) -> Result<()> {
     disk.rename(&layout.unfinished_store(), &new)?;
     let link = layout.member.join("store.link");
     disk.remove_file(&link)?;
-    disk.symlink(&name(next), &link)?;
+    disk.create_pointer(&name(next), &link)?;
     disk.rename(&link, &layout.store())?;
     disk.remove_tree(&old)
 }

@@ -1,6 +1,6 @@
 //! Changes of files and directories.
 
-use crate::bugs::DataDirBug;
+use crate::bugs::{DataDirBug, LinkBug};
 use crate::files::error::At;
 use crate::files::{Error, Result};
 use rustix::fs::{FlockOperation, flock};
@@ -10,6 +10,7 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use support::links::may_be_unsupported;
 
 /// An operation that has just been carried out.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,6 +27,7 @@ type Observer = dyn Fn(Step<'_>) -> io::Result<()> + Send + Sync;
 #[derive(Clone, Default)]
 pub struct Disk {
     observer: Option<Arc<Observer>>,
+    lacks_links: bool,
 }
 
 impl Disk {
@@ -33,6 +35,15 @@ impl Disk {
     pub fn observed(observer: impl Fn(Step<'_>) -> io::Result<()> + Send + Sync + 'static) -> Disk {
         Disk {
             observer: Some(Arc::new(observer)),
+            lacks_links: false,
+        }
+    }
+
+    /// Behaves as on a file system without hard and symbolic links.
+    pub fn without_links(self) -> Disk {
+        Disk {
+            lacks_links: true,
+            ..self
         }
     }
 
@@ -96,15 +107,39 @@ impl Disk {
         self.report(fs::rename(from, to), Step::Changed, to)
     }
 
-    /// Creates a symbolic link. The caller syncs the directory after its last change.
-    pub(crate) fn symlink(&self, target: &str, path: &Path) -> Result<()> {
-        self.report(std::os::unix::fs::symlink(target, path), Step::Changed, path)
+    /// Returns false if the file system has no such links.
+    fn try_link(&self, path: &Path, link: impl FnOnce() -> io::Result<()>) -> Result<bool> {
+        match (!self.lacks_links).then(link) {
+            Some(Err(error)) if may_be_unsupported(&error) => Ok(false),
+            Some(result) => self.report(result, Step::Changed, path).map(|()| true),
+            None => Ok(false),
+        }
     }
 
-    /// Gives a file a second name, durably. Fails if that name exists.
+    /// Creates a [pointer](support::links). The caller syncs the directory after its last change.
+    #[seeded_bug(LinkBug::PointerNotSynced, self.sync_file(path)? => ())]
+    pub(crate) fn create_pointer(&self, target: &str, path: &Path) -> Result<()> {
+        if !self.try_link(path, || std::os::unix::fs::symlink(target, path))? {
+            self.report(fs::write(path, target), Step::Changed, path)?;
+            self.sync_file(path)?;
+        }
+        Ok(())
+    }
+
+    /// Gives a file a second name, or else a copy, durably. Fails if that name exists.
     pub(crate) fn link(&self, from: &Path, to: &Path) -> Result<()> {
-        self.report(fs::hard_link(from, to), Step::Changed, to)?;
-        self.sync_parent(to)
+        if self.try_link(to, || fs::hard_link(from, to))? {
+            return self.sync_parent(to);
+        }
+        // A file with the temporary name is not needed afterwards.
+        let copy = match from == unfinished_name(to) {
+            true => from.to_owned(),
+            false => self.write_unfinished(to, |file| io::copy(&mut File::open(from)?, file).map(drop))?,
+        };
+        match to.try_exists().at(to)? {
+            true => Err(io::ErrorKind::AlreadyExists).at(to),
+            false => self.rename(&copy, to),
+        }
     }
 
     /// Removes a file or a symbolic link, if it exists.

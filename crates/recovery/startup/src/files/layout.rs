@@ -151,9 +151,9 @@ impl Layout {
     /// Returns the store that a member would open. It does not exist if the link is broken.
     pub fn current_store(&self) -> Result<Option<PathBuf>> {
         let store = self.store();
-        match fs::symlink_metadata(&store) {
-            Ok(found) if found.is_symlink() => Ok(Some(self.member.join(fs::read_link(&store).at(&store)?))),
-            Ok(_) => Ok(Some(store)),
+        match support::links::read_pointer(&store) {
+            Ok(Some(target)) => Ok(Some(self.member.join(target))),
+            Ok(None) => Ok(Some(store)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(self.numbered_stores()?.pop()),
             Err(error) => Err(error).at(&store),
         }

@@ -236,11 +236,11 @@ impl Repair {
     /// Returns the names of the stores that may be the member's current one. Its next start removes all others.
     fn stores(&self) -> Result<Vec<String>> {
         let mut names = self.site.names()?;
-        match std::fs::read_link(self.site.path("store")) {
-            Ok(target) => {
+        match support::links::read_pointer(&self.site.path("store")) {
+            Ok(Some(target)) => {
                 names.retain(|name| store_number(name).is_some() && target.as_os_str() == name.as_str())
             }
-            Err(_) => names.retain(|name| store_number(name).is_some() || name == "store"),
+            Ok(None) | Err(_) => names.retain(|name| store_number(name).is_some() || name == "store"),
         }
         Ok(names)
     }

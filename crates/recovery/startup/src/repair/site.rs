@@ -89,11 +89,11 @@ impl Site {
         Ok(self.disk.remove_tree(&self.path(name))?)
     }
 
-    /// Points the symbolic link `store` to `target`.
+    /// Points `store` to `target`.
     pub(crate) fn link_store(&self, target: &str) -> Result<()> {
         const NEW: &str = "store.link";
-        self.remove(NEW)?;
-        self.disk.symlink(target, &self.path(NEW))?;
+        self.disk.remove_file(&self.path(NEW))?;
+        self.disk.create_pointer(target, &self.path(NEW))?;
         self.rename(NEW, "store")
     }
 

@@ -32,9 +32,15 @@ struct State {
     /// The crash has struck once `after` is 0.
     planned: Option<Crash>,
     journal: Option<Journal>,
+    lacks_links: bool,
 }
 
 impl Crashes {
+    /// Lets starts and tools find no links. A node still replaces their pointer by one.
+    pub fn remove_links(&self) {
+        self.0.lock().lacks_links = true;
+    }
+
     pub fn plan(&self, crash: Option<Crash>) {
         self.0.lock().planned = crash;
     }
@@ -77,7 +83,7 @@ impl Crashes {
 
     /// Counts an operation. Fails if the crash has struck, so that the process does no more than its cleanup.
     pub fn step(&self, synced: Option<u64>) -> io::Result<()> {
-        let State { planned, journal } = &mut *self.0.lock();
+        let State { planned, journal, .. } = &mut *self.0.lock();
         let Some(crash) = planned else {
             return Ok(());
         };
@@ -95,10 +101,15 @@ impl Crashes {
 
     pub fn disk(&self) -> Disk {
         let crashes = self.clone();
-        Disk::observed(move |step| match step {
+        let disk = Disk::observed(move |step| match step {
             Step::Changed => crashes.step(None),
             Step::Synced(path) => crashes.step(Some(fs::metadata(path)?.ino())),
-        })
+        });
+        if self.0.lock().lacks_links {
+            disk.without_links()
+        } else {
+            disk
+        }
     }
 
     /// Returns the directory of a log whose operations count too.

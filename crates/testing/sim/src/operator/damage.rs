@@ -80,7 +80,7 @@ impl Site {
     }
 
     pub(super) fn damage_store(&mut self, host: usize) -> Result<(), Violation> {
-        let store = self.hosts[host].volume.dir.join("member/store");
+        let store = self.hosts[host].volume.store_dir();
         if self.may_damage(host) {
             [ROTTEN, MET]
                 .iter()

@@ -90,6 +90,9 @@ impl Site {
         for number in 0..HOSTS {
             let (volume, rng) = (site.new_volume()?, site.rng.fork(number as u64));
             site.hosts.push(Host::new(number, volume, rng));
+            if seed % 4 == 1 {
+                site.hosts[number].crashes.remove_links();
+            }
         }
         Ok(site)
     }

@@ -238,6 +238,15 @@ mod seeded {
     }
 
     #[test]
+    fn bugs_without_links_are_found() {
+        find(
+            startup::LinkBug::ALL
+                .iter()
+                .map(|bug| (bug.path(), "change the engine", Some(Loss::All))),
+        );
+    }
+
+    #[test]
     fn bugs_of_a_data_directory_are_found() {
         let conversions = DataDirBug::ALL.iter().map(|bug| match bug {
             DataDirBug::StoreNotDurable | DataDirBug::OldSegmentsNotSynced | DataDirBug::FileNotSynced => {

@@ -118,9 +118,15 @@ impl Volume {
 
     pub fn is_damaged(&self) -> bool {
         let repair = startup::repair::Record::load(&self.dir).ok().flatten();
-        self.dir.join("member/store").join(bit_rot::ROTTEN).exists()
+        self.store_dir().join(bit_rot::ROTTEN).exists()
             || repair.is_some_and(|it| it.is_pending())
             || self.before_repair.is_some()
+    }
+
+    /// Returns the path of the store: the link, or the directory that a file in its place names.
+    pub fn store_dir(&self) -> PathBuf {
+        let pointer = self.dir.join("member/store");
+        std::fs::read_to_string(&pointer).map_or(pointer, |name| self.dir.join("member").join(name))
     }
 
     pub fn store_path(&self) -> Result<PathBuf, Violation> {
