@@ -17,3 +17,13 @@ seeded_bugs::declare! {
         NeededSegmentSkipped,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs that the test with older stores must find.
+    pub enum RewindBug {
+        /// An empty store is rebuilt from the log of a restored member, which lacks the restored data.
+        RestoredDataIgnored,
+        /// The log continues a store of another history.
+        TermNotCompared,
+    }
+}

@@ -18,6 +18,8 @@ pub struct Inspection {
     pub files: Vec<String>,
     /// Name for a segment that replaces the whole log. Its number leaves a gap, and segments before a gap are ignored.
     pub replacement_name: String,
+    /// The lowest index to which [`Wal::rewind`] can go.
+    pub replayable_from: u64,
 }
 
 impl Wal {
@@ -46,6 +48,7 @@ impl Wal {
         Ok(Some(Inspection {
             written_last_by_etcd: tail.ends_with_etcd_frame(),
             replacement_name: segment::name(tail.sequence.saturating_add(2), 0),
+            replayable_from: replay.index.replayable_from(),
             recovered: replay.recovered,
             files,
         }))

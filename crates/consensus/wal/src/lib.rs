@@ -23,7 +23,7 @@ mod replay;
 mod segment;
 mod wal;
 
-pub use bugs::{LeftoverBug, WalBug};
+pub use bugs::{LeftoverBug, RewindBug, WalBug};
 pub use dir::{CrashPolicy, Dir, Disk, FaultyDir, File, MemoryDir};
 pub use error::{Error, Result};
 pub use inspect::Inspection;

@@ -165,6 +165,9 @@ impl ReplayState {
                 self.index.forget_entries(marker.index + 1);
             }
         }
+        if marker.term <= 1 {
+            self.index.restored_at = marker.index;
+        }
         self.marker = Some(marker);
         Ok(())
     }

@@ -33,6 +33,8 @@ pub use run::{Failure, Report, run_seed};
 pub use scenario::{Part, Scenario};
 #[cfg(feature = "bugs")]
 pub use seeded_bugs::{BugHuntResult, find_seeded_bug};
-pub use simulation::repairs::{Overlap, RepairReport, run_with_copies, run_with_damage, run_with_overlap};
+pub use simulation::repairs::{
+    Overlap, RepairReport, run_with_copies, run_with_damage, run_with_old_stores, run_with_overlap,
+};
 pub use totals::Totals;
 pub use world::time::{Nanos, SECOND};

@@ -17,8 +17,9 @@ use membership::{Change, Member};
 use model::{ClusterId, LogIndex, MemberId, Term};
 use mvcc::Read;
 use raft_engine::Engine;
+use raft_engine::consensus::HardState;
 use std::sync::Arc;
-use wal::{Metadata, Recovered, Wal};
+use wal::{Metadata, Recovered, SnapshotMarker, Wal};
 
 /// Maximum size in bytes of the applied entries kept for followers that lag, in memory and in the log that a start reads.
 const RETAINED_BYTES_MAX: u64 = 32 << 20;
@@ -41,8 +42,10 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     let held = Arc::new(HeldWrites::default());
     let machine = StateMachine::open(held.wrap(backend.clone()), machine_options(&options, log.cluster))
         .map_err(error_chain)?;
+    log.rewind_to(&machine)?;
     if options.force_new_cluster {
         log = log.force_new_cluster(&options, &data_dir, &machine)?;
+        log.rewind_to(&machine)?;
     }
     let state = machine.applied_state().clone();
     archive_recovered(&options, &log.recovered, &machine);
@@ -109,6 +112,32 @@ impl NodeInner {
 }
 
 impl RaftLog {
+    /// Adds the entries that a store lacks if it was copied earlier than the log. Without them, the engine refuses it.
+    fn rewind_to(&mut self, machine: &StateMachine) -> Result<()> {
+        let (applied, marked) = (machine.applied(), self.recovered.marker.index);
+        let position = SnapshotMarker {
+            index: applied.index.0,
+            term: applied.term.0,
+            conf_state: applied.configuration.clone(),
+        };
+        if let Some(mut state) = HardState::decode(self.recovered.hard_state.clone())
+            && self
+                .wal
+                .rewind(&mut self.recovered, position)
+                .map_err(error_chain)?
+        {
+            tracing::warn!(
+                store_index = applied.index.0,
+                marked,
+                "the store has lost entries that the log still has; applying them again. Check the disk, unless this is a \
+                 copy of a running member"
+            );
+            state.commit = state.commit.max(marked);
+            self.recovered.hard_state = bytes::Bytes::copy_from_slice(&state.encode());
+        }
+        Ok(())
+    }
+
     /// Rewrites the log so that this member is the only voter.
     fn force_new_cluster(
         mut self,

@@ -77,6 +77,8 @@ fn write(shared: &Shared, wal: &mut Wal, jobs: Vec<WriteJob>) -> Result<Option<u
                 };
             }
             WriteJob::Write(write, _) => group.add(write),
+            // The store was older than the log at the start.
+            WriteJob::SaveSnapshotMarker(applied) if applied.index < wal.marker().index => {}
             WriteJob::SaveSnapshotMarker(applied) => {
                 failpoint::point!("raftBeforeMark");
                 durable = group.flush(shared, wal)?.or(durable);

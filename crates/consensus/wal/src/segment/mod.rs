@@ -75,6 +75,8 @@ pub(crate) struct Index {
     segments: VecDeque<IndexedSegment>,
     first: u64,
     locations: VecDeque<EntryLocation>,
+    /// Index of a marker from before the first election. The data of a restore begins there, and no entry has it.
+    pub(crate) restored_at: u64,
 }
 
 struct IndexedSegment {
@@ -98,6 +100,7 @@ impl Index {
             segments: VecDeque::new(),
             first,
             locations: VecDeque::new(),
+            restored_at: 0,
         }
     }
 

@@ -1,6 +1,7 @@
 //! The log that is open for writing.
 
 mod invariants;
+mod rewind;
 
 use crate::dir::{Dir, Disk, NoSync, list, sync_dir};
 use crate::frame::{Encoder, RecordType};

@@ -241,3 +241,46 @@ fn first_part_of_a_released_segment_is_ignored() {
 seeded_bugs::test_detection!(bugs_about_leftovers_are_found, wal::LeftoverBug, || {
     !copies_are_whole(110)
 });
+
+/// Returns whether each older store gets exactly the entries that it lacks, and no store of another history gets any.
+fn older_stores_continue(restored_at: u64, released: u64) -> bool {
+    let (dir, all) = (MemoryDir::new(), [entries(1, 3, 1), entries(4, 150, 2)].concat());
+    let mut wal = create(&dir);
+    for entry in &all {
+        commit(&mut wal, std::slice::from_ref(entry), b"state").expect("commit");
+        if [restored_at, 140].contains(&entry.index) {
+            wal.save_snapshot_marker(marker(entry.index, entry.term))
+                .expect("marker");
+        }
+    }
+    wal.release(released).expect("release");
+    let (wal, log) = open(&dir.crash(0)).expect("open");
+    let continued = |index: u64, term: u64| {
+        let mut log = log.clone();
+        wal.rewind(&mut log, marker(index, term))
+            .expect("rewind")
+            .then_some(log.entries)
+    };
+    let positions = all[..139].iter().map(|entry| (entry.index, entry.term));
+    continued(130, 1).is_none()
+        && positions
+            .chain([(0, 0)])
+            .all(|(index, term)| match continued(index, term) {
+                Some(entries) => index >= restored_at && entries == all[index as usize..],
+                None => index < restored_at.max(released),
+            })
+}
+
+#[test]
+fn entries_before_the_marker_continue_an_older_store() {
+    for (restored_at, released) in [(0, 0), (3, 0), (0, 100), (3, 100)] {
+        assert!(
+            older_stores_continue(restored_at, released),
+            "{restored_at}, {released}"
+        );
+    }
+}
+
+seeded_bugs::test_detection!(bugs_about_older_stores_are_found, wal::RewindBug, || {
+    !older_stores_continue(3, 0)
+});

@@ -124,7 +124,7 @@ fn check_usable(layout: &Layout, open_store: &StoreOpener) -> Result<()> {
         first,
         log.contents().marker.term,
     );
-    if applied > last || (applied < first && !snapshot.is_dir()) {
+    if applied > last || (applied < first.min(log.inspection.replayable_from) && !snapshot.is_dir()) {
         fail!(
             "log and store do not match: the store is at index {applied}, but the log has the entries from {} to {last}. \
              Nothing was forced; continue from another member, or start without --force-new-cluster beside the others",

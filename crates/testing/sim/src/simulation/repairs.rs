@@ -13,7 +13,7 @@ use crate::oracle::{DurabilityChecker, Violation};
 use crate::world::bit_rot::{self, ARRIVED, ENABLED, IN_TRANSIT, MET, ROTTEN};
 use crate::world::rng::Rng;
 use crate::world::time::{MILLI, Nanos, SECOND};
-pub use copies::run_with_copies;
+pub use copies::{run_with_copies, run_with_old_stores};
 use model::MemberId;
 pub use overlaps::{Overlap, run_with_overlap};
 use raft_engine::Checkpoint;

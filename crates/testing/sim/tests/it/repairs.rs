@@ -34,6 +34,12 @@ fn copies_of_running_members_continue_from_the_best_log() {
     assert!(short_logs > 0);
 }
 
+#[test]
+fn a_store_that_was_copied_before_its_log_catches_up() {
+    let run = |seed| sim::run_with_old_stores(seed).unwrap_or_else(|violation| panic!("{violation}"));
+    assert!(support::seeds(0..6).map(|seed| run(seed).stores).sum::<u64>() > 0);
+}
+
 fn copies_fail() -> bool {
     let found = (0..100).find_map(|seed| run_with_copies(seed).err());
     found

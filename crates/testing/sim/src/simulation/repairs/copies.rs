@@ -34,7 +34,37 @@ pub fn run_with_copies(seed: u64) -> Result<RepairReport, Violation> {
     run(seed, config, |run| run.return_from_copies(seed % 3 == 1))
 }
 
+/// Runs a seed in which a member starts with a store that was copied long before its log. The report counts the stores
+/// that end before the snapshot marker.
+pub fn run_with_old_stores(seed: u64) -> Result<RepairReport, Violation> {
+    let config = SimConfig {
+        // No segment is released meanwhile, and no follower needs a snapshot.
+        segment_bytes: 4 << 20,
+        ..without_faults(seed, 1)
+    };
+    run(seed, config, Run::return_with_old_stores)
+}
+
 impl Run {
+    fn return_with_old_stores(&mut self) -> Result<(), Violation> {
+        let ids = Vec::from_iter(self.simulation.machines.keys().copied());
+        for id in ids {
+            self.run_for(3 * SECOND)?;
+            let machine = &self.simulation.machines[&id];
+            let (stores, (_, copied_at)) = (machine.stores.crashed(0), last_entry(&machine.disk.files())?);
+            self.run_for(8 * SECOND)?;
+            self.simulation.crash(id, false);
+            let machine = self.simulation.machines.get_mut(&id).ok_or("no machine")?;
+            machine.stores = Arc::new(stores);
+            let log = Wal::inspect(&machine.disk.files())
+                .map_err(text)?
+                .ok_or("no log")?;
+            self.report.stores += u64::from(copied_at < log.recovered.marker.index);
+            self.start_copies(&[id], 0)?;
+        }
+        Ok(())
+    }
+
     fn return_from_copies(&mut self, loses_machines: bool) -> Result<(), Violation> {
         let mut ids = Vec::from_iter(self.simulation.machines.keys().copied());
         let mut copies = Vec::new();
@@ -126,8 +156,12 @@ impl Run {
 /// Returns the term and the index of the last entry.
 fn last_entry(files: &MemoryDir) -> Result<(u64, u64), Violation> {
     let log = Wal::inspect(files).map_err(text)?.ok_or("no log")?.recovered;
-    let last = log.entries.last().ok_or("no entries")?;
-    Ok((last.term, last.index))
+    Ok(log
+        .entries
+        .last()
+        .map_or((log.marker.term, log.marker.index), |last| {
+            (last.term, last.index)
+        }))
 }
 
 /// Returns the persist record that a log would have after one more entry.
