@@ -27,7 +27,7 @@ fn run_command() -> ExitCode {
     if args.first().is_some_and(|first| first == "dev") {
         return dev_cluster::run(args[1..].to_vec(), &server::dev::Members);
     }
-    if let Err(error) = signal::exit_on_signal_as_init() {
+    if let Err(error) = signal::exit_on_signal_as_init().and_then(|()| signal::reopen_log_on_signal()) {
         eprintln!("cannot catch signals: {error}");
         return ExitCode::FAILURE;
     }

@@ -1,9 +1,11 @@
 //! Log output in etcd's format: one JSON object per line with level, ts, caller and msg, followed by the fields.
 
 mod queue;
+mod reopen;
 pub mod rotation;
 
 pub use queue::dropped_lines;
+pub use reopen::reopen_flag;
 
 use crate::queue::Queue;
 use crate::rotation::{RotatingFile, Rotation};
@@ -126,8 +128,12 @@ fn install(options: &Options, observer: Option<Observer>) -> Result<(), Settings
     let failed = |error: &dyn std::error::Error| SettingsError(format!("cannot set up logging: {error}"));
     let json = options.json;
     let mut queues = Vec::new();
-    for output in &options.outputs {
-        let output = open(output, options.rotation.as_ref())?;
+    for output in options.outputs.iter().cloned() {
+        let rotation = options.rotation.clone();
+        let opened = open(&output, rotation.as_ref())?;
+        let output = Box::new(reopen::Reopening::new(opened, move || {
+            open(&output, rotation.as_ref()).ok()
+        }));
         queues
             .push(Queue::start(output, move |lines| gap_line(json, lines)).map_err(|error| failed(&error))?);
     }

@@ -1,4 +1,4 @@
-//! Signals that stop the process.
+//! Signals that stop the process, and those that must not.
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,6 +15,15 @@ pub fn exit_on_signal_as_init() -> std::io::Result<()> {
         for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
             signal_hook::flag::register_conditional_shutdown(signal, 0, Arc::clone(&IS_STARTING))?;
         }
+    }
+    Ok(())
+}
+
+/// Lets the signals of logrotate scripts reopen the log files. Certificates need none: each handshake checks their files.
+pub fn reopen_log_on_signal() -> std::io::Result<()> {
+    use signal_hook::consts::{SIGHUP, SIGUSR1, SIGUSR2};
+    for signal in [SIGHUP, SIGUSR1, SIGUSR2] {
+        signal_hook::flag::register(signal, logging::reopen_flag())?;
     }
     Ok(())
 }
