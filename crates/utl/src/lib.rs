@@ -9,6 +9,7 @@ mod command;
 mod directory;
 mod history;
 mod log;
+mod ownership;
 mod print;
 mod progress;
 mod source;

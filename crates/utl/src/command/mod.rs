@@ -18,12 +18,19 @@ mod status;
 
 use crate::backup_cli::Backup;
 use crate::cli::{Cli, Command, Snapshot};
+use crate::ownership::Ownership;
 use crate::{ETCD_VERSION, Result};
 use ctl::print::Format;
 use ctl::{Failure, write_out};
 use std::path::Path;
 
 pub fn run(cli: Cli) -> Result {
+    let owners = Ownership::before(&cli.command);
+    // A command that fails may have created files too.
+    dispatch(&cli).and(owners.iter().try_for_each(Ownership::restore))
+}
+
+fn dispatch(cli: &Cli) -> Result {
     let timeout = cli.global.timeout;
     let format = || Format::parse(&cli.global.write_out);
     match &cli.command {

@@ -67,10 +67,47 @@ fn user() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
-/// Adds advice to an error that was caused by a full disk.
+/// Returns the files and directories at or below `path` that this process may not read and write.
+fn inaccessible(path: &Path) -> Vec<String> {
+    if path.ends_with("lost+found") {
+        return Vec::new();
+    }
+    if access(path, Access::READ_OK | Access::WRITE_OK) == Err(Errno::ACCESS) {
+        return vec![path.display().to_string()];
+    }
+    let entries = std::fs::read_dir(path)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path());
+    entries
+        .filter(|path| !path.is_symlink())
+        .flat_map(|path| inaccessible(&path))
+        .collect()
+}
+
+/// Adds advice to an error that was caused by a full disk, or by the files of another user.
 pub fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
+    let text = format!("{error:#}");
+    if text.contains("Permission denied") || text.contains("PermissionDenied") {
+        for dir in [&config.data_dir.join("member")]
+            .into_iter()
+            .chain(&config.wal_dir)
+            .filter(|dir| dir.exists())
+        {
+            let files = inaccessible(dir);
+            if !files.is_empty() {
+                return error.context(format!(
+                    "user {user} cannot use {}; run `chown -R {user} {dir} && chmod -R u+rwX {dir}` as root",
+                    files[..files.len().min(5)].join(", "),
+                    user = user(),
+                    dir = dir.display(),
+                ));
+            }
+        }
+    }
     // Storage engines return ENOSPC only as text.
-    if !support::fs::mentions_full_disk(&format!("{error:#}")) {
+    if !support::fs::mentions_full_disk(&text) {
         return error;
     }
     let dirs = std::iter::once(&config.data_dir).chain(&config.wal_dir);
