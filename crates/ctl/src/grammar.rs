@@ -141,12 +141,6 @@ pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
     };
     let command = command_name(&context(ContextKind::Usage)).unwrap_or_else(|| name.to_owned());
     let typed = context(ContextKind::InvalidSubcommand).to_ascii_lowercase();
-    if command.ends_with("ctl snapshot") && matches!(&*typed, "restore" | "status") {
-        let tool = name.replace("ctl", "utl");
-        return Failure::error(format!(
-            "{message}\nThis command works on files and belongs to another program: run '{tool} snapshot {typed}'."
-        ));
-    }
     let suggested = match error.kind() {
         ErrorKind::InvalidSubcommand => similar(grammar, &command, &typed),
         _ => match error.get(ContextKind::SuggestedArg) {

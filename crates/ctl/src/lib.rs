@@ -34,6 +34,9 @@ pub fn run(args: Vec<OsString>) -> ExitCode {
     if let Some(result) = manual::serve(&args, command_line, &cli::help::pages()) {
         return result.map_or_else(Failure::report, |()| ExitCode::SUCCESS);
     }
+    if let Some(args) = cli::offline::arguments(&args) {
+        return cli::offline::run(&args).report();
+    }
     let invocation = match cli::parse(args) {
         Ok(invocation) => invocation,
         Err(failure) => return failure.report(),

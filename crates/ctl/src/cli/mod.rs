@@ -2,6 +2,7 @@
 
 pub mod dispatch;
 pub mod help;
+pub mod offline;
 
 use crate::command::access::{auth, role, user};
 use crate::command::cluster::{

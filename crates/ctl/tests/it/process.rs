@@ -107,11 +107,6 @@ fn commands_of_other_tools_name_the_right_one() {
     check(&["set", "a", "b"], 1, "Did you mean 'put'?");
     check(&["DELETE", "a"], 1, "Did you mean 'del'?");
     check(&["member", "delete", "1"], 1, "Did you mean 'remove'?");
-    check(
-        &["snapshot", "restore", "x.db"],
-        1,
-        "run 'quorateutl snapshot restore'",
-    );
 }
 
 #[test]
