@@ -144,6 +144,8 @@ auth-token: simple
 auth-token-ttl: 300
 # Cost of hashing a password, from 4 to 31. Each step doubles the time.
 bcrypt-cost: 10
+# Passwords that are checked at the same time, each on one core. 0 stands for half the cores, and at least two.
+max-password-checks: 0
 
 # --- Limits -----------------------------------------------------------------------------------------------------------
 # Bytes of data above which writes are rejected. 0 means 2 GiB, a negative number means no limit.

@@ -121,6 +121,8 @@ pub struct Config {
     pub progress_interval: Duration,
     /// Cost of hashing a password: base-2 logarithm of the rounds.
     pub bcrypt_cost: u32,
+    /// Passwords that are checked at the same time; `None` to follow the number of cores.
+    pub password_checks_max: Option<usize>,
     /// Token type: `simple` or `jwt,…`.
     pub auth_token: String,
     /// Lifetime of an unused simple token.
@@ -302,6 +304,7 @@ impl Config {
             progress_interval: or(values.watch_progress_notify_interval, Duration::from_secs(600))
                 .max(Duration::from_millis(100)),
             bcrypt_cost: derived::bcrypt_cost(&values, &mut warnings),
+            password_checks_max: Some(values.max_password_checks as usize).filter(|max| *max > 0),
             auth_token: values.auth_token.clone(),
             auth_token_ttl: Duration::from_secs(or(values.auth_token_ttl, 300)),
             warn_apply: values.warning_apply_duration,

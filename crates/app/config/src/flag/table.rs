@@ -159,6 +159,8 @@ flags! {
             "An unused simple token expires after this time";
         "bcrypt-cost" Unsigned, "N", "10" => Full,
             "Cost of hashing a password, 4 to 31; +1 doubles it";
+        "max-password-checks" Unsigned, "N", "0" => Full,
+            "Passwords checked at once; 0 is half the cores";
     }
 
     "Logging" {

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// Concurrent checks. Few, because key requests have priority.
+/// Concurrent checks by default. Few, because key requests have priority.
 const CONCURRENT_MAX: usize = 2;
 
 /// Minimum number of new waiters between two removals of the canceled ones.
@@ -22,7 +22,8 @@ pub(crate) struct PasswordQueue {
 }
 
 struct State {
-    free: usize,
+    running: usize,
+    running_max: usize,
     /// New waiters until the canceled ones are removed. No limit of their clients counts them any more.
     until_sweep: usize,
     waiting: Turns<Option<IpAddr>, Turns<String, VecDeque<oneshot::Sender<Permit>>>>,
@@ -34,11 +35,19 @@ pub(crate) struct Permit {
     queue: Option<Arc<PasswordQueue>>,
 }
 
+impl crate::Handle {
+    /// Sets the number of passwords that are checked at the same time. Call before clients are served.
+    pub fn limit_password_checks(&self, max: usize) {
+        self.node.password_checks.state.lock().running_max = max.max(1);
+    }
+}
+
 impl PasswordQueue {
     pub fn new() -> Arc<PasswordQueue> {
         Arc::new(PasswordQueue {
             state: Mutex::new(State {
-                free: CONCURRENT_MAX,
+                running: 0,
+                running_max: CONCURRENT_MAX,
                 until_sweep: 0,
                 waiting: Turns::default(),
             }),
@@ -49,8 +58,8 @@ impl PasswordQueue {
     pub async fn acquire(self: &Arc<Self>, address: Option<IpAddr>, user: &str) -> Permit {
         let receiver = {
             let mut state = self.state.lock();
-            if state.free > 0 {
-                state.free -= 1;
+            if state.running < state.running_max {
+                state.running += 1;
                 return Permit::new(self);
             }
             state.until_sweep = match state.until_sweep {
@@ -89,7 +98,7 @@ impl Drop for Permit {
         loop {
             let mut state = queue.state.lock();
             let Some(next) = state.waiting.next() else {
-                state.free += 1;
+                state.running -= 1;
                 return;
             };
             drop(state);
@@ -249,7 +258,7 @@ mod tests {
         drop(permit);
         drop(unseen);
         running.clear();
-        assert_eq!(queue.state.lock().free, CONCURRENT_MAX);
+        assert_eq!(queue.state.lock().running, 0);
     }
 
     #[test]
