@@ -34,10 +34,11 @@ pub async fn main(options: &TwinOptions) -> anyhow::Result<ExitCode> {
     }
     check_programs(options)?;
     let tools = TempDir::with_prefix("quorate-twin-")?;
+    compile(tools.path(), "delay", include_str!("delay.c"))?;
     let jobs = options.jobs.get();
     let runner = Runner {
         options,
-        host: compile_host(tools.path())?,
+        host: compile(tools.path(), "host", include_str!("host.c"))?,
         slots: tokio::sync::Semaphore::new(jobs),
     };
     let began = Instant::now();
@@ -122,10 +123,10 @@ fn check_programs(options: &TwinOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn compile_host(directory: &Path) -> anyhow::Result<PathBuf> {
-    let (source, program) = (directory.join("host.c"), directory.join("host"));
-    std::fs::write(&source, include_str!("host.c"))?;
+fn compile(directory: &Path, name: &str, text: &str) -> anyhow::Result<PathBuf> {
+    let (source, program) = (directory.join(format!("{name}.c")), directory.join(name));
+    std::fs::write(&source, text)?;
     crate::testbed::run(Command::new("cc").arg("-o").args([&program, &source]))
-        .context("cannot compile host.c")?;
+        .with_context(|| format!("cannot compile {name}.c"))?;
     Ok(program)
 }

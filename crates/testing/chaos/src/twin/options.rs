@@ -48,7 +48,7 @@ pub struct TwinOptions {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "procedures,mistakes,disks,links,hosts"
+        default_value = "procedures,mistakes,disks,links,hosts,delays"
     )]
     ingredients: Vec<Ingredient>,
     /// Draw only these procedures

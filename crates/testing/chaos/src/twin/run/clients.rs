@@ -17,8 +17,8 @@ pub const WATCHED: &str = "watched";
 pub const WRITTEN: &str = "written/";
 const PAUSE: Duration = Duration::from_millis(500);
 /// Longer than the timeout of a server, and than any stall.
-const PATIENCE_SECONDS: u64 = 20;
-/// Far from the durations of stalls, so that chance does not decide whether a lease survives.
+const PATIENCE_SECONDS: u64 = 40;
+/// Far from the durations of most stalls, so that chance does not decide whether a lease survives.
 const LEASE_SECONDS: i64 = 9;
 
 pub struct Write {

@@ -6,6 +6,7 @@ mod operator;
 mod protocol;
 mod remedies;
 mod site;
+mod stalls;
 
 use super::outcome::Outcome;
 use super::schedule::Schedule;

@@ -2,11 +2,12 @@
 
 use super::protocol::within;
 use super::site::{ROOT, Site, path};
-use crate::twin::schedule::step::{Action, Change, Stall, Step};
+use crate::twin::schedule::step::{Action, Change, Step};
 use anyhow::Context;
 use e2e_tests::Process;
 use etcd_client::MemberAddOptions;
 use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt};
 use rustix::process::Signal;
 use std::process::Command;
 use std::time::Duration;
@@ -100,7 +101,10 @@ async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result
             let attempt = async || change_member(site, client.cluster_client(), *change, *address).await;
             site.retry(machine, PATIENCE_SECONDS, attempt).await?;
         }
-        Action::Stall { what, seconds } => stall(site, machine, *what, Duration::from_secs(*seconds)),
+        Action::Stall { what, seconds } => {
+            super::stalls::begin(site, machine, *what, Duration::from_secs(*seconds))
+        }
+        Action::AwaitStalls => site.await_stalls().await,
         Action::Write { megabytes } => write_bulk(site, machine, *megabytes).await?,
         Action::Await => site.write(machine, "probe", PATIENCE_SECONDS).await?,
         Action::Pause { seconds } => sleep(Duration::from_secs(*seconds)).await,
@@ -190,16 +194,24 @@ async fn change_member(
 }
 
 async fn write_bulk(site: &Site, machine: usize, megabytes: u64) -> anyhow::Result<()> {
-    let (mut client, mut random) = (site.client(machine).await, support::SplitMix64(0));
+    let (client, mut random) = (site.client(machine).await, support::SplitMix64(0));
     let value: Vec<u8> = (0..62_500).flat_map(|_| random.next().to_le_bytes()).collect();
-    for number in 0..2 * megabytes {
+    let put = async |number: u64| {
         within(
             PATIENCE_SECONDS,
-            client.put(format!("bulk/{}", number % 8), value.clone(), None),
+            client
+                .kv_client()
+                .put(format!("bulk/{}", number % 8), value.clone(), None),
         )
-        .await?;
-    }
-    Ok(())
+        .await
+        .map(drop)
+    };
+    // Several at once, so that they fill a narrow link.
+    futures::stream::iter(0..2 * megabytes)
+        .map(put)
+        .buffer_unordered(4)
+        .try_collect()
+        .await
 }
 
 async fn lead(site: &Site, machine: usize) -> anyhow::Result<()> {
@@ -216,40 +228,4 @@ async fn lead(site: &Site, machine: usize) -> anyhow::Result<()> {
         }
     }
     anyhow::bail!("no leader hands over")
-}
-
-fn stall(site: &mut Site, machine: usize, what: Stall, duration: Duration) {
-    let (network, address) = (site.network.clone(), site.address(machine));
-    let cut = |hosts: String| {
-        vec![
-            format!("INPUT -i eth0 -s {hosts} -j DROP"),
-            format!("OUTPUT -o eth0 -d {hosts} -j DROP"),
-        ]
-    };
-    let rules = match what {
-        Stall::Disk => Vec::new(),
-        // The clients are in the upper half of the subnet.
-        Stall::AllLinks => cut(network.address(0) + "/25"),
-        Stall::LinkTo(other) => cut(site.host(other)),
-        Stall::PeerPort => {
-            vec![format!(
-                "INPUT -i eth0 -s {}/25 -p tcp --dport 2380 -j REJECT --reject-with tcp-reset",
-                network.address(0)
-            )]
-        }
-    };
-    let file = (what == Stall::Disk).then(|| path(machine, "stall"));
-    file.iter()
-        .for_each(|file| std::fs::write(file, "").expect("the directory exists"));
-    rules
-        .iter()
-        .for_each(|rule| network.rule(address, &format!("-A {rule}")));
-    site.stalls.push(tokio::task::spawn_local(async move {
-        sleep(duration).await;
-        file.iter()
-            .for_each(|file| std::fs::remove_file(file).expect("the file exists"));
-        rules
-            .iter()
-            .for_each(|rule| network.rule(address, &format!("-D {rule}")));
-    }));
 }

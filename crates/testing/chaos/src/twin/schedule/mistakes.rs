@@ -99,3 +99,29 @@ pub fn stall(draft: &mut Draft, machines: &[usize], is_disk: bool) {
         },
     );
 }
+
+/// Slows a machine down for 1 to 30 seconds after the last step, when clients of all kinds have settled.
+pub fn delay(draft: &mut Draft) {
+    let (machine, members) = (draft.any_member(), draft.members.clone());
+    let kinds = [
+        Stall::Disk,
+        Stall::Disk,
+        Stall::AllLinks,
+        Stall::LinkTo(another(draft, &members, machine)),
+        Stall::Distance(draft.random.pick(&[60, 300, 600, 1000])),
+        Stall::Bandwidth(draft.random.pick(&[10, 100])),
+    ];
+    let (what, seconds) = (draft.random.pick(&kinds), 1 + draft.random.below(30));
+    draft
+        .story
+        .push(format!("({what:?} of m{machine} for {seconds} s)"));
+    draft.on(machine, &[Action::AwaitStalls, Action::Stall { what, seconds }]);
+    if let Stall::Bandwidth(rate) = what {
+        draft.on(
+            machine,
+            &[Action::Write {
+                megabytes: (rate * seconds / 16).clamp(1, 40),
+            }],
+        );
+    }
+}

@@ -23,6 +23,8 @@ pub enum Ingredient {
     Links,
     /// Other users, file systems without links, file backups and signals
     Hosts,
+    /// A stall of up to 30 seconds, a long round trip or a narrow link
+    Delays,
 }
 
 /// Properties of all machines.
@@ -97,6 +99,9 @@ impl Schedule {
             if has(ingredient) && (is_idle || draft.random.one_in(3)) {
                 mistakes::stall(&mut draft, &used, ingredient == Ingredient::Disks);
             }
+        }
+        if has(Ingredient::Delays) && (is_idle || draft.random.one_in(4)) {
+            mistakes::delay(&mut draft);
         }
         draft
             .story

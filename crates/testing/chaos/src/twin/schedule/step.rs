@@ -49,6 +49,10 @@ pub enum Stall {
     LinkTo(usize),
     /// The firewall rejects the calls of peers. The member can still call them.
     PeerPort,
+    /// Round trips to its peers take this many milliseconds.
+    Distance(u64),
+    /// It sends at this many Mbit/s.
+    Bandwidth(u64),
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -95,6 +99,7 @@ pub enum Action {
         what: Stall,
         seconds: u64,
     },
+    AwaitStalls,
     Write {
         megabytes: u64,
     },
@@ -116,7 +121,14 @@ impl Action {
         use Action::*;
         !matches!(
             self,
-            Stall { .. } | Write { .. } | Await | Pause { .. } | Lead | WaiveWrites(_) | RequireWrites
+            Stall { .. }
+                | AwaitStalls
+                | Write { .. }
+                | Await
+                | Pause { .. }
+                | Lead
+                | WaiveWrites(_)
+                | RequireWrites
         )
     }
 
