@@ -82,6 +82,7 @@ async fn run_job(options: &TwinOptions, job: Job) -> anyhow::Result<ExitCode> {
     let server = options.server(job.twin).context("no server")?;
     let programs = run::Programs {
         server,
+        etcd: options.server(Twin::Etcd).context("no etcd")?,
         is_etcd: job.twin == Twin::Etcd,
         host: job.host,
     };

@@ -1,7 +1,7 @@
 //! The command line of the twin test.
 
 use super::compare::Kind;
-use super::schedule::{Ingredient, Procedure, Schedule};
+use super::schedule::{Ingredient, Procedure, Schedule, guests};
 use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -54,6 +54,9 @@ pub struct TwinOptions {
     /// Draw only these procedures
     #[arg(long, value_delimiter = ',')]
     procedures: Vec<Procedure>,
+    /// Run etcd as the voters, and compare a replica with a learner that runs etcd
+    #[arg(long, conflicts_with_all = ["ingredients", "procedures"])]
+    guests: bool,
     /// Further runs that must all show a difference before it counts
     #[arg(long, default_value = "2")]
     pub repeats: usize,
@@ -78,7 +81,10 @@ impl TwinOptions {
     }
 
     pub fn schedule(&self, seed: u64) -> Schedule {
-        Schedule::draw(seed, &self.ingredients, &self.procedures)
+        match self.guests {
+            true => guests::draw(seed),
+            false => Schedule::draw(seed, &self.ingredients, &self.procedures),
+        }
     }
 
     /// Returns the path of a server, if it takes part.

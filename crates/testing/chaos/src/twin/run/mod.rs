@@ -2,6 +2,7 @@
 
 mod census;
 mod clients;
+mod guests;
 mod operator;
 mod protocol;
 mod remedies;
@@ -31,7 +32,7 @@ pub async fn run(programs: Programs, schedule: &Schedule) -> anyhow::Result<Outc
             .arg(ROOT),
     )?;
     // The end of this process removes the servers and the network faster than their destructors.
-    let site = Box::leak(Box::new(Site::new(programs, schedule.platform)?));
+    let site = Box::leak(Box::new(Site::new(programs, schedule)?));
     if let Err(error) = set_up(site, schedule).await {
         return Ok(Outcome {
             setup_error: Some(format!("{error:#}")),

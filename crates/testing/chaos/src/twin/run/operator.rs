@@ -1,5 +1,6 @@
 //! Carries out steps. The operator retries a command for a while, and then continues whatever its result.
 
+use super::guests;
 use super::protocol::within;
 use super::site::{ROOT, Site, path};
 use crate::twin::schedule::step::{Action, Change, Step};
@@ -104,6 +105,11 @@ async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result
         Action::Stall { what, seconds } => {
             super::stalls::begin(site, machine, *what, Duration::from_secs(*seconds))
         }
+        Action::Compact => {
+            site.retry(machine, 3, async || guests::compact(site, machine).await)
+                .await?
+        }
+        Action::Check(audit) => guests::check(site, machine, *audit).await?,
         Action::AwaitStalls => site.await_stalls().await,
         Action::Write { megabytes } => write_bulk(site, machine, *megabytes).await?,
         Action::Await => site.write(machine, "probe", PATIENCE_SECONDS).await?,
@@ -175,8 +181,9 @@ async fn change_member(
             .find(|member| member.peer_urls().contains(&site.peer_url(address)))
     };
     match (change, find(address)) {
-        (Change::Add | Change::AddLearner, None) => {
-            let options = (change == Change::AddLearner).then(|| MemberAddOptions::new().with_is_learner());
+        (Change::Invite, _) if !site.programs.is_etcd => {}
+        (Change::Add | Change::AddLearner | Change::Invite, None) => {
+            let options = (change != Change::Add).then(|| MemberAddOptions::new().with_is_learner());
             client.member_add([site.peer_url(address)], options).await?;
         }
         (Change::Promote, Some(member)) if member.is_learner() => {
@@ -188,7 +195,8 @@ async fn change_member(
         }
         (Change::MoveTo(new), None) if find(new).is_some() => {}
         (Change::Promote | Change::MoveTo(_), None) => anyhow::bail!("no member has this address"),
-        (Change::Add | Change::AddLearner | Change::Promote, Some(_)) | (Change::Remove, None) => {}
+        (Change::Add | Change::AddLearner | Change::Invite | Change::Promote, Some(_))
+        | (Change::Remove, None) => {}
     }
     Ok(())
 }

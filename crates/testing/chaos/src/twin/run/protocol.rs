@@ -5,7 +5,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use etcd_client::{Client, ConnectOptions};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
 
 #[derive(Clone, Copy, Debug)]
@@ -111,6 +111,13 @@ impl Connection {
             }
         }
     }
+}
+
+pub async fn metrics(host: &str) -> anyhow::Result<String> {
+    let (mut stream, mut page) = (TcpStream::connect((host, 2379)).await?, String::new());
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
+    stream.read_to_string(&mut page).await?;
+    Ok(page)
 }
 
 fn with_key(key: &str) -> Value {

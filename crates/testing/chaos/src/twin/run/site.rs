@@ -3,8 +3,9 @@
 use super::clients::{Acknowledged, Application};
 use super::protocol::{self, Connection, Protocol, within};
 use crate::twin::outcome::{ClusterOutcome, Outcome};
-use crate::twin::schedule::Platform;
+use crate::twin::schedule::guests::{GUEST, Visit};
 use crate::twin::schedule::step::{Action, ClusterName, MACHINES, Settings};
+use crate::twin::schedule::{Platform, Schedule};
 use anyhow::Context;
 use e2e_tests::{Network, Process};
 use rustix::process::Signal;
@@ -23,7 +24,9 @@ pub const POLL: Duration = Duration::from_millis(200);
 pub struct Programs {
     pub server: PathBuf,
     pub is_etcd: bool,
-    /// The compiled `host.c`.
+    /// The server of the voters beside a guest.
+    pub etcd: PathBuf,
+    /// The compiled `host.c`, with `delay.c` beside it.
     pub host: PathBuf,
 }
 
@@ -49,6 +52,7 @@ pub struct RunningApplication {
 pub struct Site {
     pub programs: Programs,
     pub platform: Platform,
+    visit: Option<Visit>,
     pub network: Rc<Network>,
     pub machines: Vec<Machine>,
     pub applications: Vec<RunningApplication>,
@@ -65,7 +69,8 @@ pub fn path(machine: usize, name: &str) -> String {
 }
 
 impl Site {
-    pub fn new(programs: Programs, platform: Platform) -> anyhow::Result<Site> {
+    pub fn new(programs: Programs, schedule: &Schedule) -> anyhow::Result<Site> {
+        let platform = schedule.platform;
         for machine in 0..MACHINES {
             std::fs::create_dir_all(path(machine, ""))?;
             std::os::unix::fs::chown(path(machine, ""), Some(platform.user), Some(platform.user))?;
@@ -73,6 +78,7 @@ impl Site {
         Ok(Site {
             programs,
             platform,
+            visit: schedule.visit.clone(),
             network: Rc::new(Network::new(MACHINES).map_err(anyhow::Error::msg)?),
             machines: (0..MACHINES)
                 .map(|address| Machine {
@@ -93,9 +99,10 @@ impl Site {
         self.machines[machine].service.as_ref()
     }
 
+    /// Leaves a guest out, because a learner that runs etcd serves no applications.
     pub fn switched_on(&self) -> Vec<usize> {
         (0..MACHINES)
-            .filter(|machine| self.service(*machine).is_some())
+            .filter(|machine| self.service(*machine).is_some() && (self.visit.is_none() || *machine != GUEST))
             .collect()
     }
 
@@ -183,7 +190,14 @@ impl Site {
         let settings = self.machines[machine].settings.clone().context("no settings")?;
         let (address, host, cluster) = (self.address(machine), self.host(machine), settings.cluster);
         let mut command = self.command(machine, self.platform.user);
-        command.arg(&self.programs.server).args([
+        let is_etcd = match &self.visit {
+            Some(visit) => super::guests::add_program(&mut command, &self.programs, visit, machine)?,
+            None => {
+                command.arg(&self.programs.server);
+                self.programs.is_etcd
+            }
+        };
+        command.args([
             format!("--data-dir={}", path(machine, "data")),
             format!("--listen-client-urls=http://{host}:2379"),
             format!("--advertise-client-urls=http://{host}:2379"),
@@ -198,7 +212,7 @@ impl Site {
             command.arg("--force-new-cluster");
             self.outcome_of(cluster).was_forced = true;
         }
-        command.args(self.engine_flag());
+        command.args(self.engine_flag().filter(|_| !is_etcd));
         let log = format!("{ROOT}/m{machine}-step{:02}.log", self.step);
         let process = RefCell::new(Process::start(&mut command, log.into())?);
         self.machines[machine].service = Some(Service {

@@ -1,6 +1,7 @@
 //! Draws a schedule from a seed, without I/O. It does not depend on what a server does.
 
 mod draft;
+pub mod guests;
 mod mistakes;
 mod procedures;
 pub mod step;
@@ -40,6 +41,8 @@ pub struct Platform {
 pub struct Schedule {
     pub story: String,
     pub platform: Platform,
+    /// Present if only one guest runs the server of the twin.
+    pub visit: Option<guests::Visit>,
     /// Steps that set up the clusters, without mistakes.
     pub setup: Vec<Step>,
     pub steps: Vec<Step>,
@@ -115,6 +118,7 @@ impl Schedule {
         Schedule {
             story: draft.story.join(" "),
             platform,
+            visit: None,
             setup,
             steps: draft.steps,
         }

@@ -36,9 +36,23 @@ pub struct Settings {
 pub enum Change {
     Add,
     AddLearner,
+    /// Adds a guest as a learner only if it runs etcd. A replica adds itself.
+    Invite,
     Promote,
     Remove,
     MoveTo(usize),
+}
+
+/// A property of a member that the operator checks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Audit {
+    /// It gets a new write.
+    CaughtUp,
+    NoAlarm,
+    /// It has all revisions since the operator's last compaction.
+    History,
+    /// It has never scanned its keys for a hash.
+    NoHash,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -99,6 +113,9 @@ pub enum Action {
         what: Stall,
         seconds: u64,
     },
+    /// Compacts as Kubernetes does, which announces it in a key.
+    Compact,
+    Check(Audit),
     AwaitStalls,
     Write {
         megabytes: u64,
