@@ -114,7 +114,7 @@ fn describe(rivals: &Rivals, now_ms: u64) -> String {
 
 fn next_steps(rivals: &Rivals) -> String {
     let others = match rivals.sides.len() > 1 && rivals.sides.iter().all(|side| side.follows_choice) {
-        true => "The other side stops when this one reaches it, and keeps its data.",
+        true => "The other side stops when this one has a leader and reaches it, and keeps its data.",
         false => "Stop the members of the other side yourself: not all of them can follow this choice.",
     };
     format!("Recorded the choice for this side. Start its members, unless they run.\n{others}\n")

@@ -40,7 +40,7 @@ type Rule = fn(&Evidence<'_>) -> Option<Conflict>;
 #[rustfmt::skip]
 const RULES: [Rule; 8] = [
     // An operator has decided.
-    dropped,     // `quorateutl history keep` has named this history.
+    dropped,     // `quorateutl history keep` has named this history, and the kept one works.
     promoted,    // A replica of this cluster was promoted, and continues its log.
     // Its own cluster has decided.
     removed,     // A member with the same history has applied the removal.
@@ -94,7 +94,8 @@ fn dropped(evidence: &Evidence<'_>) -> Option<Conflict> {
     let kept = evidence
         .profiles
         .iter()
-        .find(|other| other.is_kept_beside(evidence.own))?;
+        // Otherwise neither side would serve.
+        .find(|other| other.is_kept_beside(evidence.own) && other.has_leader())?;
     Some(Conflict::Dropped(evidence.urls_of(kept)))
 }
 

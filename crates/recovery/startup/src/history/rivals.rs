@@ -102,8 +102,8 @@ impl Kept {
 impl Rivals {
     /// Groups profiles by their histories.
     pub(crate) fn new<'a>(at_ms: u64, own: &'a Profile, others: impl Iterator<Item = &'a Profile>) -> Rivals {
-        let mut groups = vec![vec![own]];
-        for other in others {
+        let (others, mut groups) = (Vec::from_iter(others), vec![vec![own]]);
+        for &other in &others {
             match groups.iter_mut().find(|group| !group[0].is_foreign_to(other)) {
                 Some(group)
                     if group
@@ -120,10 +120,10 @@ impl Rivals {
             at_ms,
         };
         // Founders that have not agreed on an ID yet cannot be told from those of a later restore.
-        for other in groups[1..]
+        // A member can have two profiles, of which only the newer has its choice.
+        for other in others
             .iter()
-            .flatten()
-            .filter(|other| other.record().stage != Stage::New)
+            .filter(|other| own.is_foreign_to(other) && other.record().stage != Stage::New)
         {
             let round = other.round_against(own).saturating_add(1);
             kept.choices.merge(&Choices(vec![Choice {

@@ -122,6 +122,12 @@ fn after_yielding(
         urls.join(", "),
         keep_command(&settings.layout())
     );
+    let text = match own.member_at(urls) {
+        Some(_) => text,
+        None => {
+            text + ". To keep both, remove this address from that cluster, and start once with --force-new-cluster"
+        }
+    };
     Some(if has_answer {
         Step::Stop(text)
     } else {

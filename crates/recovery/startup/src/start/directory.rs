@@ -337,6 +337,11 @@ fn forced(settings: &Settings, stored: &Stored, random: u128) -> (Record, Histor
                 .collect(),
             promoted_with: None,
         },
+        choices: if is_in_place {
+            stored.history.choices.clone()
+        } else {
+            Default::default()
+        },
         origin: Origin::Forced,
         lineage,
         members: own.own_entry().into_iter().cloned().collect(),

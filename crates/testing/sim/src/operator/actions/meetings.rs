@@ -128,7 +128,12 @@ impl Site {
         })?;
         let kept = self.rng.below(VOTERS as u64) as usize;
         self.keep_history(kept)?;
-        self.expect_winner("the stop of the dropped side", host, kept == host)
+        self.expect_winner("the stop of the dropped side", host, kept == host)?;
+        if self.rng.percent(50) {
+            self.keep_history(if kept == host { (host + 1) % VOTERS } else { host })?;
+            self.expect_winner("the reversal of a choice", host, kept != host)?;
+        }
+        Ok(())
     }
 
     /// Runs `quorateutl history keep`.
