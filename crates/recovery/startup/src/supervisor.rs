@@ -371,6 +371,7 @@ fn announced(guard: &Guard) -> (Profile, u64) {
             details.lineage,
             details.age_ms,
             details.usage,
+            details.present,
             details.auth_revision,
         ) = Default::default();
     }

@@ -18,6 +18,8 @@ const OUTAGE_MIN_MS: u64 = 10_000;
 /// Time by which two members can disagree about the end of an outage.
 const MARGIN_MS: u64 = 1000;
 const OUTAGES_MAX: usize = 32;
+/// Time of service after which a history has too many writes to lose, unless an operator decides so.
+pub(super) const SERVICE_MAX_MS: u64 = 30_000;
 
 /// The state of this cluster when another history began to serve at the address of one of its members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -159,7 +161,13 @@ impl Absences {
         match later.clone().next().filter(|outage| outage.from <= began) {
             Some(outage) => {
                 let is_within = present == Some(*outage) || began + MARGIN_MS <= outage.to;
-                match is_within && (outage.was_down || outage.is_long()) {
+                // The operator may have given that restore up, and brought this cluster back.
+                let down: u64 = later
+                    .skip(1)
+                    .map(|later| later.to.saturating_sub(later.from))
+                    .sum();
+                let served = self.observed_at.saturating_sub(outage.to + down);
+                match is_within && served < SERVICE_MAX_MS && (outage.was_down || outage.is_long()) {
                     true => Finding::NoQuorum,
                     false => Finding::Unknown,
                 }
@@ -214,6 +222,8 @@ mod tests {
             ("ccc..|..n", Finding::NoQuorum),
             ("cccwww..|..nwww..nww", Finding::NoQuorum),
             ("cccnnnnnn|nnnnnnww", Finding::NoQuorum),
+            (&format!("ccc..|..n{}", "w".repeat(40)), Finding::Unknown),
+            (&format!("ccc..|..nww{}n", ".".repeat(40)), Finding::NoQuorum),
             ("cccnn|nnww", Finding::Unknown),
             ("ccc..|ww", Finding::Unknown),
             ("ccc..|..ncc..n", Finding::Elsewhere),

@@ -3,7 +3,7 @@
 //! A wrong stop is an outage that etcd would not have. So each of the [`RULES`] needs an authority: the member's own
 //! cluster, or an act of an operator. In all other cases both sides continue, and report each other.
 
-use super::absences::Finding;
+use super::absences::{Finding, SERVICE_MAX_MS};
 use super::profile::{Origin, Profile, overlap};
 use super::promotion;
 use crate::founding::{Stage, is_outvoted};
@@ -48,7 +48,7 @@ const RULES: [Rule; 8] = [
     outvoted,    // Most voters have another history, so this one cannot get a quorum.
     // An operator has replaced this very cluster.
     forced_out,  // One of its members was forced in that member's place.
-    restored,    // Its data was restored in a member's place while it had no quorum.
+    restored,    // Its data was restored in a member's place during its recent loss of the quorum.
     // The cluster whose place it has taken was never lost.
     displaced,   // That cluster had a quorum when this history began, and still has one.
 ];
@@ -217,9 +217,20 @@ fn displaced(evidence: &Evidence<'_>) -> Option<Conflict> {
             true => other.finding(own) == Some(Finding::KeptWorking),
             false => other.has_leader() && !own.has_served(),
         };
-        is_newcomer && has_place && !own.has_moved() && kept_working && own.is_foreign_to(other)
+        is_newcomer
+            && ((has_place && kept_working) || has_missed_founding(own, other))
+            && !own.has_moved()
+            && own.is_foreign_to(other)
     })?;
     Some(Conflict::Usurper(evidence.urls_of(quorum)))
+}
+
+/// Returns whether a member has just begun empty and alone, at an address where a working cluster awaits an initial member.
+fn has_missed_founding(own: &Profile, other: &Profile) -> bool {
+    let age_ms = own.details.as_ref().and_then(|details| details.age_ms);
+    let is_new = !own.has_served() || age_ms.is_some_and(|age| age < SERVICE_MAX_MS);
+    (is_new && own.origin() == Origin::Empty && own.members.len() == 1)
+        && (other.has_leader() && other.awaits_founder_at(own.advertised()))
 }
 
 impl<'a> Evidence<'a> {
@@ -249,7 +260,11 @@ impl<'a> Evidence<'a> {
         self.peers().filter(|Response { url, listed, other }| {
             (other.has_leader() && other.has_served() && self.own.is_foreign_to(other))
                 && self.own.place_of(url, other).is_some()
-                && !self.own_side().any(|member| member.has_removed(listed.id.0))
+                && !self.own_side().any(|member| {
+                    // After a restore, the members can have the IDs of those that were removed.
+                    member.has_removed(listed.id.0)
+                        || (member.has_removed(other.record().member) && other.was_forced_from(member))
+                })
                 && self.witnesses(other, Finding::Elsewhere).next().is_none()
         })
     }

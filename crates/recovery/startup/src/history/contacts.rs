@@ -120,7 +120,11 @@ impl Contacts {
                 shares_clients,
             })
         });
-        let all = responders.chain(callers);
+        // A test copy may have kept the URLs of its original.
+        let responders = responders.filter(|rival| {
+            own.place_of(rival.url, rival.profile).is_some() || !rival.profile.refutes_address_of(own)
+        });
+        let all = responders.chain(callers.filter(|rival| !own.refutes_address_of(rival.profile)));
         all.filter(|rival| own.is_foreign_to(rival.profile) && !promotion::awaits(own, rival.profile))
     }
 
@@ -148,9 +152,16 @@ fn shares_address(lister: &Profile, other: &Profile, urls: &[String]) -> Option<
         .former()
         .iter()
         .any(|member| overlap(&member.peer_urls, urls));
-    let is_same_cluster = lister.record().cluster == other.record().cluster;
+    let has_left = other.has_removed(lister.record().member) && lister.was_forced_from(other);
+    let is_same_cluster = lister.record().cluster == other.record().cluster && !has_left;
+    // A restore gives the machines of a cluster new IDs, and they keep their clients.
+    let is_restored = lister.awaits_founder_at(urls)
+        && lister
+            .descent()
+            .is_some_and(|descent| descent.restored_from.contains(&other.record().member));
     match lister.peers().find(|member| overlap(&member.peer_urls, urls)) {
         _ if was_listed && is_same_cluster => Some(true),
+        _ if is_restored => Some(true),
         listed => Some(!listed?.client_urls.is_empty() || listed?.id.0 == other.record().member),
     }
 }

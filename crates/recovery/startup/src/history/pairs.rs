@@ -269,3 +269,77 @@ fn one_of_five_members_cannot_attest_an_outage() {
         assert_eq!(old.conflict().is_some(), stops, "{voters} voters");
     }
 }
+
+/// Returns a working cluster's member, and a member that was forced at the first address.
+fn beside_a_force() -> (Profile, Profile) {
+    let is_plain = |story: &Story| {
+        story.other_works && story.works_now && !story.began_elsewhere && !story.is_only_added
+    };
+    let story = stories()
+        .filter(is_plain)
+        .find(|story| story.act == Act::Forced)
+        .unwrap();
+    let (old, mut forced) = (
+        story.old_member(2).profile().clone(),
+        story.other().profile().clone(),
+    );
+    forced.details.as_mut().unwrap().former = old.members[1..].to_vec();
+    (old, forced)
+}
+
+/// Returns whether each of two members reports a split brain after the first has called the second.
+fn split_brains(caller: &Profile, called: &Profile) -> [bool; 2] {
+    let (mut calling, mut answering) = <(super::contacts::Contacts, super::contacts::Contacts)>::default();
+    calling.on_response(
+        called.advertised()[0].clone(),
+        called.clone(),
+        Default::default(),
+        Duration::ZERO,
+    );
+    answering.on_call(caller.clone(), Duration::ZERO);
+    [
+        calling.problem(caller).is_split_brain,
+        answering.problem(called).is_split_brain,
+    ]
+}
+
+#[test]
+fn the_force_of_a_removed_member_replaces_nothing() {
+    let (mut old, forced) = beside_a_force();
+    let stops = |old: &Profile| super::judge(old, &[(&forced.advertised()[0], &forced)], &[]).is_some();
+    assert!(stops(&old));
+    old.details
+        .as_mut()
+        .unwrap()
+        .removed
+        .insert(forced.record().member);
+    old.members[0].id = MemberId(77);
+    assert!(!stops(&old));
+    assert_eq!(split_brains(&old, &forced), [true; 2]);
+    old.members.remove(0);
+    assert_eq!(split_brains(&forced, &old), [false; 2]);
+}
+
+#[test]
+fn a_copy_with_the_urls_of_a_running_member_is_no_split_brain() {
+    let (mut old, forced) = beside_a_force();
+    assert_eq!(split_brains(&forced, &old), [true; 2]);
+    old.details.as_mut().unwrap().present.insert(1);
+    assert_eq!(split_brains(&forced, &old), [false; 2]);
+}
+
+#[test]
+fn the_address_of_an_initial_member_counts_before_its_first_start() {
+    let (mut cluster, mut other) = beside_a_force();
+    (cluster.status.record.cluster, cluster.members[0].id) = (55, MemberId(77));
+    cluster.members[0].client_urls.clear();
+    assert_eq!(split_brains(&cluster, &other), [false; 2]);
+    let descent = cluster.details.as_mut().unwrap().descent.as_mut().unwrap();
+    descent.restored_from.insert(other.record().member);
+    assert_eq!(split_brains(&cluster, &other), [true; 2]);
+    for (age_ms, stops) in [(2000, true), (3_600_000, false)] {
+        let details = other.details.as_mut().unwrap();
+        (details.origin, details.age_ms) = (Origin::Empty, Some(age_ms));
+        assert_eq!(super::judge(&other, &[], &[&cluster]).is_some(), stops);
+    }
+}

@@ -77,6 +77,8 @@ pub(crate) struct Details {
     pub findings: BTreeMap<u64, Finding>,
     /// The members that have never run, as it has observed since it last had a leader.
     pub unused: BTreeSet<u64>,
+    /// The members to which it is connected, at their listed addresses.
+    pub present: BTreeSet<u64>,
     pub choices: Choices,
     /// `None` until its store is open.
     pub usage: Option<Usage>,
@@ -318,6 +320,23 @@ impl Profile {
             .peers()
             .find(|member| member.peer_urls.iter().any(|listed| listed == url))?;
         (!listed.client_urls.is_empty() || listed.id.0 == other.record().member).then_some(listed)
+    }
+
+    /// Returns whether one of its initial members belongs at these addresses, and has never started. An added one has no name.
+    pub(crate) fn awaits_founder_at(&self, urls: &[String]) -> bool {
+        self.peers().any(|member| {
+            overlap(&member.peer_urls, urls) && member.client_urls.is_empty() && !member.name.is_empty()
+        })
+    }
+
+    /// Returns whether `other` only advertises the address of one of its members, which runs there itself.
+    pub(crate) fn refutes_address_of(&self, other: &Profile) -> bool {
+        let is_present = |member: &Member| {
+            self.details
+                .as_ref()
+                .is_some_and(|details| details.present.contains(&member.id.0))
+        };
+        self.member_at(other.advertised()).is_some_and(is_present) && self.finding(other).is_none()
     }
 
     /// Returns its own entry in its list of members.

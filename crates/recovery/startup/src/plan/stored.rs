@@ -85,6 +85,16 @@ fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) 
     let is_in_place = own
         .own_entry()
         .is_some_and(|it| overlap(&it.peer_urls, &settings.peer_urls));
+    let has_successor = |other: &Profile| {
+        (own.shares_founding(other) && other.has_leader() && other.has_removed(own.record().member))
+            && other.member_at(&settings.peer_urls).is_some()
+    };
+    if let Some((url, _)) = responses.iter().find(|(_, other)| has_successor(other)) {
+        return Step::Stop(format!(
+            "the member has been permanently removed from the cluster at {url}, which works, and has given this address to \
+             another member. The data here is unchanged. Force it at another address, or stop that cluster first"
+        ));
+    }
     match responses
         .iter()
         .find(|(url, other)| is_in_place && refuses_force(own, url, other))

@@ -165,6 +165,14 @@ impl Guard {
                 clients: view.clients,
             });
             details.has_leader = view.has_leader;
+            let is_present =
+                |id: &MemberId| is_connected(*id) && !self.gate.denies(id.0) && !self.moved.contains(id);
+            let others = history
+                .members
+                .iter()
+                .map(|member| member.id)
+                .filter(|other| *other != id);
+            details.present = others.filter(is_present).map(|id| id.0).collect();
             details.former.clone_from(&history.former);
             details.removed = view.cluster.removed().take(REMOVED_MAX).map(|id| id.0).collect();
             details.lineage.head = view.lineage.head;
