@@ -96,6 +96,8 @@ pub(crate) struct Facts {
     pub initial: Option<Initial>,
     /// The responses since the last pause, by peer URL.
     pub answers: BTreeMap<String, Answer>,
+    /// Whether the last questions have waited in vain, instead of being refused. The network may still be coming up.
+    pub has_timed_out: bool,
     /// The members with data that have called, or have responded and list this address, by cluster and member ID.
     pub callers: BTreeMap<(u64, u64), Call>,
     /// The objections of the clusters that have responded. One that has only called counts as this member's own.
@@ -124,6 +126,7 @@ impl Facts {
             elapsed: Duration::ZERO,
             initial: None,
             answers: BTreeMap::new(),
+            has_timed_out: false,
             callers: BTreeMap::new(),
             objections: BTreeMap::new(),
             aliases: None,

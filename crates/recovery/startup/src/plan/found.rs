@@ -15,6 +15,8 @@ use std::time::Duration;
 /// Time after which members that have restored different states give up. One that has agreed already can serve another
 /// number for a moment.
 const DISAGREEMENT_MAX: Duration = Duration::from_secs(30);
+/// Time for which a member that joins repeats its questions. etcd waits ten seconds for each other member.
+const JOIN_WAIT: Duration = Duration::from_secs(30);
 /// Time for which a restore waits for machines that only the flags name. They may be new, or have left long ago.
 const FURTHER_MACHINES_WAIT: Duration = Duration::from_secs(10);
 
@@ -48,6 +50,7 @@ pub(super) fn decide(
                 "cannot fetch cluster info from peer urls: --initial-cluster names no other member"
                     .to_owned(),
             ),
+            (None, _) if facts.has_timed_out && facts.elapsed < JOIN_WAIT => Step::Listen,
             (None, _) => Step::Stop(format!(
                 "cannot fetch cluster info from peer urls: {urls}: no member with data responds"
             )),

@@ -225,8 +225,9 @@ impl Run<'_> {
             let answer = timeout(limit, network.probe(&url, caller)).await;
             (url, answer.unwrap_or(Answer::Silent))
         });
-        let sent = self.time_of_day();
+        let (sent, began) = (self.time_of_day(), Instant::now());
         let answers = join_all(asked).await;
+        self.facts.has_timed_out = began.elapsed() >= STORED_TIMEOUT;
         let received = self.time_of_day();
         if let Directory::Stored(stored) = &mut self.facts.directory {
             stored.learn(&answers, RoundTrip { sent, received });
