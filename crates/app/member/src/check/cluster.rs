@@ -62,6 +62,7 @@ async fn show(config: &Config, preflight: Preflight, report: &mut Report) -> any
     for finding in preflight.findings {
         match finding {
             Finding::Fits(text) => report.ok(text),
+            Finding::Note(text) => report.line("note", text),
             Finding::Warning(text) => report.warn(text),
             Finding::Obstacle(text) => _ = report.require::<()>(Err(anyhow!(text))),
         }

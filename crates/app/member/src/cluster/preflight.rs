@@ -11,9 +11,15 @@ use peer::Connector;
 /// The first version of etcd that allows more than one learner.
 const HAS_MAX_LEARNERS: Version = Version::new(3, 6);
 
+const UNREADABLE: &str =
+    "the voters do not reveal --max-request-bytes and --auth-token; give this replica their values";
+const OLD_ETCD: &str = "before 3.7, etcd's members diverge after a writing transaction with a rejected read; see docs/replicas.md";
+
 #[derive(Debug)]
 pub enum Finding {
     Fits(String),
+    /// A condition that cannot be checked.
+    Note(&'static str),
     Warning(String),
     /// The replica must not add itself.
     Obstacle(String),
@@ -40,6 +46,7 @@ pub async fn run(config: &Config, url: &str, connector: &dyn Connector) -> Resul
         config,
         voters.flat_map(|voter| voter.client_urls.clone()).collect(),
     );
+    let has_old_etcd = matches!(programs, Ok(Some(version)) if version < Version::new(3, 7));
     let mut findings = match programs {
         Err(error) => vec![Finding::Obstacle(error.to_string())],
         Ok(etcd) => vec![
@@ -52,6 +59,18 @@ pub async fn run(config: &Config, url: &str, connector: &dyn Connector) -> Resul
             quota(config, voter_space::read(&voters).await),
         ],
     };
+    findings.extend(has_old_etcd.then(|| Finding::Note(OLD_ETCD)));
+    findings.push(Finding::Note(UNREADABLE));
+    let client_urls = texts(&config.advertise_client);
+    let is_twin = |member: &&Member| {
+        member.name == config.name || member.client_urls.iter().any(|url| client_urls.contains(url))
+    };
+    findings.extend(others.iter().filter(is_twin).map(|member| {
+        Finding::Warning(format!(
+            "the member {} has the same --name or --advertise-client-urls",
+            member.name
+        ))
+    }));
     let holder = own
         .iter()
         .find(|member| !member.is_learner && !member.client_urls.is_empty());

@@ -40,6 +40,7 @@ impl Enrollment {
             for finding in findings {
                 match finding {
                     Finding::Fits(_) => {}
+                    Finding::Note(note) => info!("{note}"),
                     Finding::Warning(reason) => {
                         warn!(reason, "the settings of this replica may not fit its cluster")
                     }

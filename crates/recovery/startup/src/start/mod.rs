@@ -28,6 +28,8 @@ use tracing::{info, warn};
 const STORED_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time limit of a probe by a member without data, for which silence can lead to a new cluster.
 const EMPTY_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time in which the voters must call a new replica. They may have cached the absence of its DNS name for 30 seconds.
+const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(45);
 const LISTEN_STEP: Duration = Duration::from_millis(100);
 /// Shortest pause between two rounds of questions. A random part keeps two members from colliding at the leader.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -306,6 +308,7 @@ impl Run<'_> {
             Addition::Done => {
                 let replaced = replica.predecessor.map(|id| id.to_string());
                 info!(replaced, "added this replica to the cluster");
+                self.await_first_call().await?;
                 self.pause(LISTEN_STEP).await;
             }
             Addition::Retry(reason) => self.wait(reason).await,
@@ -315,6 +318,27 @@ impl Run<'_> {
                     "the cluster has as many learners as the --max-learners of its voters allows. {RAISE_LIMIT}"
                 )));
             }
+        }
+        Ok(())
+    }
+
+    /// Fails if the voters cannot reach a replica that has just added itself. It would keep their place for a learner.
+    async fn await_first_call(&mut self) -> Result<(), Error> {
+        // A machine behind NAT may not reach itself, so only the voters can prove the opposite.
+        if self.serves_own_urls().await {
+            return Ok(());
+        }
+        let deadline = Instant::now() + FIRST_CALL_TIMEOUT;
+        let reason = format!(
+            "neither this replica nor its cluster reaches it at {}; check --initial-advertise-peer-urls and --peer-cert-file",
+            self.settings.peer_urls.join(",")
+        );
+        sleep(crate::founding::LISTEN_TIME).await;
+        while self.lobby.take_calls().is_empty() {
+            if Instant::now() > deadline {
+                return Err(Error::Failed(reason));
+            }
+            self.wait(reason.clone()).await;
         }
         Ok(())
     }
