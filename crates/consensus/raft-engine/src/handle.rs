@@ -233,6 +233,11 @@ impl Handle {
         self.shared.defers_elections.store(defers, Ordering::Relaxed);
     }
 
+    /// Returns the value of [`Handle::defer_elections`].
+    pub fn defers_elections(&self) -> bool {
+        self.shared.defers_elections.load(Ordering::Relaxed)
+    }
+
     /// Sets whether requests at followers may take one round trip between members instead of two, which is the default. A
     /// follower can then commit [some entries](crate::StateMachine::early_commits) before the leader does.
     pub fn set_one_round_trip(&self, is_enabled: bool) {

@@ -25,7 +25,9 @@ impl Shared {
     /// Returns whether a write beyond the quota of this member fails, and raises the alarm.
     #[seeded_bug(GuestBug::LearnerRejectsWrites, return true)]
     pub fn enforces_quota(&self) -> bool {
-        self.votes() && !(self.quota.is_inherited() && self.options.peers.has_etcd_members())
+        self.votes()
+            && !((self.quota.is_inherited() || self.has_replica_flag())
+                && self.options.peers.has_etcd_members())
     }
 
     /// Returns the message of a learner whose voters accept more data than its own quota allows.

@@ -32,7 +32,9 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             () = node.stopping() => return,
         }
         let current = node.state.store.view().revision();
-        let Some(target) = schedule.next_target(current, node.leadership.leading_term().is_some()) else {
+        // A promoted replica leads etcd only in passing, and its settings need not be the cluster's.
+        let decides = node.leadership.leading_term().is_some() && !node.engine.defers_elections();
+        let Some(target) = schedule.next_target(current, decides) else {
             continue;
         };
         let Ok(voter) = node.as_voter() else { continue };

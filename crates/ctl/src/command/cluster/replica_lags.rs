@@ -49,7 +49,7 @@ pub async fn print(context: &Context, client: &Client, members: &[Member]) -> Re
     Ok(())
 }
 
-/// Warns if the learner that is about to be promoted is a replica.
+/// Warns if the learner that is about to be promoted is a replica, or is lost.
 pub async fn warn_of_promotion(context: &Context, client: &Client, id: u64) {
     let find = async {
         let listed = client
@@ -59,17 +59,17 @@ pub async fn warn_of_promotion(context: &Context, client: &Client, id: u64) {
         let learner = listed
             .members
             .into_iter()
-            .find(|member| member.id == id && member.is_learner)?;
-        let replicas = fetch(context, client, learner.client_urls).await.ok()?;
-        replicas
-            .iter()
-            .any(|replica| replica.member == id)
-            .then_some(learner.name)
+            .find(|member| member.id == id && member.is_learner && !member.client_urls.is_empty())?;
+        let replicas = timeout(TIMEOUT, fetch(context, client, learner.client_urls.clone()));
+        let state = match join(replicas, fault(context, &learner)).await {
+            (Ok(Ok(replicas)), _) if replicas.iter().any(|replica| replica.member == id) => "is a replica",
+            (_, Some(Fault::Silent)) => "does not respond at its client URLs",
+            _ => return None,
+        };
+        Some(format!("{} {state}", learner.name))
     };
-    if let Ok(Some(name)) = timeout(TIMEOUT, find).await {
-        eprintln!(
-            "Warning: {name} is a replica. As a voter it counts towards the quorum, and writes can wait for it."
-        );
+    if let Ok(Some(found)) = timeout(2 * TIMEOUT, find).await {
+        eprintln!("Warning: {found}. As a voter it counts towards the quorum, and writes can wait for it.");
     }
 }
 

@@ -32,7 +32,11 @@ impl Shared {
     /// Returns whether this member serves the whole API even if it does not vote.
     #[seeded_bug(SiteBug::DemotedMemberRefuses, self.state.cluster().is_site_member(..) => false)]
     pub fn serves_as_learner(&self) -> bool {
-        self.replica.is_enabled.load(Ordering::Relaxed) || self.state.cluster().is_site_member(self.member)
+        self.has_replica_flag() || self.state.cluster().is_site_member(self.member)
+    }
+
+    pub fn has_replica_flag(&self) -> bool {
+        self.replica.is_enabled.load(Ordering::Relaxed)
     }
 
     pub fn is_replica(&self) -> bool {

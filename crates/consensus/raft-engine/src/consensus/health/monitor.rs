@@ -16,6 +16,9 @@ use crate::consensus::log::writes::Writes;
 use crate::consensus::raft_node::RaftNode;
 use crate::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health};
 
+/// Heartbeats that a member misses in the fastest restart.
+const RESTART_TICKS_MIN: u64 = 2;
+
 /// Ticks for which a heartbeat or its response counts.
 const REPORT_TICKS: u64 = 3;
 
@@ -50,6 +53,7 @@ pub struct HealthMonitor {
     leaves_stalled: bool,
     /// The leader that has asked this member to take over, and the term that followed.
     predecessor: Option<(u64, u64)>,
+    asked_tick: u64,
     successor: Option<u64>,
     /// The members without which the leader could commit nothing. A follower knows that only of itself.
     needed: Vec<u64>,
@@ -78,6 +82,7 @@ impl Default for HealthMonitor {
             started: None,
             leaves_stalled: false,
             predecessor: None,
+            asked_tick: 0,
             successor: None,
             needed: Vec::new(),
         }
@@ -209,11 +214,25 @@ impl HealthMonitor {
         }
     }
 
+    /// Ends the request to lead if its sender falls silent. etcd also hands over when it stops, and can be back within a second.
+    pub fn forget_stopped_predecessor(&mut self, raft: &RaftNode) {
+        let is_silent = |id: u64| {
+            let heard = self
+                .observations
+                .followers
+                .get(&id)
+                .map(|follower| follower.heard_tick);
+            raft.now() - heard.unwrap_or(self.asked_tick) > RESTART_TICKS_MIN
+        };
+        self.predecessor.take_if(|(id, _)| is_silent(*id));
+    }
+
     pub fn step_timeout_now(&mut self, raft: &mut RaftNode, request: Message) {
         let predecessor = (request.from, request.term + 1);
         raft.step(request);
         if raft.term() == predecessor.1 {
             self.predecessor = Some(predecessor);
+            self.asked_tick = raft.now();
         }
     }
 

@@ -205,6 +205,9 @@ impl RaftCore {
         self.update_role();
         self.transfer.tick(&mut self.raft, &mut self.effects);
         Proposer::leave_joint(&mut self.raft);
+        if self.suspicion.defers {
+            self.health.forget_stopped_predecessor(&self.raft);
+        }
         let write_ticks = self.writes.oldest_age(self.raft.now());
         self.health
             .tick(&self.raft, write_ticks, self.retention.awaits_checkpoint());
