@@ -2,6 +2,7 @@
 
 pub(crate) mod caller;
 pub(crate) mod completion;
+mod old_etcd;
 pub(crate) mod own;
 pub(crate) mod pending;
 mod rpc_thread;

@@ -31,6 +31,7 @@ impl NodeInner {
         let compacts = self.note_compactor(request, principal);
         self.check_quota(request)?;
         self.check_keys(request)?;
+        self.check_for_old_etcd(request, principal)?;
         self.check_apply_lag()?;
         let quotas = &self.options.space.quotas;
         // Only a compaction frees the history of a quota.
