@@ -49,6 +49,10 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
         )
         .await?;
     }
+    if let Some(newest) = site.first() {
+        let named = Vec::from_iter(site.iter().map(|named| named.id));
+        writes::warn_of_obstacles(context, &newest.state.members, &named).await;
+    }
     if force && !dry_run && site.len() > 1 {
         hold(&site).await?;
         site = survey(context).await?;
@@ -167,6 +171,9 @@ async fn check_left_out(
             .ok()?
             .ok()?;
         let is_newer = state.header?.member_id == member.id && log_end(&state) > log_end(&newest.state);
+        if !is_newer && state.is_replica {
+            eprintln!("Warning: the replica {} at {url} works, but will be removed, because it is not among the endpoints.", member.name);
+        }
         is_newer.then(|| {
             format!(
                 "{} at {url} has newer data, but is not among the endpoints",

@@ -42,6 +42,7 @@ pub async fn run(context: &Context, args: &[String], dry_run: bool) -> Result {
             "the switch would stop all writes: {reason}"
         )));
     }
+    writes::warn_of_obstacles(context, &members, &voters).await;
     if voters.len() < 3 {
         eprintln!("Warning: with fewer than three voters, the cluster stops if one of them fails.");
     }

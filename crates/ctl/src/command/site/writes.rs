@@ -34,6 +34,19 @@ pub(super) async fn obstacle(
     }
 }
 
+/// Warns before a change of the voters, if writes will fail after it. Needs no quorum.
+pub(super) async fn warn_of_obstacles(context: &Context, members: &[Member], voters: &[u64]) {
+    let mut voters = members.iter().filter(|member| voters.contains(&member.id));
+    let mut reasons = Vec::from_iter(exceeded_quota(context, voters.clone()).await);
+    if let Some(voter) = voters.next() {
+        let errors = status_of(context, voter).await.unwrap_or_default().errors;
+        reasons.extend(errors.into_iter().filter(|error| error.contains("alarm:")));
+    }
+    for reason in reasons {
+        eprintln!("Warning: the new voters will reject writes: {}.", reason.trim());
+    }
+}
+
 /// Names a member that would raise NOSPACE at the next write if it voted.
 pub(super) async fn exceeded_quota(
     context: &Context,
@@ -41,9 +54,19 @@ pub(super) async fn exceeded_quota(
 ) -> Option<String> {
     let asked = members.map(|member| async move {
         let status = status_of(context, member).await.ok()?;
-        let (size, quota) = (status.db_size_in_use, status.db_size_quota);
-        (0 < quota && quota <= size).then(|| {
-            format!("{} has {size} bytes of data, but a quota of {quota}. Restart it with a larger --quota-backend-bytes", member.name)
+        let (name, quota) = (
+            &member.name,
+            Some(status.db_size_quota).filter(|quota| *quota > 0)?,
+        );
+        let advice = match quota <= status.db_size_in_use {
+            true => "Restart it with a larger --quota-backend-bytes",
+            false => "Run `defrag` there",
+        };
+        (quota <= status.db_size).then(|| {
+            format!(
+                "{name} has {} bytes of data, but a quota of {quota}. {advice}",
+                status.db_size
+            )
         })
     });
     futures::future::join_all(asked)
