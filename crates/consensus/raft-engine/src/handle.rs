@@ -233,6 +233,11 @@ impl Handle {
         self.shared.defers_elections.store(defers, Ordering::Relaxed);
     }
 
+    /// Keeps this many segments of the log, so that it continues a store that was copied earlier.
+    pub fn keep_segments(&self, count: u16) {
+        self.shared.kept_segments.store(count, Ordering::Relaxed);
+    }
+
     /// Returns the value of [`Handle::defer_elections`].
     pub fn defers_elections(&self) -> bool {
         self.shared.defers_elections.load(Ordering::Relaxed)

@@ -85,7 +85,13 @@ fn write(shared: &Shared, wal: &mut Wal, jobs: Vec<WriteJob>) -> Result<Option<u
                 wal.save_snapshot_marker(marker(&applied))?;
                 failpoint::point!("raftAfterMark");
             }
-            WriteJob::Release(index) => wal.release(index)?,
+            WriteJob::Release(index) => wal.release_but_keep(
+                index,
+                shared
+                    .kept_segments
+                    .load(std::sync::atomic::Ordering::Relaxed)
+                    .into(),
+            )?,
         }
     }
     Ok(group.flush(shared, wal)?.or(durable))

@@ -40,6 +40,7 @@ pub(crate) struct Shared {
     pub priority: AtomicU16,
     pub may_hand_over: AtomicBool,
     pub defers_elections: AtomicBool,
+    pub kept_segments: AtomicU16,
     pub saves_round_trips: AtomicBool,
     pub joins_by_snapshot: AtomicBool,
     /// The callers that want messages from peers to be dropped.
@@ -81,6 +82,7 @@ impl Shared {
             priority: AtomicU16::new(DEFAULT_LEADER_PRIORITY),
             may_hand_over: AtomicBool::new(true),
             defers_elections: AtomicBool::new(false),
+            kept_segments: AtomicU16::new(0),
             saves_round_trips: AtomicBool::new(true),
             joins_by_snapshot: AtomicBool::new(false),
             holds: AtomicU64::new(0),

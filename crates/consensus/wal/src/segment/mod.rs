@@ -104,6 +104,12 @@ impl Index {
         }
     }
 
+    /// Returns the highest index whose release leaves `count` segments.
+    pub(crate) fn end_before_newest(&self, count: usize) -> u64 {
+        let oldest_kept = self.segments.get(self.segments.len().saturating_sub(count));
+        oldest_kept.map_or(u64::MAX, |segment| segment.max_index.saturating_sub(1))
+    }
+
     /// Returns the number of segments.
     pub(crate) fn segments(&self) -> usize {
         self.segments.len()

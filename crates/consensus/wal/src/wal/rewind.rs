@@ -14,6 +14,12 @@ impl Index {
 }
 
 impl Wal {
+    /// Like [`Wal::release`], but keeps the newest `segments` for [`Wal::rewind`].
+    pub fn release_but_keep(&mut self, index: u64, segments: usize) -> Result<()> {
+        let end = self.index.read().end_before_newest(segments);
+        self.release(index.min(end))
+    }
+
     /// Lets `recovered` begin at the earlier position `to`, if the segments still continue from there. Returns whether they
     /// do. Call right after opening the log, whose own marker stays.
     #[seeded_bug(RewindBug::TermNotCompared, entry.term == to.term => entry.term > 0)]

@@ -284,3 +284,22 @@ fn entries_before_the_marker_continue_an_older_store() {
 seeded_bugs::test_detection!(bugs_about_older_stores_are_found, wal::RewindBug, || {
     !older_stores_continue(3, 0)
 });
+
+#[test]
+fn kept_segments_outlast_a_release() {
+    let dir = MemoryDir::new();
+    let mut wal = create(&dir);
+    for index in 1..=400 {
+        commit(&mut wal, &entries(index, index, 2), b"state").expect("commit");
+    }
+    wal.save_snapshot_marker(marker(399, 2)).expect("marker");
+    wal.release_but_keep(399, 3).expect("release");
+    assert_eq!(
+        dir.list()
+            .expect("list")
+            .iter()
+            .filter(|name| wal::is_segment_name(name))
+            .count(),
+        3
+    );
+}
