@@ -424,6 +424,17 @@ impl Run<'_> {
                 warn!(%member, %cluster, "promoting this replica to the only voter of a new history")
             }
             Entry::Follow(_) => warn!(%member, %cluster, "following the promoted replica of this site"),
+            // etcd refuses to start here, but releases of Quorate have served.
+            Entry::Found(founder)
+                if settings.name == "default"
+                    && founder.cluster.members().len() == 1
+                    && !settings
+                        .peer_urls
+                        .iter()
+                        .any(|url| url.contains("//localhost") || url.contains("//127.")) =>
+            {
+                warn!(%member, %cluster, "starting as an initial member with an empty data directory, alone and without --name; if it belongs to a cluster, stop it, empty the directory, and set --name and --initial-cluster")
+            }
             Entry::Found(_) => {
                 info!(%member, %cluster, "starting as an initial member with an empty data directory")
             }
