@@ -33,6 +33,7 @@ mod guests;
 mod handover;
 mod hostile;
 mod hostile_peers;
+mod hosts;
 mod http;
 mod import_etcd;
 mod keep_alives;

@@ -1,0 +1,141 @@
+//! Members on real hosts: other users, file systems without links, signals, and recipes that copy files.
+
+use crate::replicas::{TIMEOUT, ctl};
+use anyhow::ensure;
+use e2e_tests::{Cluster, Member, Setup, eventually};
+use prerequisites::needs;
+use std::process::Command;
+
+fn shell(member: &Member, script: &str) -> String {
+    let output = Command::new("sh")
+        .args(["-ec", script])
+        .current_dir(member.data_dir())
+        .output()
+        .expect("sh runs");
+    assert!(output.status.success(), "{script}: {output:?}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// Runs the members with the program through which the twin test changes their user, and removes links.
+fn set_host(cluster: &mut Cluster, user: &str, links: &str) {
+    let (source, program) = (
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../chaos/src/twin/host.c"),
+        cluster.dir().join("host"),
+    );
+    assert!(
+        Command::new("cc")
+            .args([source, "-o"])
+            .arg(&program)
+            .status()
+            .expect("cc runs")
+            .success()
+    );
+    for member in &mut cluster.members {
+        member.set_prefix(&[&program.to_string_lossy(), "", user, links]);
+    }
+}
+
+#[needs(namespaces)]
+#[tokio::test(flavor = "multi_thread")]
+async fn members_serve_and_repair_each_other_without_links() {
+    let mut cluster = Setup::default().prepare(3);
+    set_host(&mut cluster, "0", "no-links");
+    cluster.start_all();
+    cluster.wait_ready().await;
+    cluster
+        .client_of(2)
+        .await
+        .put("key", "1", None)
+        .await
+        .expect("a put");
+    cluster.members[2].stop().await;
+    shell(
+        &cluster.members[2],
+        "cd member/$(cat member/store); truncate -s 100 *.sst",
+    );
+    cluster.members[2].start();
+    cluster.members[2].wait_for_log("repaired this member").await;
+    cluster.wait_serving(2).await;
+    cluster.assert_same_hash().await;
+    assert_eq!(
+        shell(&cluster.members[2], "find . -type l -o -type f -links +1"),
+        ""
+    );
+}
+
+#[needs(namespaces)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tool_of_root_keeps_the_owner_and_a_start_names_foreign_files() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.client().await.put("key", "1", None).await.expect("a put");
+    set_host(&mut cluster, "4321", "links");
+    let dir = cluster.dir().to_owned();
+    let member = &mut cluster.members[0];
+    member.stop().await;
+    shell(
+        member,
+        &format!(
+            "chown -R 4321:4321 {}; touch ../other; ln -s ../../other member/link",
+            dir.display()
+        ),
+    );
+    let (succeeded, output) = ctl(
+        &[member.endpoint()],
+        &["defrag", "--data-dir", &member.data_dir().to_string_lossy()],
+    );
+    assert!(succeeded, "{output}");
+    assert_eq!(shell(member, "find . ../other -user 0"), "../other\n");
+    shell(
+        member,
+        "chown 0 member/store/CURRENT; chmod 600 member/store/CURRENT",
+    );
+    member.start();
+    assert!(!member.wait(TIMEOUT).await.success());
+    assert!(
+        member.log().contains("CURRENT; run `chown -R 4321"),
+        "{}",
+        member.log_tail()
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn signals_reopen_the_log() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let log = dir.path().join("log");
+    let cluster = Setup::default()
+        .flag(&format!("--log-outputs=stderr,{}", log.display()))
+        .start(1)
+        .await;
+    let member = &cluster.members[0];
+    for signal in ["HUP", "USR1", "USR2"] {
+        std::fs::rename(&log, dir.path().join(signal)).expect("the log exists");
+        shell(
+            member,
+            &format!("kill -{signal} {}", member.pid().expect("it runs")),
+        );
+        eventually(TIMEOUT, async || {
+            ensure!(ctl(&cluster.endpoints(), &["defrag"]).0 && log.metadata()?.len() > 0);
+            Ok(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_in_place_of_the_database_stops_the_start() {
+    let mut cluster = Cluster::start(1).await;
+    let member = &mut cluster.members[0];
+    member.save_snapshot(&member.data_dir().join("backup.db"));
+    member.stop().await;
+    shell(member, "cp backup.db member/snap/db");
+    member.start();
+    assert!(!member.wait(TIMEOUT).await.success());
+    assert!(
+        member.log().contains("quorateutl snapshot restore"),
+        "{}",
+        member.log_tail()
+    );
+    shell(member, "rm member/snap/db");
+    member.start();
+    cluster.wait_ready().await;
+}
