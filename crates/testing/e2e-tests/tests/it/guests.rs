@@ -200,3 +200,18 @@ async fn a_promoted_replica_hands_leadership_back_to_etcd() {
         .wait_for_log("handing over leadership")
         .await;
 }
+
+/// Catches: a member that could not see the mark of a promotion looks healthy.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unreadable_mark_is_a_problem_in_the_status() {
+    let destination = tempfile::NamedTempFile::new().expect("a file");
+    let flag = format!("--backup-destination={}/backup", destination.path().display());
+    let cluster = Setup::default().flag(&flag).start(1).await;
+    prints(
+        &cluster,
+        0,
+        "endpoint status -w json",
+        "cannot read the mark of a promotion",
+    )
+    .await;
+}
