@@ -212,16 +212,19 @@ promote() {
     rm -f "$promoting"
 }
 
-# Succeeds if the server answers requests. It does so only after the cluster has confirmed its member.
-answers() {
+# Succeeds if the cluster confirms this member. /livez answers before that. A learner rejects the read of this check, but
+# gives that reason only after it was confirmed.
+is_confirmed() {
+    local response
     exec 3<>/dev/tcp/127.0.0.1/2381
-    printf 'GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n' >&3
-    read -r -t 5 <&3
+    printf 'GET /readyz/linearizable_read HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n' >&3
+    response=$(timeout 5 cat <&3)
+    [[ $response == "HTTP/1.1 200"* || $response == *"not supported for learner"* ]]
 }
 
 # Runs beside the server.
 finish_joining() {
-    until (answers) 2>/dev/null; do sleep 1; done
+    until (is_confirmed) 2>/dev/null; do sleep 1; done
     touch "$served"
     [ ! -e "$learner" ] || mv "$learner" "$promoting"
     sync "$VOLUME"

@@ -116,7 +116,7 @@ spec:
               value: {{ .Values.restore.enabled | quote }}
             {{- if and ((.Values.resources).requests).memory (not ((.Values.resources).limits).memory) }}
             - name: MEMORY_REQUEST
-              valueFrom: {resourceFieldRef: {resource: requests.memory}}
+              valueFrom: {resourceFieldRef: {resource: requests.memory, divisor: "1"}}
             {{- end }}
             {{- include "quorate.clientEnv" . | nindent 12 }}
             {{- if .Values.tls.client.enabled }}
