@@ -8,6 +8,9 @@ use crate::settings::{Settings, SettingsError, flag_name};
 use crate::{flag, readings};
 use std::net::{IpAddr, SocketAddr};
 
+/// A default that an image sets. A variable with the prefix `ETCD_` would collide with its flag, and a file would override it.
+pub(crate) const KEEP_ETCD_VERSION: &str = "QUORATE_KEEP_ETCD_VERSION";
+
 /// Returns the configuration of a member with these flags and variables. Reads the file that they name.
 pub fn load(
     mut flags: Settings,
@@ -15,6 +18,8 @@ pub fn load(
 ) -> Result<Config, SettingsError> {
     let variables = environment.into_iter();
     let variables: Vec<_> = variables.filter(|(name, _)| name != "ETCD_VERSION").collect();
+    let keeps_by_default =
+        (variables.iter()).any(|(name, value)| name == KEEP_ETCD_VERSION && value == "true");
     let file = match flags.values().config_file {
         file if file.is_empty() => (variables.iter())
             .find(|(name, _)| name == "ETCD_CONFIG_FILE")
@@ -27,7 +32,9 @@ pub fn load(
     };
     readings::choose(settings, |mut settings| {
         advertise_default_host(&mut settings, default_host::find);
-        Config::from_settings(&settings)
+        let mut config = Config::from_settings(&settings)?;
+        config.keep_etcd_version = keeps_by_default && !settings.is_set("keep-cluster-version");
+        Ok(config)
     })
 }
 
@@ -143,6 +150,18 @@ mod tests {
             "{:?}",
             config.warnings
         );
+    }
+
+    #[test]
+    fn an_image_keeps_the_version_of_etcd_unless_the_settings_decide() {
+        let keeps = |text, value| {
+            with_file(text, "", &[(KEEP_ETCD_VERSION, value)])
+                .unwrap()
+                .keep_etcd_version
+        };
+        assert!(keeps("name: a", "true"));
+        assert!(!keeps("name: a", "false"));
+        assert!(!keeps("keep-cluster-version: false", "true"));
     }
 
     #[test]

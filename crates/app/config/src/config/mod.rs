@@ -93,6 +93,8 @@ pub struct Config {
     pub strict_reconfig_check: bool,
     /// Do not raise the cluster version.
     pub keep_cluster_version: bool,
+    /// Do not raise the cluster version, but use the newest store format. The images that replace etcd's ask for this.
+    pub keep_etcd_version: bool,
     /// Maximum number of learners at the same time.
     pub learners_max: usize,
     /// Join as a learner, and serve the whole API as one.
@@ -289,6 +291,7 @@ impl Config {
             ping_interval_min: or(values.grpc_keepalive_min_time, Duration::from_secs(300)),
             strict_reconfig_check: values.strict_reconfig_check,
             keep_cluster_version: values.keep_cluster_version,
+            keep_etcd_version: false,
             learners_max: values.max_learners.max(0) as usize,
             replica: values.replica,
             replacement: crate::sections::replacement::policy(&values)?,

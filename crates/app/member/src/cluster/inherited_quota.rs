@@ -19,6 +19,10 @@ fn path(config: &Config) -> PathBuf {
 
 /// Starts the node with the stored quota. Its replay of the log could otherwise raise an alarm.
 pub fn start_node(config: &Config, mut options: node::Options) -> node::Result<Handle> {
+    let start = match config.keep_etcd_version {
+        true => Handle::start_keeping_etcd_version,
+        false => Handle::start,
+    };
     let text = std::fs::read_to_string(path(config)).unwrap_or_default();
     let quota = match text.trim().parse::<i64>() {
         Ok(quota) if !config.has_own_quota => {
@@ -29,10 +33,10 @@ pub fn start_node(config: &Config, mut options: node::Options) -> node::Result<H
             u64::try_from(quota).ok()
         }
         Err(_) if !config.has_own_quota && config.replica => config.quota_bytes,
-        Ok(_) | Err(_) => return Handle::start(options),
+        Ok(_) | Err(_) => return start(options),
     };
     options.quota_bytes = quota.or(Some(u64::MAX));
-    Handle::start(options).inspect(|node| node.inherit_quota(quota))
+    start(options).inspect(|node| node.inherit_quota(quota))
 }
 
 /// Follows the quota of the voters until this member votes itself.

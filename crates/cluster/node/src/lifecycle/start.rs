@@ -73,9 +73,21 @@ impl Handle {
     /// Opens or creates the data directory, starts all threads and returns without waiting for a leader. Reads from
     /// disk. Must be called within a tokio runtime with time enabled, which runs the node's tasks and must outlive it.
     pub fn start(options: Options) -> Result<Handle> {
+        Handle::launch(options, false)
+    }
+
+    /// Like [`Handle::start`], but never raises the cluster version, so that the etcd which wrote the data can return.
+    /// Unlike `keep_cluster_version`, this holds back neither the store's format nor capabilities.
+    pub fn start_keeping_etcd_version(options: Options) -> Result<Handle> {
+        Handle::launch(options, true)
+    }
+
+    fn launch(options: Options, keeps_etcd_version: bool) -> Result<Handle> {
         let (shared, engine) = assemble(options)?;
         let engine = Engine::start(engine).map_err(error_chain)?;
-        let node = Arc::new(NodeInner::new(shared, engine, false));
+        let mut node = NodeInner::new(shared, engine, false);
+        node.keeps_etcd_version |= keeps_etcd_version;
+        let node = Arc::new(node);
         if let Err(error) = node.start_jobs().and_then(|()| node.start_tasks()) {
             node.stop_background();
             node.engine.stop();

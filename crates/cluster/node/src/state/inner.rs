@@ -17,6 +17,8 @@ const APPLY_LAG_MAX: u64 = 5000;
 
 /// State of a running node. Dereferences to [`Shared`], the state that does not need the engine.
 pub(crate) struct NodeInner {
+    /// As the leader, this member does not raise the cluster version.
+    pub keeps_etcd_version: bool,
     pub shared: Arc<Shared>,
     pub engine: raft_engine::Handle,
     pub password_checks: Arc<PasswordQueue>,
@@ -40,6 +42,7 @@ impl Deref for NodeInner {
 impl NodeInner {
     pub fn new(shared: Arc<Shared>, engine: raft_engine::Handle, single_threaded: bool) -> NodeInner {
         NodeInner {
+            keeps_etcd_version: shared.options.keep_cluster_version,
             shared,
             engine,
             password_checks: PasswordQueue::new(),

@@ -48,7 +48,7 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) {
     // The lowest version only stands in until all members of a new cluster have responded.
     let kept = cluster
         .version()
-        .filter(|version| node.options.keep_cluster_version && *version > Version::LOWEST);
+        .filter(|version| node.keeps_etcd_version && *version > Version::LOWEST);
     match decide_cluster_version(cluster.version(), cluster.downgrade(), &versions) {
         Ok(Some(version)) if kept.is_some_and(|kept| version > kept) => {}
         Ok(Some(version)) => {

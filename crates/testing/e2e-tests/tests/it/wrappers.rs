@@ -1,6 +1,7 @@
 //! Log lines, files and outputs on which the scripts around etcd depend. `docs/kubernetes.md` says who reads which.
 
 use e2e_tests::{Member, Setup, binary, get};
+use prerequisites::needs;
 use std::process::Command;
 
 const CONNECTED: &str = "established TCP streaming connection with remote peer";
@@ -121,4 +122,60 @@ async fn installers_find_their_files_routes_and_outputs() {
         variables.contains(&r#"ETCD_INITIAL_CLUSTER_STATE="existing""#),
         "{added}"
     );
+}
+
+/// Fault: after a change of nothing but the image, the etcd that wrote the data cannot start again.
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn the_default_of_the_images_keeps_the_way_back() {
+    let etcd = e2e_tests::etcd_binary();
+    let mut cluster = crate::mixed_cluster::start_etcds(&etcd, 1, Setup::default()).await;
+    let port = cluster.members[0].client_port;
+    let page_with = async |route: &str, text: &str| {
+        e2e_tests::eventually(std::time::Duration::from_secs(60), async || {
+            let page = get(port, route).await?.1;
+            anyhow::ensure!(page.contains(text), "{route} lacks {text}");
+            Ok(page)
+        })
+        .await
+    };
+    let version = async || {
+        let page = page_with("/version", r#""etcdcluster":"3."#).await;
+        serde_json::from_str::<serde_json::Value>(&page).unwrap()["etcdcluster"].clone()
+    };
+    let before = version().await;
+    let run_quorate = async |member: &mut Member| {
+        member.stop().await;
+        member.set_binary(&e2e_tests::server_binary());
+        member.set_env(&[("QUORATE_KEEP_ETCD_VERSION", "true")]);
+        member.start();
+        member.wait_for_log("ready to serve client requests").await;
+    };
+    run_quorate(&mut cluster.members[0]).await;
+    // Longer than the interval at which a leader decides on the version.
+    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    cluster.client().await.put("key", "value", None).await.unwrap();
+    assert_eq!(version().await, before);
+
+    let member = &mut cluster.members[0];
+    member.stop().await;
+    let mut revert = Command::new(binary("QUORATEUTL_BIN", "quorateutl"));
+    let output = revert
+        .args(["revert", "--data-dir"])
+        .arg(member.data_dir())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    member.set_binary(&etcd);
+    member.start();
+    cluster.wait_ready().await;
+    assert_eq!(cluster.client().await.get("key", None).await.unwrap().count(), 1);
+
+    cluster.members[0].replace_flag(
+        "keep-cluster-version",
+        &["--keep-cluster-version=false".to_owned()],
+    );
+    run_quorate(&mut cluster.members[0]).await;
+    let raised = before.as_str().unwrap().max("3.7.0");
+    page_with("/version", &format!(r#""etcdcluster":"{raised}""#)).await;
 }
