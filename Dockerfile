@@ -2,6 +2,8 @@
 # says how to run it.
 #
 #   docker build -t quorate:local .
+#   docker build -t quorate/etcd:local --target etcd .                    with the user of etcd's image, for installers
+#   docker build -t quorate/etcd-bitnami:local --target etcd-bitnami .    in place of Bitnami's image
 #
 # The first build compiles everything, RocksDB too. Later ones compile only what changed, thanks to the cache mount. That
 # needs BuildKit: Docker 23 or newer, or DOCKER_BUILDKIT=1 with an older one.
@@ -33,6 +35,36 @@ RUN --mount=type=cache,id=quorate,target=/cache,sharing=locked set -eu; \
     install -m 644 -D LICENSE /out/usr/share/doc/quorate/LICENSE; \
     install -m 644 -D /etc/ssl/certs/ca-certificates.crt /out/etc/ssl/certs/ca-certificates.crt
 
+FROM debian:bookworm-slim AS replacement
+COPY --from=build /out/usr/local/bin/quorate /out/usr/local/bin/quoratectl /out/usr/local/bin/quorateutl /usr/local/bin/
+COPY --from=build /out/usr/share /usr/share
+COPY --from=build /out/etc/ssl /etc/ssl
+RUN for suffix in '' ctl utl; do ln -s "quorate$suffix" "/usr/local/bin/etcd$suffix"; done
+LABEL org.opencontainers.image.title="Quorate" \
+    org.opencontainers.image.source="https://github.com/quorate/quorate" \
+    org.opencontainers.image.licenses="Apache-2.0"
+# A user who changes only the image cannot add a flag that keeps the way back to etcd 3.5 or 3.6 open.
+ENV QUORATE_KEEP_ETCD_VERSION=true
+EXPOSE 2379 2380
+
+# As etcd's own image: root, and neither a volume nor an entry point.
+FROM replacement AS etcd
+# Without --data-dir, etcd's container has left its data below this directory.
+WORKDIR /var/lib/etcd
+CMD ["/usr/local/bin/etcd"]
+
+FROM replacement AS etcd-bitnami
+COPY config/image/bitnami /opt/bitnami/scripts
+# The group root may write, because OpenShift chooses another user.
+RUN install -d -m 775 -o 1001 -g 0 /bitnami/etcd /bitnami/etcd/data /snapshots /opt/bitnami/etcd/conf /opt/bitnami/etcd/certs \
+    && ln -s /usr/local/bin /opt/bitnami/etcd/bin \
+    && chmod -R a+rX /opt/bitnami/scripts
+USER 1001
+WORKDIR /opt/bitnami/etcd
+ENTRYPOINT ["/opt/bitnami/scripts/etcd/entrypoint.sh"]
+CMD ["/opt/bitnami/scripts/etcd/run.sh"]
+
+# The last stage is the one that a build without --target makes.
 FROM debian:bookworm-slim
 # A new volume gets the owner of the directory that it is mounted on, so those that etcd's users mount exist, too.
 RUN groupadd --gid 10001 quorate \

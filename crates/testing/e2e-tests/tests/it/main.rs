@@ -6,6 +6,7 @@ mod backup_uploader;
 mod bad_input;
 mod bench;
 mod bit_flips;
+mod bitnami;
 mod bursts;
 mod client_limits;
 mod client_memory;

@@ -1,0 +1,157 @@
+#!/bin/bash
+# Starts the member. The arguments are flags for the server.
+#
+# With a root password or other members, the server first runs with a private socket in place of its client ports. Clients
+# therefore never meet it without the password, or as a learner. Then it starts again, in place of this script.
+set -euo pipefail
+. "$(dirname "$0")/../libetcd.sh"
+. "$(dirname "$0")/../etcd-env.sh"
+. "$(dirname "$0")/../membership.sh"
+
+# Writable with a read-only root file system. In Kubernetes, it outlives a container, but not its pod.
+POD_DIR=${QUORATE_POD_DIR:-/dev/shm}
+SERVED=$POD_DIR/quorate-served
+CONFIG_FILE=/opt/bitnami/etcd/conf/etcd.yaml
+arguments=("$@")
+server='' private=''
+
+check_variables() {
+    local variable
+    ! is_on ETCD_DISASTER_RECOVERY ||
+        fail "ETCD_DISASTER_RECOVERY is not supported: it replaces the data by an older snapshot when the quorum is missing. Set it to no"
+    for variable in "${!ETCD_CFG_@}"; do
+        [ -z "${!variable}" ] || fail "$variable is not supported; set ETCD_${variable#ETCD_CFG_} instead"
+    done
+    [ -n "${ETCD_ROOT_PASSWORD:-}" ] || is_on ALLOW_NONE_AUTHENTICATION ||
+        fail "set ETCD_ROOT_PASSWORD, or ALLOW_NONE_AUTHENTICATION=yes to let every client read and write all data"
+}
+
+# Replaces the shell by the server, which would warn about the variables of these scripts.
+exec_server() {
+    unset ETCD_{ROOT_PASSWORD,ON_K8S,CLUSTER_DOMAIN,DISASTER_RECOVERY,EXTRA_AUTH_FLAGS,PREUPGRADE_START_DELAY} \
+        ETCD_{,INIT_}SNAPSHOTS_DIR ETCD_{START_FROM_SNAPSHOT,INIT_SNAPSHOT_FILENAME,SNAPSHOT_HISTORY_LIMIT}
+    exec etcd "${arguments[@]}"
+}
+
+# A configuration file overrides the variables. A replica, or a member with target-voters, joins by itself.
+manages_membership() {
+    [ -n "$(other_peer_urls)" ] && [ -z "${ETCD_CONFIG_FILE:-}" ] && [ "${ETCD_TARGET_VOTERS:-0}" = 0 ] && ! is_on ETCD_REPLICA
+}
+
+restore_snapshot() {
+    local file=${ETCD_INIT_SNAPSHOTS_DIR:-/init-snapshot}/${ETCD_INIT_SNAPSHOT_FILENAME:-} name=${ETCD_NAME:-default}
+    [ -f "$file" ] || fail "ETCD_START_FROM_SNAPSHOT is set, but $file is not a file; check ETCD_INIT_SNAPSHOT_FILENAME"
+    quorateutl snapshot restore "$file" --data-dir="$ETCD_DATA_DIR" --name="$name" \
+        --initial-advertise-peer-urls="$PEER_URLS" --initial-cluster="${ETCD_INITIAL_CLUSTER:-$name=$PEER_URLS}" \
+        --initial-cluster-token="${ETCD_INITIAL_CLUSTER_TOKEN:-etcd-cluster}" ${ETCD_WAL_DIR:+"--wal-dir=$ETCD_WAL_DIR"} \
+        ${ETCD_STORAGE_BACKEND:+"--storage-backend=$ETCD_STORAGE_BACKEND"}
+}
+
+# A running cluster has newer data than any snapshot.
+prepare_empty_member() {
+    [ -n "${ETCD_CONFIG_FILE:-}" ] || (umask 077 && mkdir -p "$ETCD_DATA_DIR")
+    if manages_membership && { find_cluster || [ -e "$JOINING" ]; }; then
+        until find_cluster && enroll; do
+            log "cannot join the cluster yet; if it is gone for good, delete $JOINING and start again"
+            sleep 2
+        done
+        export ETCD_INITIAL_CLUSTER_STATE=existing
+    elif is_on ETCD_START_FROM_SNAPSHOT; then
+        restore_snapshot
+    fi
+}
+
+exec_private_server() {
+    local size
+    size=$(initial_members | wc -w)
+    # A new cluster then needs all pods. Otherwise two that have lost their volumes could start empty beside the third.
+    if is_on ETCD_ON_K8S && manages_membership && ! has_data && ((size >= 3)) && [ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = new ]; then
+        export ETCD_TARGET_VOTERS=$size
+    fi
+    export ETCD_LISTEN_CLIENT_URLS=unix://$private/client ETCD_LISTEN_CLIENT_HTTP_URLS=
+    if [ -n "${ETCD_CONFIG_FILE:-}" ]; then
+        awk '/^[^ #-]/ { skips = /^listen-client(-http)?-urls *:/ } !skips' "$ETCD_CONFIG_FILE" >"$private/etcd.yaml"
+        echo "listen-client-urls: $ETCD_LISTEN_CLIENT_URLS" >>"$private/etcd.yaml"
+        ETCD_CONFIG_FILE=$private/etcd.yaml
+    fi
+    exec_server
+}
+
+stop_private_server() {
+    if [ -n "$server" ] && kill "$server" 2>/dev/null; then wait "$server" || true; fi
+    [ -z "$private" ] || rm -rf "$private"
+    server='' private=''
+}
+
+ctl_private() (
+    unset "${!ETCDCTL_@}"
+    exec quoratectl --endpoints="unix://$private/client" "$@" 2>&1
+)
+
+# All members do this at the same time, and any of them may have been interrupted.
+enable_authentication() {
+    local output
+    log "enabling authentication"
+    output=$(ctl_private user add root --interactive=false <<<"$ETCD_ROOT_PASSWORD") ||
+        [[ $output == *"already exists"* ]] || log "$output"
+    output=$(ctl_private auth enable) || log "$output"
+}
+
+# Takes the next step with the private server. Succeeds when none is left.
+advance() {
+    local output
+    if manages_membership && ! has_data; then
+        find_cluster && enroll
+        return 1
+    fi
+    [ ! -e "$JOINING" ] || promote || return 1
+    if output=$(ctl_private get health --keys-only); then
+        [ -n "${ETCD_ROOT_PASSWORD:-}" ] || return 0
+        enable_authentication
+        return 1
+    fi
+    [[ $output == *"user name is empty"* || $output == *"not supported for learner"* ]]
+}
+
+# A pod that has served was removed for a scale-down, or on purpose. It would leave a voter behind if it joined again.
+handle_removal() {
+    if ! is_on ETCD_ON_K8S || ! manages_membership || [ -n "${ETCD_WAL_DIR:-}" ]; then
+        fail "the cluster has removed this member; to add it again, move its data away"
+    fi
+    [ ! -e "$SERVED" ] || fail "the cluster has removed this member; to add it again, delete the pod"
+    find_cluster || fail "the cluster has removed this member, and does not respond; keeping the data"
+    set_data_aside
+    mkdir -m 700 "$ETCD_DATA_DIR"
+    touch "$JOINING"
+}
+
+run_private_server() {
+    private=$(mktemp -d -p "$POD_DIR")
+    exec_private_server &
+    server=$!
+    until sleep 0.3 && advance; do
+        kill -0 "$server" 2>/dev/null && continue
+        # The server ends with status 0 by itself only if its member was removed.
+        wait "$server"
+        handle_removal
+        prepare_empty_member
+        exec_private_server &
+        server=$!
+    done
+    stop_private_server
+    touch "$SERVED"
+}
+
+# Bitnami's image gives up root, and must be able to use the files after the way back.
+if [ "$EUID" = 0 ] && has_data && [ ! -O "$ETCD_DATA_DIR/member" ]; then
+    owner=$(stat -L -c %u:%g "$ETCD_DATA_DIR/member")
+    exec setpriv --reuid="${owner%:*}" --regid="${owner#*:}" --keep-groups "$0" "$@"
+fi
+# As process 1, the shell would ignore these signals.
+trap 'exit 0' INT TERM
+trap stop_private_server EXIT
+[ ! -f "$CONFIG_FILE" ] || export ETCD_CONFIG_FILE=$CONFIG_FILE
+check_variables
+has_data || prepare_empty_member
+if [ -n "${ETCD_ROOT_PASSWORD:-}" ] || manages_membership; then run_private_server; fi
+exec_server
