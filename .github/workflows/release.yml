@@ -12,6 +12,8 @@ permissions: {}
 
 env:
   IMAGE: ghcr.io/${{ github.repository }}
+  # The tag of the images that replace etcd's and Bitnami's. Installers parse it, so Quorate's version is in their path.
+  COMPATIBLE_VERSION: 3.7.1
 
 jobs:
   version:
@@ -85,7 +87,14 @@ jobs:
           persist-credentials: false
       - run: scripts/image
       - run: scripts/test-image
-      - run: docker save --output image-${{ matrix.arch }}.tar quorate:local
+      - name: Build and test the images that replace etcd's and Bitnami's
+        run: |
+          for target in etcd etcd-bitnami; do
+            scripts/image --target "$target"
+            docker run --rm "quorate/$target:local" etcd --version | grep -Fx "etcd Version: $COMPATIBLE_VERSION"
+            scripts/test-image --target "$target"
+          done
+      - run: docker save --output image-${{ matrix.arch }}.tar quorate:local quorate/etcd:local quorate/etcd-bitnami:local
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
           name: image-${{ matrix.arch }}
@@ -192,14 +201,23 @@ jobs:
           TOKEN: ${{ github.token }}
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          declare -A published=(
+            [quorate]="$IMAGE:$VERSION"
+            [quorate/etcd]="$IMAGE/$VERSION/etcd:v$COMPATIBLE_VERSION"
+            [quorate/etcd-bitnami]="$IMAGE/$VERSION/etcd-bitnami:$COMPATIBLE_VERSION"
+          )
           for arch in amd64 arm64; do
             docker load --input "images/image-$arch.tar"
-            docker tag quorate:local "$IMAGE:$VERSION-$arch"
-            docker push "$IMAGE:$VERSION-$arch"
+            for built in "${!published[@]}"; do
+              docker tag "$built:local" "${published[$built]}-$arch"
+              docker push "${published[$built]}-$arch"
+            done
           done
-          docker buildx imagetools create --tag "$IMAGE:$VERSION" "$IMAGE:$VERSION-amd64" "$IMAGE:$VERSION-arm64"
-          digest=$(docker buildx imagetools inspect --format '{{json .Manifest.Digest}}' "$IMAGE:$VERSION" | tr -d '"')
-          cosign sign --yes "$IMAGE@$digest"
+          for name in "${published[@]}"; do
+            docker buildx imagetools create --tag "$name" "$name-amd64" "$name-arm64"
+            digest=$(docker buildx imagetools inspect --format '{{json .Manifest.Digest}}' "$name" | tr -d '"')
+            cosign sign --yes "${name%:*}@$digest"
+          done
       - name: Publish the release with the signed files
         env:
           GH_TOKEN: ${{ github.token }}
