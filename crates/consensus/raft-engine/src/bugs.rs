@@ -65,3 +65,29 @@ seeded_bugs::declare! {
         LaterLossAccepted,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs that the simulator's scenarios with hanging disks, and with slow or narrow links, must find.
+    pub enum DelayBug {
+        /// A leader counts entries towards a quorum that a follower has only in memory.
+        ReceiptAcknowledges,
+        /// A leader stops sending entries to a follower whose log hangs.
+        ReceiptIgnored,
+        /// Readers miss some of the writes that wait for a hanging log.
+        HeldWritesSkipped,
+        /// The retry of a round of reads discards the earlier attempts.
+        LateResponseIgnored,
+        /// The response to a round of reads also confirms later rounds.
+        LaterRoundsConfirmed,
+        /// A renewal waits for the commit of granted entries.
+        RenewalWaitsForCommit,
+        /// A read at the leader does not wait for granted entries, like a renewal.
+        ReadSkipsGrants,
+        /// A leader grants entries that wait for a full link, and so reads wait for them.
+        GrantsOnFullLink,
+        /// Heartbeats and reads wait behind appends.
+        NothingOvertakes,
+        /// A leader compares keys before it has a write that a follower has acknowledged.
+        LeaderStaysBehind,
+    }
+}

@@ -71,8 +71,16 @@ impl Handle {
         self.shared.run_if_idle();
     }
 
-    /// Fails the requests that wait for a leader, if there is none or this member [lags](Health::is_lagging): reads with
-    /// [`NoLeader`](crate::ReadError::NoLeader), and the proposals that the observer [withdraws](crate::Observer::withdraw).
+    /// Confirms that a quorum has followed the leader after this call. Waits for no commit, so the index that `callback`
+    /// gets may lack entries that the leader has [granted](Self::granted).
+    pub fn confirm_leader(&self, callback: ReadCallback) {
+        self.shared.events.read(ReadWaiter::without_commit(callback));
+        self.shared.run_if_idle();
+    }
+
+    /// Fails the requests that wait for a leader, if there is none: reads with [`NoLeader`](crate::ReadError::NoLeader), and
+    /// the proposals that the observer [withdraws](crate::Observer::withdraw). The latter also fail if this member
+    /// [lags](Health::is_lagging).
     pub fn withdraw_waiting(&self) {
         self.shared.events.withdraw_waiting();
         self.shared.run_if_idle();

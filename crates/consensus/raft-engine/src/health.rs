@@ -21,6 +21,8 @@ pub struct Health {
     pub successor: Option<u64>,
     /// Whether the leader could commit nothing without this member. False under a leader that does not report it.
     pub is_needed: bool,
+    /// Whether so many processes of voters seem to be gone that the others are not a quorum without this voter.
+    pub others_lack_quorum: bool,
 }
 
 /// Reasons why a leader hands over by itself.

@@ -101,7 +101,7 @@ mod state_machine;
 mod status;
 mod transport;
 
-pub use bugs::{EngineBug, LearnerBug, LogLossBug, RoundTripBug};
+pub use bugs::{DelayBug, EngineBug, LearnerBug, LogLossBug, RoundTripBug};
 pub use encoding::change::{ChangeKind, ConfChange, ConfChangeStep, Transition};
 pub use encoding::configuration::{Configuration, InvalidConfChange};
 pub use encoding::message::{MessageKind, PeerMessage};

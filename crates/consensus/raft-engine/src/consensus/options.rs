@@ -10,6 +10,10 @@ use crate::{AppliedPosition, ChangeKind, ConfChange};
 /// Maximum size in bytes of the entries in one append message. A larger entry is sent alone.
 pub(crate) const MESSAGE_BYTES_MAX: u64 = 1 << 20;
 
+/// Bytes that even a narrow link carries in one tick. Data is not sent again before it can have arrived at this rate,
+/// because the copies would fill the link.
+pub(super) const NARROW_BYTES_PER_TICK: usize = 64 << 10;
+
 /// Settings of the consensus core.
 #[derive(Clone, Debug)]
 pub struct CoreOptions {

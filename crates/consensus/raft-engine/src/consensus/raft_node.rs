@@ -406,6 +406,33 @@ impl RaftNode {
         self.raw.raft.send_append(to);
     }
 
+    /// Lets the entries after `index` flow to a follower, without counting any as acknowledged.
+    #[seeded_bug(crate::DelayBug::ReceiptAcknowledges, peer.ins.free_to(..) => {
+        peer.maybe_update(index);
+        self.raw.raft.maybe_commit();
+    })]
+    pub fn stream_after(&mut self, to: u64, index: u64) {
+        let Some(peer) = self.raw.raft.mut_prs().get_mut(to) else {
+            return;
+        };
+        match peer.state {
+            ProgressState::Probe => {
+                peer.become_replicate();
+                peer.optimistic_update(index);
+            }
+            ProgressState::Replicate => peer.ins.free_to(index),
+            ProgressState::Snapshot => {}
+        }
+    }
+
+    /// Makes the entries after `index` the next probe of a follower.
+    pub fn probe_after(&mut self, to: u64, index: u64) {
+        if let Some(peer) = self.raw.raft.mut_prs().get_mut(to) {
+            peer.become_probe();
+            peer.optimistic_update(index);
+        }
+    }
+
     pub fn report_unreachable(&mut self, id: u64) {
         self.raw.report_unreachable(id);
     }

@@ -58,6 +58,20 @@ impl PeerMessage {
         bytes.into()
     }
 
+    /// Returns whether an encoded message should overtake the entries that wait for a full link. Such messages are small,
+    /// and none depends on the arrival of earlier entries.
+    #[seeded_bugs::seeded_bug(crate::DelayBug::NothingOvertakes, return false)]
+    pub fn is_urgent(encoded: &[u8]) -> bool {
+        use MessageType::*;
+        // The type is field 1.
+        let [0x08, kind, ..] = *encoded else {
+            return false;
+        };
+        // A successor must first learn the commit that has removed its leader.
+        message_type(kind.into())
+            .is_ok_and(|kind| !matches!(kind, MsgPropose | MsgAppend | MsgSnapshot | MsgTimeoutNow))
+    }
+
     /// Returns the size of the message's entries in bytes.
     pub(crate) fn payload_bytes(&self) -> usize {
         self.0.get_entries().iter().map(|entry| entry.data.len()).sum()

@@ -27,7 +27,8 @@ use self::shared::Shared;
 use crate::consensus::{CoreOptions, HardState, RaftCore, RecoveredState, bootstrap_entries};
 use crate::{AppliedPosition, Bootstrap, Configuration, Error, Handle, Options, StateMachine, Transport};
 
-/// Time after which an unanswered ReadIndex request is repeated. Same as etcd.
+/// Time after which an unanswered ReadIndex request is repeated. Same as etcd. It suits any round trip, because the
+/// response to an earlier attempt still counts.
 const READ_RETRY: std::time::Duration = std::time::Duration::from_millis(500);
 
 /// Everything needed to start an engine.

@@ -263,7 +263,7 @@ impl RaftLoop {
         self.last_id
     }
 
-    fn process_batch(&mut self, batch: EventBatch) -> Result<(), Fault> {
+    fn process_batch(&mut self, mut batch: EventBatch) -> Result<(), Fault> {
         // Durable and applied positions first: later events may depend on them.
         if batch.persisted > 0 {
             self.handle_event(Event::Persisted(batch.persisted))?;
@@ -304,6 +304,12 @@ impl RaftLoop {
         }
         if !batch.proposals.is_empty() {
             self.handle_event(Event::Propose(batch.proposals))?;
+        }
+        if batch.reads.iter().any(|waiter| !waiter.needs_commit) {
+            let id = self.allocate_id();
+            let waiters = batch.reads.extract_if(.., |waiter| !waiter.needs_commit);
+            self.read_waiters.insert(id, waiters.collect());
+            self.core.confirm_leader(id);
         }
         if !batch.reads.is_empty() {
             let id = self.allocate_id();

@@ -13,6 +13,8 @@ pub(crate) struct ReadWaiter {
     callback: Option<ReadCallback>,
     /// Whether the index must be applied first.
     pub needs_state: bool,
+    /// Whether the index must be committed first.
+    pub needs_commit: bool,
 }
 
 impl ReadWaiter {
@@ -20,6 +22,7 @@ impl ReadWaiter {
         Self {
             callback: Some(callback),
             needs_state: true,
+            needs_commit: true,
         }
     }
 
@@ -27,6 +30,15 @@ impl ReadWaiter {
         Self {
             callback: Some(callback),
             needs_state: false,
+            needs_commit: true,
+        }
+    }
+
+    pub fn without_commit(callback: ReadCallback) -> Self {
+        Self {
+            callback: Some(callback),
+            needs_state: false,
+            needs_commit: false,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Compares the speed of the members, and acts on it: a leader hands over (`handover`), and a follower reports that it
 //! lags (`lagging`).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft::ProgressState;
@@ -14,12 +15,13 @@ use super::reports::{self, Observations, Report};
 use super::speed::{Activity, Speed};
 use crate::consensus::log::writes::Writes;
 use crate::consensus::raft_node::RaftNode;
+use crate::consensus::replication::probes::Probes;
 use crate::{DEFAULT_LEADER_PRIORITY, HandoverReason, Health};
 
 /// Heartbeats that a member misses in the fastest restart.
 const RESTART_TICKS_MIN: u64 = 2;
 
-/// Ticks for which a heartbeat or its response counts.
+/// Ticks for which a heartbeat or its response counts. They arrive with each tick, however long they travel.
 const REPORT_TICKS: u64 = 3;
 
 /// Ticks for which a handover waits for the commit of the last entry; the first may be a fraction of an interval.
@@ -51,6 +53,10 @@ pub struct HealthMonitor {
     pub started: Option<HandoverReason>,
     /// This member has handed over for a stall that still lasts.
     leaves_stalled: bool,
+    /// Ticks for which this member has been unable to serve because of its log.
+    log_wait_ticks: u64,
+    /// Members whose process seems to be gone, with the tick of the report.
+    down: BTreeMap<u64, u64>,
     /// The leader that has asked this member to take over, and the term that followed.
     predecessor: Option<(u64, u64)>,
     asked_tick: u64,
@@ -81,6 +87,8 @@ impl Default for HealthMonitor {
             draining: None,
             started: None,
             leaves_stalled: false,
+            log_wait_ticks: 0,
+            down: BTreeMap::new(),
             predecessor: None,
             asked_tick: 0,
             successor: None,
@@ -107,6 +115,16 @@ impl HealthMonitor {
     /// Returns whether a leader must let proposals wait: for a handover, or for state machines that lag.
     pub fn holds_proposals(&self, raft: &RaftNode) -> bool {
         self.draining.is_some() || self.apply_lag.holds_proposals(raft)
+    }
+
+    pub fn reported_down(&mut self, raft: &RaftNode, id: u64) {
+        if raft.is_voter(id) {
+            self.down.insert(id, raft.now());
+        }
+    }
+
+    pub fn heard_from(&mut self, id: u64) {
+        self.down.remove(&id);
     }
 
     pub fn is_lagging(&self) -> bool {
@@ -138,6 +156,10 @@ impl HealthMonitor {
         self.tick_ms = (length.as_millis() as u64).max(1);
     }
 
+    pub fn whole_ticks(&self, time: Duration) -> u64 {
+        time.as_millis() as u64 / self.tick_ms
+    }
+
     /// Records what the log writer and the applier have done. Call before each tick.
     pub fn observe(&mut self, raft: &RaftNode, priority: u16, log: Activity, store: Activity) {
         let now_ms = self.time(raft).now_ms;
@@ -155,6 +177,9 @@ impl HealthMonitor {
             priority: self.priority,
             successor: self.successor,
             is_needed: self.needed.contains(&raft.id()),
+            others_lack_quorum: !self.down.is_empty()
+                && raft.is_voter(raft.id())
+                && !raft.is_quorum(|id| id != raft.id() && !self.down.contains_key(&id)),
         }
     }
 
@@ -181,7 +206,8 @@ impl HealthMonitor {
 
     /// Returns whether the callers of this member's proposals would get no result.
     pub fn cannot_respond(&self, raft: &RaftNode) -> bool {
-        (self.is_lagging() || self.leaves_stalled) && self.is_stalled(raft)
+        let waits_for_log = self.is_disk_stalled && self.log_wait_ticks > REPORT_TICKS;
+        (self.is_lagging() || self.leaves_stalled) && (waits_for_log || self.is_store_stalled(raft))
     }
 
     /// Adds this member's report to a heartbeat or its response.
@@ -242,7 +268,7 @@ impl HealthMonitor {
         Duration::from_millis(report.delay_ms.into())
     }
 
-    pub fn step_heartbeat_response(&mut self, raft: &mut RaftNode, response: Message) {
+    pub fn step_heartbeat_response(&mut self, raft: &mut RaftNode, response: Message, probes: &mut Probes) {
         self.apply_lag.read_report(&response, raft.now());
         let (from, report) = (response.from, Report::decode(response.reject_hint));
         let is_current = raft.is_leader() && response.term == raft.term();
@@ -251,23 +277,36 @@ impl HealthMonitor {
         };
         let follower = self.observations.followers.entry(from).or_default();
         (follower.heard_tick, follower.report) = (raft.now(), report);
+        let is_blocked = report.is_some_and(|report| report.is_blocked);
+        if is_blocked {
+            probes.lost(from);
+        }
         let is_probed = peer.state == ProgressState::Probe;
-        let is_repeated =
-            is_probed && peer.paused && follower.probed_tick.replace(raft.now()) == Some(raft.now());
+        let is_repeated = is_probed
+            && peer.paused
+            && (probes.is_under_way(from, raft.now())
+                || follower.probed_tick.replace(raft.now()) == Some(raft.now()));
         // Raft would answer with a megabyte of entries or a snapshot, for each round of reads. A blocked follower drops them,
         // and any other needs at most one for each tick.
-        match is_repeated || is_probed && report.is_some_and(|report| report.is_blocked) {
+        match is_repeated || is_probed && is_blocked {
             true => raft.step_without_probe(response),
             false => raft.step(response),
         }
     }
 
-    /// `write_ticks` is the age of the oldest write in flight.
+    /// `write_ticks` is the age of the oldest write in flight, or 0 if this member serves without waiting for it.
     #[seeded_bug(SeededBug::StalledFollowerServes, self.detector.tick(..) => ())]
     pub fn tick(&mut self, raft: &RaftNode, write_ticks: u64, makes_checkpoint: bool) {
         let time = self.time(raft);
         let apply_ms = self.apply_lag.delay(raft.now()) * time.tick_ms;
-        let write_ms = write_ticks * time.tick_ms;
+        self.log_wait_ticks = write_ticks.min(self.log_wait_ticks + 1);
+        let write_ms = self.log_wait_ticks * time.tick_ms;
+        // Followers exchange no messages, so one would not notice that another has returned. A leader without a quorum
+        // steps down within two election timeouts.
+        if raft.leader() != 0 {
+            self.down
+                .retain(|_, tick| raft.now() - *tick < 4 * raft.election_ticks());
+        }
         let stalled_ms = u64::from(self.is_disk_stalled) * time.election_ms;
         let (is_leader, is_stalled) = (raft.is_leader(), self.is_stalled(raft));
         let delays = [self.log.worst_ms(), self.store.worst_ms(), apply_ms, stalled_ms];
@@ -383,7 +422,7 @@ impl HealthMonitor {
     }
 
     /// Starts the transfer of a handover once all entries are committed. A leader with a stalled log can then still answer
-    /// its own clients: as a follower it gets no entries, because it cannot store the new term.
+    /// its own clients: a successor that reads no receipts sends it no entries.
     pub fn continue_handover(&mut self, raft: &mut RaftNode) {
         let is_due = |(_, since): &mut (u64, u64)| {
             raft.committed() == raft.last_index() || raft.now() - *since >= DRAIN_TICKS

@@ -13,9 +13,10 @@ use wal::Entry;
 use crate::consensus::raft_node::RaftNode;
 use crate::consensus::violation::{InvariantViolation, ensure};
 
-/// Limits for the entries that are ahead of the disk. Readers of the state must search their writes.
-const ENTRIES_MAX: u64 = 4096;
-const BYTES_MAX: u64 = 16 << 20;
+/// Limits for the entries that are ahead of the disk, whose writes stay in memory. They last for 30 seconds of 1,000 small
+/// writes per second, or of 200 with 10 KiB each.
+const ENTRIES_MAX: u64 = 32_768;
+const BYTES_MAX: u64 = 64 << 20;
 
 pub struct ApplyPositions {
     /// Whether the state machine can keep writes in memory.

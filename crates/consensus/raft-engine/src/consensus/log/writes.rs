@@ -2,9 +2,12 @@
 //!
 //! A Ready's entries and hard state go to the log writer under the Ready's number, and raft continues at once. Messages
 //! that depend on this member's log being durable wait for the write: votes, vote requests, and acknowledgements of
-//! entries. The others (a leader's appends and heartbeats, heartbeat responses) are sent immediately, but never before
-//! their term is durable. The reason: a single voter becomes leader within one Ready. If its appends were sent before
-//! its term was written, a crash could make it lead the same term twice with two different logs.
+//! entries. A leader's appends and heartbeats are sent immediately, but never before their term is durable. The reason: a
+//! single voter becomes leader within one Ready. If its appends were sent before its term was written, a crash could make
+//! it lead the same term twice with two different logs.
+//!
+//! A follower's requests and heartbeat responses wait for nothing. They state only that it has not voted in a later term,
+//! which is true of its disk too. So a member whose log hangs can follow a new leader.
 
 use std::collections::VecDeque;
 
@@ -26,8 +29,9 @@ const DEFERRED_MAX: usize = 4096;
 /// entries are accepted.
 const UNAPPLIED_BYTES_MAX: u64 = 128 << 20;
 
-/// Limit for Readies that wait for the disk. With small entries, they take more memory than the entries.
-const IN_FLIGHT_MAX: usize = 16_384;
+/// Limit for Readies that wait for the disk. With small entries, they take more memory than the entries. A single
+/// write causes two, for its entry and for its commit.
+const IN_FLIGHT_MAX: usize = 65_536;
 
 /// Ticks without a completed write after which the disk counts as slow; the first may be a fraction of an interval.
 const SLOW_WRITE_TICKS: u64 = 2;
@@ -106,6 +110,11 @@ impl Writes {
         self.in_flight.front().map_or(0, |write| now - write.tick)
     }
 
+    /// Returns whether a write has been in flight for a whole tick.
+    pub fn is_slow(&self, now: u64) -> bool {
+        self.oldest_age(now) >= SLOW_WRITE_TICKS
+    }
+
     /// Returns whether nothing can be committed before a slow write is durable, because this is the only voter. New
     /// proposals would gain nothing from being in the log, and could not be dropped any more. They reach the log writer
     /// before its next write even so.
@@ -164,20 +173,21 @@ impl Writes {
     }
 
     /// Sends messages that may be sent at once, and defers the others until write `number` is durable.
-    #[seeded_bug(SeededBug::SentBeforeDurable, depends_on_log || !term_is_durable => false)]
+    #[seeded_bug(SeededBug::SentBeforeDurable, must_wait => false)]
     pub fn send(&mut self, raft: &RaftNode, number: u64, messages: Vec<Message>, effects: &mut Effects) {
         let term_is_durable = self.durable_vote == (raft.term(), raft.vote());
         let mut deferred = Vec::new();
         for message in messages {
-            let depends_on_log = match message.get_msg_type() {
-                MessageType::MsgHeartbeatResponse
-                | MessageType::MsgReadIndex
-                | MessageType::MsgReadIndexResp
-                | MessageType::MsgPropose
-                | MessageType::MsgTimeoutNow => false,
-                _ => !raft.is_leader(),
+            let must_wait = match message.get_msg_type() {
+                MessageType::MsgHeartbeatResponse | MessageType::MsgReadIndex | MessageType::MsgPropose => {
+                    false
+                }
+                // A rejection promises nothing, and the leader sends no usable entries until it has it.
+                MessageType::MsgAppendResponse if message.reject && self.is_slow(raft.now()) => false,
+                MessageType::MsgReadIndexResp | MessageType::MsgTimeoutNow => !term_is_durable,
+                _ => !raft.is_leader() || !term_is_durable,
             };
-            match depends_on_log || !term_is_durable {
+            match must_wait {
                 true => deferred.push(PeerMessage(message)),
                 false => send_now(PeerMessage(message), effects),
             }
@@ -221,6 +231,10 @@ impl Writes {
             messages
                 .into_iter()
                 .for_each(|message| send_now(message, effects));
+        }
+        // After a long stall, the acknowledgements would overflow the transport's queue.
+        if effects.messages.len() > BYPASS_FROM {
+            keep_last_acknowledgements(&mut effects.messages);
         }
         // Raft identifies a persisted entry by index and term. After two leader changes, it can be an earlier copy of
         // the current entry, while a write that replaces it is still in flight. Raft would then count an entry as
@@ -334,6 +348,22 @@ impl Writes {
         );
         Ok(())
     }
+}
+
+/// Removes each acknowledgement that the next message includes.
+fn keep_last_acknowledgements(messages: &mut Vec<PeerMessage>) {
+    let acknowledges =
+        |message: &Message| message.get_msg_type() == MessageType::MsgAppendResponse && !message.reject;
+    messages.dedup_by(|PeerMessage(next), PeerMessage(kept)| {
+        let includes = acknowledges(next)
+            && acknowledges(kept)
+            && (next.to, next.term) == (kept.to, kept.term)
+            && next.index >= kept.index;
+        if includes {
+            std::mem::swap(next, kept);
+        }
+        includes
+    });
 }
 
 fn send_now(message: PeerMessage, effects: &mut Effects) {

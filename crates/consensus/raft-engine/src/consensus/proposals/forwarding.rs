@@ -21,12 +21,14 @@ use super::queue::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, ProposalQueue};
 use super::sent::SentProposals;
 use crate::PeerMessage;
 use crate::consensus::event::Effects;
+use crate::consensus::options::NARROW_BYTES_PER_TICK;
 use crate::consensus::raft_node::RaftNode;
 
 /// Flag in the messages of a leader that accepts bound proposals.
 const BINDS_PROPOSALS: u64 = 1;
 
-/// Ticks after which an unconfirmed proposal is sent again; the first may be a fraction of an interval.
+/// Ticks after which an unconfirmed proposal is sent again, besides the round trip and the time for its bytes. The first
+/// may be a fraction of an interval.
 const RESEND_TICKS: u64 = 2;
 
 /// Maximum number of messages that are sent again after one heartbeat.
@@ -46,6 +48,9 @@ pub(super) struct Forwarding {
     pub last_sequence: u64,
     /// Not all proposals that the leader has missed were sent again. It would drop new ones.
     has_gap: bool,
+    /// The sequence number in the last heartbeat, and the tick at which that has last grown.
+    confirmed: u64,
+    confirmed_tick: u64,
     /// The term to which `received` belongs.
     received_term: u64,
     /// For each follower, its boot IDs with the last sequence number received. The one heard last is at the end.
@@ -177,16 +182,25 @@ impl Forwarding {
         raft: &RaftNode,
         sent: &mut SentProposals,
         (term, received): (u64, u64),
+        round_trip_ticks: u64,
         effects: &mut Effects,
     ) {
         if term != raft.term() || raft.leader() == 0 || raft.is_leader() || !self.is_bound(raft) {
             return;
         }
         let now = raft.now();
+        if std::mem::replace(&mut self.confirmed, received) < received && !self.has_gap {
+            self.confirmed_tick = now;
+        }
+        // On a full link, the next batch begins to travel only when the previous one has arrived.
+        let batch = sent.forwarded_after(term, received).take(BATCH_ENTRIES_MAX);
+        let bytes: usize = batch.map(|proposal| proposal.data.len()).sum();
+        let patience =
+            RESEND_TICKS + round_trip_ticks + (bytes.min(BATCH_BYTES_MAX) / NARROW_BYTES_PER_TICK) as u64;
         let mut missing = sent.forwarded_after(term, received).peekable();
         match missing.peek() {
             None => return self.has_gap = false,
-            Some(first) if now - first.sent_tick < RESEND_TICKS => return,
+            Some(first) if now - first.sent_tick.max(self.confirmed_tick) < patience => return,
             Some(_) => {}
         }
         let mut messages = Vec::new();

@@ -76,9 +76,16 @@ impl Proposer {
     }
 
     /// See [`Forwarding::resend_after`].
-    pub fn resend_after(&mut self, raft: &RaftNode, term: u64, received: u64, effects: &mut Effects) {
+    pub fn resend_after(
+        &mut self,
+        raft: &RaftNode,
+        term: u64,
+        received: u64,
+        round_trip_ticks: u64,
+        effects: &mut Effects,
+    ) {
         self.forwarding
-            .resend_after(raft, &mut self.sent, (term, received), effects);
+            .resend_after(raft, &mut self.sent, (term, received), round_trip_ticks, effects);
     }
 
     /// Processes the next committed entry.

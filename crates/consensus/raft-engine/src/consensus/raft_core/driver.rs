@@ -47,11 +47,13 @@ impl RaftCore {
     }
 
     /// Fails the requests that wait for a leader, so that their callers can use another member: all reads, and each own
-    /// proposal for which `withdraw` returns true. Such a proposal will never be committed. Does
-    /// nothing if a leader is known, unless this member lags behind it.
+    /// proposal for which `withdraw` returns true. Such a proposal will never be committed. While a leader is known,
+    /// only proposals fail, and only if this member lags behind it.
     pub fn withdraw_waiting(&mut self, withdraw: &dyn Fn(&Bytes) -> bool) {
         if self.raft.leader() == 0 || self.health.is_lagging() {
             self.proposer.queue.withdraw(withdraw);
+        }
+        if self.raft.leader() == 0 {
             self.reads.queue.leader_changed();
             self.reads.queue.withdraw();
         }
@@ -106,6 +108,11 @@ impl RaftCore {
 
     pub(crate) fn defer_elections(&mut self, defers: bool) {
         self.suspicion.defers = defers;
+    }
+
+    /// Like `Event::Read`, but the outcome does not wait for the commit of granted entries.
+    pub(crate) fn confirm_leader(&mut self, number: u64) {
+        self.reads.queue.add_without_commit(number, self.raft.now());
     }
 
     pub(crate) fn allow_handovers(&mut self, is_allowed: bool) {

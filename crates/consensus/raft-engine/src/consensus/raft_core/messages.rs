@@ -17,6 +17,7 @@ impl RaftCore {
             self.effects.rejected_snapshot_files.extend(files);
             return;
         }
+        self.health.heard_from(message.from);
         self.retention.catch_up.heard_from(message.from, self.raft.now());
         if let (MessageType::MsgSnapshot, Some(files)) = (message.get_msg_type(), files) {
             return self.receive_snapshot(message, files);
@@ -44,24 +45,40 @@ impl RaftCore {
                 self.lost_tail.check_commit(raft, &mut message);
                 let (term, received) = (message.term, self.proposer.read_stamp(&message));
                 self.health.read_leader_report(raft, &message);
+                self.receipts.read_heartbeat(raft, &message);
                 let hint = message.reject_hint;
                 raft.step(message);
                 self.round_trips.read_heartbeat(raft, term, hint);
-                self.proposer
-                    .resend_after(raft, term, received.unwrap_or(0), &mut self.effects);
+                let round_trip_ticks = self.health.whole_ticks(self.round_trips.to_leader());
+                self.proposer.resend_after(
+                    raft,
+                    term,
+                    received.unwrap_or(0),
+                    round_trip_ticks,
+                    &mut self.effects,
+                );
             }
             MessageType::MsgHeartbeatResponse => {
                 let delay = HealthMonitor::reported_delay(&message);
                 if let Some(round) = self.round_trips.read_response(raft, &message, delay) {
                     self.reads.confirmations.responded(message.from, round);
                 }
-                self.health.step_heartbeat_response(raft, message);
+                self.receipts.read_response(raft, &message);
+                self.health
+                    .step_heartbeat_response(raft, message, &mut self.probes);
             }
             MessageType::MsgReadIndex | MessageType::MsgReadIndexResp => {
                 let is_enabled = self.round_trips.is_enabled;
                 self.reads.receive(raft, &mut self.grants, is_enabled, &message);
             }
             MessageType::MsgAppendResponse if self.rejections.is_late(raft, &message) => {}
+            MessageType::MsgAppendResponse
+                if message.reject
+                    && message.term == raft.term()
+                    && self.receipts.rewind(raft, message.from) =>
+            {
+                raft.send_append(message.from)
+            }
             MessageType::MsgTimeoutNow => self.health.step_timeout_now(raft, message),
             _ if self.lost_tail.rejects_candidate(raft, &message) => {}
             MessageType::MsgRequestPreVote if self.suspicion.ignores_candidate(raft, &message) => {}

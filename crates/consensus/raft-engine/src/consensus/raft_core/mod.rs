@@ -28,6 +28,8 @@ use super::reads::Reads;
 use super::replication::acknowledgements::Acknowledgements;
 use super::replication::grants::Grants;
 use super::replication::learner_batches::LearnerBatches;
+use super::replication::probes::Probes;
+use super::replication::receipts::Receipts;
 use super::replication::rejections::Rejections;
 use super::replication::round_trips::RoundTrips;
 use super::violation::InvariantViolation;
@@ -52,6 +54,8 @@ pub struct RaftCore {
     health: HealthMonitor,
     acknowledgements: Acknowledgements,
     rejections: Rejections,
+    receipts: Receipts,
+    probes: Probes,
     effects: Effects,
 }
 
@@ -77,6 +81,8 @@ impl RaftCore {
             health: HealthMonitor::default(),
             acknowledgements: Acknowledgements::default(),
             rejections: Rejections::default(),
+            receipts: Receipts::default(),
+            probes: Probes::default(),
             effects: Effects::default(),
             raft,
         })
@@ -117,6 +123,8 @@ impl RaftCore {
                 }
             }
             Event::Unreachable(id) => {
+                self.receipts.rewind(&mut self.raft, id);
+                self.probes.lost(id);
                 self.raft.report_unreachable(id);
                 self.retention.catch_up.unreachable(id);
             }
@@ -138,6 +146,7 @@ impl RaftCore {
     /// Reports that the process of a member seems to be gone. If it is the leader, an election starts. Call
     /// [`poll`](Self::poll) afterwards. Has no effect without PreVote, where a wrong report would depose the leader.
     pub fn suspect(&mut self, id: u64) {
+        self.health.reported_down(&self.raft, id);
         self.suspicion.suspect(&mut self.raft, id);
         self.update_role();
     }
@@ -185,7 +194,9 @@ impl RaftCore {
     fn tick(&mut self) {
         self.raft.advance_clock();
         if self.raft.is_leader_overdue() {
-            self.suspect(self.raft.leader());
+            let leader = self.raft.leader();
+            self.suspicion.suspect(&mut self.raft, leader);
+            self.update_role();
         }
         self.suspicion.tick(&self.raft);
         self.lost_tail.tick(&mut self.raft);
@@ -208,10 +219,24 @@ impl RaftCore {
         if self.suspicion.defers {
             self.health.forget_stopped_predecessor(&self.raft);
         }
-        let write_ticks = self.writes.oldest_age(self.raft.now());
+        let write_ticks = match self.serves_ahead_of_log() {
+            true => 0,
+            false => self.writes.oldest_age(self.raft.now()),
+        };
         self.health
             .tick(&self.raft, write_ticks, self.retention.awaits_checkpoint());
         self.retention.tick(&mut self.raft, &mut self.effects);
+    }
+
+    /// Returns whether this member gets and applies new entries, however long its log takes.
+    fn serves_ahead_of_log(&self) -> bool {
+        let (raft, positions) = (&self.raft, &self.positions);
+        positions.may_run_ahead
+            && (raft.is_leader() || self.receipts.is_streaming)
+            && (positions.handed_out >= raft.committed() || positions.next_ahead(raft).is_some())
+            && !self.retention.awaits_checkpoint()
+            && !self.writes.is_installing(raft)
+            && !self.writes.is_full(raft)
     }
 
     /// Returns whether, after winning an election now, the log would be durable and everything committed readable.
@@ -234,6 +259,8 @@ impl RaftCore {
             self.proposer.queue.drop_term_bound();
             self.health.role_changed();
             self.grants.role_changed();
+            self.receipts = Receipts::default();
+            self.probes = Probes::default();
             self.learner_batches.role_changed();
         }
         if (now.term, now.leader) != (before.term, before.leader) {
@@ -291,6 +318,8 @@ impl RaftCore {
         messages.retain(|message| !self.grants.is_redundant(&self.raft, message));
         for message in &mut messages {
             self.proposer.stamp(message);
+            self.probes.sent(&self.raft, message);
+            Receipts::stamp(&self.raft, &self.writes, message);
             self.health.add_report(&self.raft, &self.writes, message);
             self.round_trips
                 .stamp(&self.raft, self.reads.confirmations.round(), message);

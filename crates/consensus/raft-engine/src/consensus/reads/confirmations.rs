@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use seeded_bugs::seeded_bug;
 
+use super::messages::Response;
 use crate::RoundTripBug;
 use crate::consensus::raft_node::RaftNode;
 
@@ -31,6 +32,8 @@ pub struct Confirmations {
     round: u64,
     /// In the order of arrival, so neither rounds nor indexes decrease.
     requests: VecDeque<Request>,
+    /// The same for the leader's own requests. They wait for no commit here, because renewals need none.
+    own: VecDeque<Request>,
     /// The newest round to which each member has responded in this term.
     responses: BTreeMap<u64, u64>,
 }
@@ -42,13 +45,18 @@ impl Confirmations {
 
     pub fn clear(&mut self) {
         self.requests.clear();
+        self.own.clear();
         self.responses.clear();
     }
 
     #[seeded_bug(RoundTripBug::EarlierRoundConfirms, self.round + 1 => self.round)]
-    pub fn add(&mut self, from: u64, context: Bytes, index: u64) {
-        if self.requests.len() < REQUESTS_MAX {
-            self.requests.push_back(Request {
+    pub fn add(&mut self, raft: &RaftNode, from: u64, context: Bytes, index: u64) {
+        let requests = match from == raft.id() {
+            true => &mut self.own,
+            false => &mut self.requests,
+        };
+        if requests.len() < REQUESTS_MAX {
+            requests.push_back(Request {
                 from,
                 context,
                 index,
@@ -60,7 +68,8 @@ impl Confirmations {
     /// Sends heartbeats to the other voters if a request waits for a new round. If they are lost, those of the next tick
     /// take their place.
     pub fn start_round(&mut self, raft: &mut RaftNode) {
-        if self.requests.back().is_some_and(|last| last.round > self.round) {
+        let waits = |last: &Request| last.round > self.round;
+        if self.requests.back().is_some_and(waits) || self.own.back().is_some_and(waits) {
             self.round += 1;
             raft.send_heartbeats_to_voters();
         }
@@ -74,13 +83,24 @@ impl Confirmations {
         }
     }
 
-    /// Returns sender, context and read index of the next request that is confirmed and whose index is committed.
+    /// Returns sender, context and response of the next request that is confirmed. Another member commits the index that
+    /// it gets, so that must be committed here.
     #[seeded_bug(RoundTripBug::ResponseBeforeCommit, first.index <= raft.committed() => true)]
-    pub fn take_confirmed(&mut self, raft: &RaftNode) -> Option<(u64, Bytes, u64)> {
+    pub fn take_confirmed(&mut self, raft: &RaftNode) -> Option<(u64, Bytes, Response)> {
+        let is_confirmed = |request: &Request| {
+            raft.is_quorum(|id| id == raft.id() || self.responses.get(&id) >= Some(&request.round))
+        };
+        if self.own.front().is_some_and(is_confirmed) {
+            let request = self.own.pop_front()?;
+            let response = Response {
+                index: request.index,
+                ..Response::committed(raft.committed())
+            };
+            return Some((request.from, request.context, response));
+        }
         let first = self.requests.front()?;
-        let has_responded = |id| id == raft.id() || self.responses.get(&id) >= Some(&first.round);
-        (first.index <= raft.committed() && raft.is_quorum(has_responded)).then_some(())?;
+        (first.index <= raft.committed() && is_confirmed(first)).then_some(())?;
         let request = self.requests.pop_front()?;
-        Some((request.from, request.context, request.index))
+        Some((request.from, request.context, Response::committed(request.index)))
     }
 }

@@ -33,6 +33,8 @@ pub(super) struct Reads {
     pub queue: ReadIndexQueue,
     /// The requests that it serves as leader.
     pub confirmations: Confirmations,
+    /// The highest commit index in a response of the current leader. The response can overtake these entries.
+    leader_commit: u64,
 }
 
 impl Reads {
@@ -45,19 +47,24 @@ impl Reads {
                 options.request_ticks,
             ),
             confirmations: Confirmations::default(),
+            leader_commit: 0,
         }
     }
 
     pub fn leader_changed(&mut self) {
         self.queue.leader_changed();
         self.confirmations.clear();
+        self.leader_commit = 0;
     }
 
     /// Sends the requests, heartbeats and responses that are due, and completes reads.
     #[seeded_bug(EngineBug::ReadBeforeFirstCommit, raft.has_committed_in_term() => _ || !raft.is_leader())]
     pub fn advance(&mut self, raft: &mut RaftNode, grants: &Grants, round_trips: &RoundTrips) {
-        while let Some((from, context, index)) = self.confirmations.take_confirmed(raft) {
-            self.respond(raft, from, context, Response::committed(index));
+        if self.leader_commit > raft.committed() {
+            raft.commit_in_term(self.leader_commit.min(raft.last_index()));
+        }
+        while let Some((from, context, response)) = self.confirmations.take_confirmed(raft) {
+            self.respond(raft, from, context, response);
         }
         // Before its first commit, a leader drops requests.
         if raft.leader() != 0
@@ -78,7 +85,7 @@ impl Reads {
                 true => self
                     .queue
                     .responded(&context, Response::committed(index), raft.now()),
-                false => self.confirmations.add(id, context, index),
+                false => self.confirmations.add(raft, id, context, index),
             };
         }
         let has_queried_terms =
@@ -120,11 +127,12 @@ impl Reads {
                 let may_respond = is_enabled && term == Some(raft.term());
                 match may_respond.then(|| immediate_response(raft, from, index, has_queried_terms)) {
                     Some(Some(response)) => self.respond(raft, from, context, response),
-                    _ => self.confirmations.add(from, context, index),
+                    _ => self.confirmations.add(raft, from, context, index),
                 }
             }
             ReadMessage::Response(response) if (from, message.term) == (raft.leader(), raft.term()) => {
                 raft.commit_in_term(response.committed);
+                self.leader_commit = self.leader_commit.max(response.committed);
                 if response.is_grant {
                     grants.accept(raft, response.index);
                 }

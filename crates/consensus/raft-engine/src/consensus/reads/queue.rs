@@ -4,6 +4,9 @@
 //! context were used twice, a response to its first use could confirm the second one, although it was sent before the
 //! second request: a stale read (etcd #20418). So a context consists of member ID, boot ID and a counter, and is never
 //! reused, not even for a retry. Responses to an abandoned context are ignored.
+//!
+//! A response also confirms all earlier rounds, because their reads began before its request. A retry is therefore just one
+//! more round, and the first response counts, however long the round trip is.
 
 use std::collections::VecDeque;
 
@@ -13,7 +16,7 @@ use seeded_bugs::{SeededBug, seeded_bug};
 use super::messages::Response;
 use crate::consensus::replication::round_trips::READ_ROUNDS_MAX;
 use crate::consensus::violation::{InvariantViolation, ensure};
-use crate::{ReadError, RoundTripBug};
+use crate::{DelayBug, ReadError, RoundTripBug};
 
 /// Ticks for which a round with the leader's response waits for those to its term queries; the first may be a fraction of
 /// an interval. The followers may be unable to reach each other, so there are no queries for some ticks afterwards.
@@ -31,6 +34,8 @@ const CONTEXT_BYTES: usize = 24;
 struct PendingRead {
     id: u64,
     since: u64,
+    /// False if it only asks whether the leader still leads.
+    needs_commit: bool,
 }
 
 struct Round {
@@ -54,6 +59,8 @@ pub struct ReadIndexQueue {
     uncommitted: Vec<(PendingRead, u64)>,
     /// Tick until which no term queries are sent.
     term_queries_paused_until: u64,
+    /// The open rounds need a further one, even without new reads.
+    is_retry_due: bool,
     retry_ticks: u64,
     timeout_ticks: u64,
     completed: Vec<(u64, Result<u64, ReadError>)>,
@@ -69,6 +76,7 @@ impl ReadIndexQueue {
             rounds: VecDeque::new(),
             uncommitted: Vec::new(),
             term_queries_paused_until: 0,
+            is_retry_due: false,
             retry_ticks,
             timeout_ticks,
             completed: Vec::new(),
@@ -79,6 +87,16 @@ impl ReadIndexQueue {
         self.waiting.push(PendingRead {
             id: number,
             since: now,
+            needs_commit: true,
+        });
+    }
+
+    #[seeded_bug(DelayBug::RenewalWaitsForCommit, return self.add(number, now))]
+    pub fn add_without_commit(&mut self, number: u64, now: u64) {
+        self.waiting.push(PendingRead {
+            id: number,
+            since: now,
+            needs_commit: false,
         });
     }
 
@@ -88,9 +106,17 @@ impl ReadIndexQueue {
 
     /// Starts a round for all waiting reads and returns its context; `None` if there are none or too many rounds.
     #[seeded_bug(SeededBug::ReadContextReused, self.counter += 1 => self.counter = 1)]
+    #[seeded_bug(DelayBug::LateResponseIgnored, self.rounds.len() >= READ_ROUNDS_MAX => is_retry)]
     pub fn next_round(&mut self, now: u64, rounds_max: usize) -> Option<Bytes> {
-        if self.waiting.is_empty() || self.rounds.len() >= rounds_max {
+        let is_retry = std::mem::take(&mut self.is_retry_due) && !self.rounds.is_empty();
+        if !is_retry && (self.waiting.is_empty() || self.rounds.len() >= rounds_max) {
             return None;
+        }
+        while self.rounds.len() >= READ_ROUNDS_MAX {
+            let Some(newest) = self.rounds.pop_back() else {
+                break;
+            };
+            self.waiting.splice(0..0, newest.reads);
         }
         self.counter += 1;
         self.rounds.push_back(Round {
@@ -118,7 +144,9 @@ impl ReadIndexQueue {
         });
     }
 
-    /// Changes a round, and ends it if its read index is then confirmed.
+    /// Changes a round, and ends it with all earlier ones if its read index is then confirmed.
+    #[seeded_bug(DelayBug::LaterRoundsConfirmed, self.rounds.drain(..=at) => self.rounds.drain(0..))]
+    #[seeded_bug(DelayBug::ReadSkipsGrants, read.needs_commit => false)]
     #[seeded_bug(RoundTripBug::ConditionIgnored, condition.is_met_by(..) => true)]
     fn update(&mut self, context: &[u8], change: impl FnOnce(&mut Round)) {
         let (id, boot_id, context) = (self.id, self.boot_id, parse(context));
@@ -132,12 +160,13 @@ impl ReadIndexQueue {
             return;
         };
         if (response.condition.as_ref()).is_none_or(|condition| condition.is_met_by(&round.same_term)) {
-            let (index, reads) = (response.index, round.reads.iter());
-            match index <= response.committed {
-                true => self.completed.extend(reads.map(|read| (read.id, Ok(index)))),
-                false => self.uncommitted.extend(reads.map(|read| (*read, index))),
+            let (index, committed) = (response.index, response.committed);
+            for read in self.rounds.drain(..=at).flat_map(|round| round.reads) {
+                match read.needs_commit && index > committed {
+                    true => self.uncommitted.push((read, index)),
+                    false => self.completed.push((read.id, Ok(index.min(committed)))),
+                }
             }
-            self.rounds.remove(at);
         }
     }
 
@@ -169,20 +198,27 @@ impl ReadIndexQueue {
             let response = round.response.as_ref();
             response.is_some_and(|(_, tick)| now - tick >= TERM_QUERY_TICKS)
         };
-        let queries_failed = self.rounds.iter().any(is_unconfirmed);
+        let queries_failed = self.trusts_term_queries(now) && self.rounds.iter().any(is_unconfirmed);
         if queries_failed {
             self.term_queries_paused_until = now + TERM_QUERY_PAUSE_TICKS;
         }
-        if queries_failed || self.rounds.iter().any(|it| now - it.started >= self.retry_ticks) {
-            let reads = self.rounds.drain(..).flat_map(|round| round.reads);
-            self.waiting.splice(0..0, reads);
-        }
+        let newest = self.rounds.back();
+        self.is_retry_due =
+            queries_failed || newest.is_some_and(|round| now - round.started >= self.retry_ticks);
         let has_expired = |read: &PendingRead| now - read.since >= self.timeout_ticks;
         let uncommitted = self.uncommitted.extract_if(.., |(read, _)| has_expired(read));
         let waiting = self.waiting.extract_if(.., |read| has_expired(read));
-        let expired = uncommitted.map(|(read, _)| read).chain(waiting);
+        let rounds = self.rounds.iter_mut();
+        let unconfirmed = rounds.flat_map(|round| round.reads.extract_if(.., |read| has_expired(read)));
+        let expired = uncommitted
+            .map(|(read, _)| read)
+            .chain(unconfirmed)
+            .chain(waiting);
         self.completed
             .extend(expired.map(|read| (read.id, Err(ReadError::TimedOut))));
+        while self.rounds.front().is_some_and(|round| round.reads.is_empty()) {
+            self.rounds.pop_front();
+        }
     }
 
     /// Checks that no context is used twice: a late response could otherwise confirm a stale read.
@@ -225,17 +261,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retry_uses_a_new_context_and_ignores_responses_to_the_old_one() {
+    fn retry_uses_a_new_context_and_a_late_response_confirms_only_earlier_reads() {
         let mut reads = ReadIndexQueue::new(7, 9, 5, 70);
         reads.add(1, 0);
         let first = reads.next_round(0, 2).unwrap();
         reads.tick(5);
+        reads.add(2, 5);
         let second = reads.next_round(5, 2).unwrap();
         assert_ne!(first, second);
         reads.responded(&first, Response::committed(10), 0);
-        assert_eq!(reads.take_completed(), []);
+        assert_eq!(reads.take_completed(), [(1, Ok(10))]);
         reads.responded(&second, Response::committed(12), 0);
-        assert_eq!(reads.take_completed(), [(1, Ok(12))]);
+        assert_eq!(reads.take_completed(), [(2, Ok(12))]);
+    }
+
+    #[test]
+    fn unanswered_rounds_stay_bounded_and_end_with_their_reads() {
+        let mut reads = ReadIndexQueue::new(7, 9, 1, 500);
+        reads.add(1, 0);
+        for now in 0..500 {
+            assert!(reads.next_round(now, 2).is_some());
+            reads.tick(now + 1);
+            reads.check().unwrap();
+        }
+        assert_eq!(reads.take_completed(), [(1, Err(ReadError::TimedOut))]);
+        assert_eq!(reads.next_round(500, 2), None);
     }
 
     #[test]
@@ -249,11 +299,11 @@ mod tests {
         reads.add(4, 0);
         assert_eq!(reads.next_round(0, 2), None);
         reads.responded(&second, Response::committed(8), 0);
-        assert_eq!(reads.take_completed(), [(2, Ok(8))]);
+        assert_eq!(reads.take_completed(), [(1, Ok(8)), (2, Ok(8))]);
         let third = reads.next_round(0, 2).unwrap();
         reads.responded(&first, Response::committed(7), 0);
         reads.responded(&third, Response::committed(9), 0);
-        assert_eq!(reads.take_completed(), [(1, Ok(7)), (3, Ok(9)), (4, Ok(9))]);
+        assert_eq!(reads.take_completed(), [(3, Ok(9)), (4, Ok(9))]);
     }
 
     #[test]

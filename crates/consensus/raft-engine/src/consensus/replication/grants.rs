@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use raft::eraftpb::{Message, MessageType};
 use raft::{Progress, ProgressState};
@@ -18,11 +19,39 @@ use seeded_bugs::seeded_bug;
 use wal::Entry;
 
 use super::round_trips::RoundTrips;
-use crate::RoundTripBug;
 use crate::consensus::raft_node::RaftNode;
+use crate::{DelayBug, RoundTripBug};
 
 /// Flag in the `reject_hint` of an append: its `index` is a grant.
 const IS_GRANT: u64 = 1 << 1;
+
+/// Reads wait for granted entries, so nothing is granted while entries queue up. That shows in commits that take this much
+/// longer than two round trips.
+const QUEUE_TIME_MAX: Duration = Duration::from_millis(50);
+
+/// Limit for uncommitted bytes, which notices a burst before its first commit. They take 42 ms at 100 Mbit/s.
+const QUEUE_BYTES_MAX: u64 = 512 << 10;
+
+/// Measures the time from the leader's sync of an entry to its commit, for one entry at a time.
+#[derive(Default)]
+struct CommitTimer {
+    index: u64,
+    started: Option<Duration>,
+    last: Duration,
+}
+
+impl CommitTimer {
+    /// Returns the last measurement, or the running one if it is longer.
+    fn update(&mut self, raft: &RaftNode, now: Duration) -> Duration {
+        let running = self.started.map(|started| now.saturating_sub(started));
+        if self.index <= raft.committed() {
+            self.last = running.unwrap_or(self.last);
+            self.index = raft.persisted();
+            self.started = (self.index > raft.committed()).then_some(now);
+        }
+        self.last.max(running.unwrap_or_default())
+    }
+}
 
 /// Sent and received grants are apart. A leader that steps down within its term would otherwise count its own disk twice.
 #[derive(Default)]
@@ -39,6 +68,7 @@ pub struct Grants {
     reported: u64,
     /// Term and index of the highest grant received.
     received: (u64, u64),
+    commit_timer: CommitTimer,
 }
 
 impl Grants {
@@ -80,8 +110,10 @@ impl Grants {
 
     #[seeded_bug(RoundTripBug::GrantBeforeSync, raft.persisted() => raft.log().last())]
     #[seeded_bug(RoundTripBug::GrantWithoutQuorum, raft.is_partner(to) => true)]
+    #[seeded_bug(DelayBug::GrantsOnFullLink, is_queued => false)]
     fn send(&mut self, raft: &mut RaftNode, round_trips: &RoundTrips) {
         let durable = raft.persisted();
+        let commit_time = self.commit_timer.update(raft, round_trips.now);
         // A follower that applied its own removal early could exit before the leader has its acknowledgement. And after its
         // first commit of the term a follower sends reads, which the leader drops until its own.
         if durable <= raft.committed() || raft.has_pending_change() || !raft.has_committed_in_term() {
@@ -91,6 +123,11 @@ impl Grants {
             let Some(peer) = raft.peer(to).filter(|it| it.state == ProgressState::Replicate) else {
                 continue;
             };
+            let is_queued = commit_time > 2 * round_trips.to_follower(to) + QUEUE_TIME_MAX
+                || raft.log().bytes(raft.committed(), durable) > QUEUE_BYTES_MAX;
+            if is_queued {
+                continue;
+            }
             let index = self.allowed_up_to(raft, durable).min(peer.next_idx - 1);
             if index > raft.committed().max(self.sent_to(to)) && raft.is_partner(to) {
                 self.sent.insert(to, index);

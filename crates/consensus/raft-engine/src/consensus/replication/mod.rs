@@ -4,5 +4,7 @@ pub mod acknowledgements;
 pub mod catch_up;
 pub mod grants;
 pub mod learner_batches;
+pub mod probes;
+pub mod receipts;
 pub mod rejections;
 pub mod round_trips;

@@ -97,6 +97,18 @@ impl RoundTrips {
         (self.followers.iter()).filter_map(move |(id, follower)| gains(follower).then_some(*id))
     }
 
+    /// Returns this follower's round trip to its leader, or zero if it is short or unknown.
+    pub fn to_leader(&self) -> Duration {
+        self.advice.map_or(Duration::ZERO, |(round_trip, _)| round_trip)
+    }
+
+    /// Returns this leader's round trip to a follower, or zero if it is unknown.
+    pub fn to_follower(&self, id: u64) -> Duration {
+        self.followers
+            .get(&id)
+            .map_or(Duration::ZERO, Follower::round_trip)
+    }
+
     pub fn may_query_terms(&self) -> bool {
         self.is_enabled && self.advice.is_some_and(|(_, may_query)| may_query)
     }
