@@ -176,7 +176,7 @@ impl Peers {
 impl Transport for Peers {
     fn send(&self, to: u64, messages: Vec<Bytes>) {
         if let Some(peer) = self.shared.peer(MemberId(to)) {
-            peer.direct.send(&peer, messages);
+            peer.send(messages);
         }
     }
 

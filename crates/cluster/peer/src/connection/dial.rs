@@ -71,7 +71,7 @@ async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
     if shared.founded().now_or_never().is_none() {
         shared.founded().await;
         // Requests for votes from that time would compete with each other.
-        peer.outbox.clear();
+        peer.bulk.outbox.clear();
     }
     let mut backoff = support::Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
     for attempt in 0.. {
@@ -94,7 +94,7 @@ async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
         peer.metrics.send_failures.inc();
         let has_reverse_stream = peer.routes.has_reverse_stream();
         if !has_reverse_stream {
-            peer.outbox.clear();
+            peer.bulk.outbox.clear();
         }
         // Messages in flight are lost, even if there is another route for those that follow.
         if was_connected || !has_reverse_stream {
@@ -135,18 +135,22 @@ async fn run_stream(peer: &Arc<PeerConnection>, shared: &Shared, url: &str, vers
             return StreamEnd::Unreachable;
         }
     };
-    tracing::info!(peer = %peer.id, url, direct = direct.is_some(), "peer became active");
+    tracing::info!(peer = %peer.id, url, direct = direct.bulk.is_some(), "peer became active");
     // Bitnami's start script waits for this text of etcd.
     tracing::info!("remote-peer-id" = %peer.id, "established TCP streaming connection with remote peer");
     let since = Instant::now();
+    // These were queued for the previous connection.
+    peer.urgent.outbox.clear();
     peer.connected(channel.clone(), since);
     let mut probing = pin!(probe(peer, shared, channel));
-    let mut direct = pin!(direct::send::run(peer, direct));
+    let mut bulk = pin!(direct::send::run(peer, &peer.bulk, direct.bulk));
+    let mut urgent = pin!(direct::send::run(peer, &peer.urgent, direct.urgent));
     let received = shared.metrics.source(peer.id);
     let mut last_received = since;
     let end = loop {
         tokio::select! {
-            error = &mut direct => break Some(Status::unavailable(error.to_string())),
+            error = &mut bulk => break Some(Status::unavailable(error.to_string())),
+            error = &mut urgent => break Some(Status::unavailable(error.to_string())),
             never = &mut probing => match never {},
             response = tokio::time::timeout_at(last_received + BATCH_TIMEOUT, response.message()) => match response {
                 Ok(Ok(Some(batch))) => {
@@ -159,7 +163,7 @@ async fn run_stream(peer: &Arc<PeerConnection>, shared: &Shared, url: &str, vers
                 Ok(Err(status)) => break Some(status),
                 Err(_) => break Some(Status::deadline_exceeded("timed out waiting for raft messages")),
             },
-            () = peer.outbox.overflowed() => shared.report_unreachable(peer.id),
+            () = peer.bulk.outbox.overflowed() => shared.report_unreachable(peer.id),
             () = peer.retry.notified() => {
                 if peer.urls_version() != version {
                     peer.disconnected();
@@ -215,6 +219,12 @@ async fn probe(peer: &PeerConnection, shared: &Shared, channel: Channel) -> Infa
     }
 }
 
+/// The direct streams that could be opened.
+struct DirectSockets {
+    bulk: Option<BoxIo>,
+    urgent: Option<BoxIo>,
+}
+
 enum OpenError {
     Unreachable(String),
     Rejected(Status),
@@ -225,13 +235,18 @@ async fn open(
     peer: &Arc<PeerConnection>,
     shared: &Shared,
     url: &str,
-) -> Result<(Channel, Streaming<RaftBatch>, Option<BoxIo>), OpenError> {
-    let direct = tokio::time::timeout(shared.connect_timeout / 2, open_direct(shared, peer.id, url));
-    let (channel, direct) = tokio::join!(connect(&shared.connector, url, shared.connect_timeout), direct);
+) -> Result<(Channel, Streaming<RaftBatch>, DirectSockets), OpenError> {
+    let direct = || tokio::time::timeout(shared.connect_timeout / 2, open_direct(shared, peer.id, url));
+    let channel = connect(&shared.connector, url, shared.connect_timeout);
+    let (channel, first, second) = tokio::join!(channel, direct(), direct());
     // The gRPC stream reports every error that matters.
-    let direct = direct.ok().and_then(Result::ok);
+    let mut sockets = [first, second].into_iter().flatten().flatten();
+    let direct = DirectSockets {
+        bulk: sockets.next(),
+        urgent: sockets.next(),
+    };
     let channel = channel.map_err(|error| OpenError::Unreachable(error.to_string()))?;
-    let mut request = Request::new(match direct {
+    let mut request = Request::new(match direct.bulk {
         Some(_) => Batches::empty(),
         None => Batches::new(peer.clone()),
     });

@@ -18,7 +18,8 @@ use tonic::transport::{Channel, Endpoint};
 use url::Url;
 
 /// Interval and timeout of HTTP/2 keepalive pings on an idle connection. They detect within seconds a machine that
-/// vanished without closing its connections.
+/// vanished without closing its connections. Both are fixed, like the 5 s after which etcd gives up a silent stream: a
+/// longer election timeout must not delay the repair of a connection.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 

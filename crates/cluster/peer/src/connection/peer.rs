@@ -1,12 +1,12 @@
 //! State of the connection to one member.
 
-use super::direct::send::DirectSender;
-use super::outbox::Outbox;
+use super::direct::send::Lane;
 use super::routes::Routes;
 use crate::metrics::PeerMetrics;
 use bytes::Bytes;
 use model::MemberId;
 use parking_lot::Mutex;
+use raft_engine::PeerMessage;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -16,8 +16,10 @@ use tonic::transport::Channel;
 /// Connection to one other member.
 pub(crate) struct PeerConnection {
     pub(crate) id: MemberId,
-    pub(crate) outbox: Outbox,
-    pub(crate) direct: DirectSender,
+    /// Carries entries, and all other messages while `urgent` is closed. The gRPC streams also take from its outbox.
+    pub(super) bulk: Lane,
+    /// Carries the messages that must not wait behind entries.
+    pub(super) urgent: Lane,
     pub(super) metrics: PeerMetrics,
     state: Mutex<State>,
     /// Ends the backoff: the URLs changed, or the peer is probably reachable again.
@@ -49,8 +51,8 @@ impl PeerConnection {
     pub(super) fn new(id: MemberId, urls: Vec<String>, self_announced: bool, metrics: PeerMetrics) -> Self {
         Self {
             id,
-            outbox: Outbox::default(),
-            direct: DirectSender::default(),
+            bulk: Lane::default(),
+            urgent: Lane::default(),
             metrics,
             state: Mutex::new(State {
                 urls,
@@ -61,6 +63,19 @@ impl PeerConnection {
             routes: Routes::default(),
             task: Mutex::new(None),
             snapshot: Mutex::new(None),
+        }
+    }
+
+    /// Sends or queues raft messages. Never blocks.
+    pub(crate) fn send(&self, mut messages: Vec<Bytes>) {
+        let mut urgent = Vec::new();
+        if self.urgent.is_open() {
+            urgent.extend(messages.extract_if(.., |message| PeerMessage::is_urgent(message)));
+        }
+        for (lane, messages) in [(&self.bulk, messages), (&self.urgent, urgent)] {
+            if !messages.is_empty() {
+                lane.send(self, messages);
+            }
         }
     }
 
@@ -104,7 +119,7 @@ impl PeerConnection {
             }
         }
         self.disconnected();
-        self.outbox.clear();
+        self.bulk.outbox.clear();
     }
 
     /// Logs why the member cannot be reached: as a warning if the reason is new, otherwise at debug level.
@@ -140,7 +155,7 @@ impl PeerConnection {
 
     /// Waits for messages and returns up to one batch of them. Supports only one caller at a time.
     pub(crate) async fn messages(&self) -> Vec<Bytes> {
-        let messages = self.outbox.batch().await;
+        let messages = self.bulk.outbox.batch().await;
         self.count_sent(&messages);
         messages
     }

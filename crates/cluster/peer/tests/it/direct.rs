@@ -129,3 +129,45 @@ async fn messages_stay_in_order_with_full_sockets_and_without_the_upgrade() {
         assert_eq!(b.raft.now().messages.iter().map(body).collect::<Vec<_>>(), bodies);
     }
 }
+
+/// A proxy whose connections stop for good after 20 kB, like a link that is full.
+struct CloggedProxy;
+
+impl Connector for CloggedProxy {
+    fn connect(&self, url: Url) -> BoxFuture<'static, io::Result<BoxIo>> {
+        let (near, far) = tokio::io::duplex(1000);
+        tokio::spawn(async move {
+            let (from_sender, mut to_sender) = tokio::io::split(far);
+            let (mut from_target, mut to_target) = tokio::io::split(Plain.connect(url).await?);
+            let mut from_sender = from_sender.take(20_000);
+            tokio::try_join!(
+                tokio::io::copy(&mut from_sender, &mut to_target),
+                tokio::io::copy(&mut from_target, &mut to_sender)
+            )
+        });
+        Box::pin(async { Ok(Box::new(near) as BoxIo) })
+    }
+}
+
+/// Catches: heartbeats wait behind entries, in the outbox or in a socket.
+#[tokio::test]
+async fn a_heartbeat_overtakes_appends() {
+    let incoming = Box::pin(futures::stream::pending());
+    let a = Node::start_with(
+        CLUSTER,
+        1,
+        "http://127.0.0.1:1".into(),
+        incoming,
+        Arc::new(CloggedProxy),
+        Network::new(),
+    );
+    let b = Node::start(2).await;
+    a.add_peer(&b);
+    a.connected(&b).await;
+    a.send(&b, &["an entry that fills the link"; 2000]);
+    let heartbeat = bytes::Bytes::from_static(&[0x08, 0x08, 0x10, 0x02, 0x18, 0x01]);
+    raft_engine::Transport::send(&a.peers, 2, vec![heartbeat.clone()]);
+    b.raft
+        .until("the heartbeat", |received| received.messages.contains(&heartbeat))
+        .await;
+}

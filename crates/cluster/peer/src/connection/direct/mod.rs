@@ -3,6 +3,9 @@
 //! It begins as an HTTP/1.1 upgrade. Then the sender writes frames: a length (4 bytes, big endian) and a `RaftBatch`. The
 //! receiver writes one byte each second, to show that it is alive. The gRPC stream stays open next to it. That one
 //! carries rejections, and the messages if the upgrade fails.
+//!
+//! A member opens two such streams, so that heartbeats, votes and reads pass the entries in the buffers of the kernel and of
+//! proxies. The receiver treats both alike.
 
 pub(crate) mod receive;
 pub(crate) mod send;

@@ -22,6 +22,11 @@ use tonic::body::Body;
 /// Size of a new read buffer. Log entries keep their buffer alive, so it is small, and used up before the next one.
 const BUFFER_BYTES: usize = 8 << 10;
 
+/// A large batch can take longer than [`BATCH_TIMEOUT`] on a narrow link, so each part of this size counts as progress. The
+/// number of parts is limited, because a corrupted length looks the same.
+const PART_BYTES: usize = 256 << 10;
+const PARTS_MAX: usize = 8;
+
 /// Answers an upgrade request. The task of the connection then receives the messages.
 pub(crate) fn accept(service: Service, mut request: Request<Incoming>) -> Response<Body> {
     let refuse = |status, reason: &str| crate::http::text(status, reason.to_owned()).map(Body::new);
@@ -71,14 +76,19 @@ async fn receive(service: &Service, sender: &Sender, upgrade: OnUpgrade) -> io::
     let metrics = service.shared.metrics.source(sender.member);
     let mut interval = tokio::time::interval(BATCH_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut last_batch = Instant::now();
+    let mut last_progress = Instant::now();
     let mut input = BytesMut::new();
     let mut batches = Vec::new();
+    let mut parts = 0;
     loop {
         while let Some(batch) = next_batch(&mut input, service.shared.message_bytes_max)? {
-            last_batch = Instant::now();
+            last_progress = Instant::now();
             metrics.count(&batch);
             batches.push(batch);
+        }
+        let received_parts = (input.len() / PART_BYTES).min(PARTS_MAX);
+        if std::mem::replace(&mut parts, received_parts) < received_parts {
+            last_progress = Instant::now();
         }
         // All frames of one read share a turn of the raft loop.
         service
@@ -92,7 +102,7 @@ async fn receive(service: &Service, sender: &Sender, upgrade: OnUpgrade) -> io::
                 return Err(io::ErrorKind::UnexpectedEof.into());
             },
             _ = interval.tick() => {
-                if Instant::now() > last_batch + BATCH_TIMEOUT {
+                if Instant::now() > last_progress + BATCH_TIMEOUT {
                     return Err(io::ErrorKind::TimedOut.into());
                 }
                 let sign_of_life = async { socket.write_u8(0).await.and(socket.flush().await) };

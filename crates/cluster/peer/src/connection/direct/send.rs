@@ -1,6 +1,7 @@
 //! The sending side. The raft loop writes small batches to an idle socket itself, and a task writes all others.
 
 use super::PREFIX_LEN;
+use crate::connection::outbox::Outbox;
 use crate::connection::peer::PeerConnection;
 use crate::connection::{BATCH_INTERVAL, BATCH_TIMEOUT};
 use crate::{BoxIo, checksum};
@@ -11,6 +12,7 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncReadExt, AsyncWrite, ReadHalf, WriteHalf};
 use tokio::time::MissedTickBehavior;
@@ -19,10 +21,15 @@ use tokio::time::MissedTickBehavior;
 /// encrypting more would delay the loop longer than a wake-up.
 const INLINE_BYTES_MAX: usize = 16 << 10;
 
-/// The socket of a direct stream, while there is one. Messages leave the outbox only under this lock, so they stay in
-/// order.
+/// A queue of messages with its direct stream.
 #[derive(Default)]
-pub(crate) struct DirectSender(Mutex<Option<Writer>>);
+pub(crate) struct Lane {
+    pub outbox: Outbox,
+    /// The socket, while there is one. Messages leave the outbox only under this lock, so they stay in order.
+    writer: Mutex<Option<Writer>>,
+    /// Whether there is a socket. The raft loop must not wait for the lock.
+    is_open: AtomicBool,
+}
 
 struct Writer {
     socket: WriteHalf<BoxIo>,
@@ -33,13 +40,17 @@ struct Writer {
     task: Waker,
 }
 
-impl DirectSender {
+impl Lane {
+    pub(crate) fn is_open(&self) -> bool {
+        self.is_open.load(Ordering::Relaxed)
+    }
+
     /// Writes messages to the socket, or else queues them. Never blocks.
     pub(crate) fn send(&self, peer: &PeerConnection, messages: Vec<Bytes>) {
         if messages.iter().map(Bytes::len).sum::<usize>() <= INLINE_BYTES_MAX
-            && let Some(mut writer) = self.0.try_lock()
+            && let Some(mut writer) = self.writer.try_lock()
             && let Some(writer) = writer.as_mut().filter(|writer| writer.unsent.is_none())
-            && peer.outbox.is_empty()
+            && self.outbox.is_empty()
         {
             writer.begin(peer, messages);
             let task = writer.task.clone();
@@ -49,9 +60,9 @@ impl DirectSender {
                 Poll::Pending => {}
             }
             // Wakes the task, which finishes the frame.
-            return peer.outbox.push(Vec::new());
+            return self.outbox.push(Vec::new());
         }
-        peer.outbox.push(messages);
+        self.outbox.push(messages);
     }
 }
 
@@ -84,12 +95,13 @@ impl Writer {
     }
 }
 
-/// Sends the member's messages until the connection fails. Without a connection, it never completes.
-pub(crate) async fn run(peer: &PeerConnection, socket: Option<BoxIo>) -> io::Error {
-    struct CloseOnDrop<'a>(&'a DirectSender);
+/// Sends the messages of a lane until the connection fails. Without a connection, it never completes.
+pub(crate) async fn run(peer: &PeerConnection, lane: &Lane, socket: Option<BoxIo>) -> io::Error {
+    struct CloseOnDrop<'a>(&'a Lane);
     impl Drop for CloseOnDrop<'_> {
         fn drop(&mut self) {
-            *self.0.0.lock() = None;
+            self.0.is_open.store(false, Ordering::Relaxed);
+            *self.0.writer.lock() = None;
         }
     }
 
@@ -98,31 +110,32 @@ pub(crate) async fn run(peer: &PeerConnection, socket: Option<BoxIo>) -> io::Err
     };
     let (reader, socket) = tokio::io::split(socket);
     let task = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
-    *peer.direct.0.lock() = Some(Writer {
+    *lane.writer.lock() = Some(Writer {
         socket,
         unsent: None,
         error: None,
         task,
     });
-    let _close = CloseOnDrop(&peer.direct);
-    let Err(error) = tokio::try_join!(write_queued(peer), watch_receiver(reader));
+    lane.is_open.store(true, Ordering::Relaxed);
+    let _close = CloseOnDrop(lane);
+    let Err(error) = tokio::try_join!(write_queued(peer, lane), watch_receiver(reader));
     error
 }
 
-async fn write_queued(peer: &PeerConnection) -> io::Result<Infallible> {
+async fn write_queued(peer: &PeerConnection, lane: &Lane) -> io::Result<Infallible> {
     let mut interval = tokio::time::interval(BATCH_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let mut is_due = tokio::select! {
-            () = peer.outbox.filled() => false,
+            () = lane.outbox.filled() => false,
             _ = interval.tick() => true,
         };
         poll_fn(|context| {
-            let mut writer = peer.direct.0.lock();
+            let mut writer = lane.writer.lock();
             let writer = writer.as_mut().ok_or(io::ErrorKind::NotConnected)?;
             loop {
                 ready!(writer.poll_finish(context))?;
-                let messages = peer.outbox.take();
+                let messages = lane.outbox.take();
                 if !std::mem::take(&mut is_due) && messages.is_empty() {
                     return Poll::Ready(io::Result::Ok(()));
                 }
