@@ -6,6 +6,7 @@ use model::MemberId;
 use seeded_bugs::seeded_bug;
 use std::time::Duration;
 
+/// Enough for a new TLS connection with round trips of a second. A timeout only postpones the decision.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 seeded_bugs::declare! {

@@ -102,6 +102,7 @@ pub use options::peers::{BoxFuture, Peers};
 pub use options::{AutoCompaction, Bootstrap, Options, SpaceOptions, StoreOpener};
 pub use raft_engine::DEFAULT_LEADER_PRIORITY;
 pub use requests::caller::Caller;
+pub use requests::patience::Patience;
 pub use requests::stats::RequestStats;
 pub use requests::traces::with_span;
 pub use space::quotas::{Quota, QuotaScope};

@@ -2,7 +2,7 @@
 //!
 //! In etcd, the leader has everything that another member has acknowledged, and requests without a read barrier rely on that.
 //! So only the frequent requests are committed early, and the rare ones that inspect the leader wait for them
-//! (`Handle::wait_for_early_commits`).
+//! (`handle/early_commits.rs`).
 
 use model::{Command, Request, RequestKind};
 

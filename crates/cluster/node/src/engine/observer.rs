@@ -127,6 +127,10 @@ impl Observer for RaftObserver {
         self.with(|node| node.metrics.handovers.with_label_values(&[reason.name()]).inc());
     }
 
+    fn disk_stalled(&self, is_stalled: bool) {
+        self.with(|node| node.set_log_stalled(is_stalled));
+    }
+
     fn lagging(&self, is_lagging: bool) {
         self.with(|node| node.set_disks_lag(is_lagging));
     }

@@ -13,6 +13,8 @@ use tokio::sync::oneshot;
 
 /// Maximum limit of a [short](is_short) range.
 const SHORT_LIMIT: i64 = 500;
+/// Maximum number of short ranges of several keys in a transaction that runs on the thread of its caller.
+const SHORT_SCANS_MAX: usize = 4;
 
 /// A read for [`Handle::get_now`].
 pub struct KeyRead<'a> {
@@ -179,6 +181,9 @@ impl Handle {
         }
         if !txn::is_serializable(&request) {
             self.node.read_barrier().await?;
+        } else if request.success.is_empty() && request.failure.is_empty() {
+            // Its client has not asked for a serializable read. It usually checks that it holds a lock.
+            self.catch_up_with_followers().await;
         }
         let leases = LeaseKeys(&self.node.state.lessor);
         self.auth().authorize_txn(caller.principal(), &request, &leases)?;
@@ -186,11 +191,18 @@ impl Handle {
             view: self.view(),
             memory: caller.memory.clone(),
         };
-        let ops = || request.success.iter().chain(&request.failure);
-        let inline = ops().all(|op| match &op.request {
-            Some(pb::request_op::Request::RequestRange(range)) => is_short(range),
-            _ => true,
-        });
+        let mut scans = 0;
+        let inline = request
+            .success
+            .iter()
+            .chain(&request.failure)
+            .all(|op| match &op.request {
+                Some(pb::request_op::Request::RequestRange(range)) => {
+                    scans += usize::from(!range.range_end.is_empty());
+                    is_short(range) && scans <= SHORT_SCANS_MAX
+                }
+                _ => true,
+            });
         let inline = inline && request.compare.iter().all(|compare| compare.range_end.is_empty());
         self.node.metrics.txns.inc();
         let response = match inline {

@@ -12,7 +12,8 @@ use raft_engine::RoundTripBug;
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::time::Duration;
 
-/// Interval between two attempts to reach a leader, or to see an expired lease revoked.
+/// Interval between two attempts to reach a leader, or to see an expired lease revoked. An attempt has ended before it
+/// begins, so it does not depend on the round trip.
 const RETRY: Duration = Duration::from_millis(20);
 
 impl Handle {
@@ -256,7 +257,7 @@ impl Handle {
             node.state.lessor.lock().renew(*lease, started);
         }
         let (sender, receiver) = tokio::sync::oneshot::channel();
-        node.engine.confirm_commit_index(Box::new(move |result| {
+        node.engine.confirm_leader(Box::new(move |result| {
             let _ = sender.send(result);
         }));
         let result = tokio::time::timeout(node.request_timeout(), receiver).await.ok();

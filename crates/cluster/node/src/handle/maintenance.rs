@@ -98,21 +98,12 @@ impl Handle {
         })
     }
 
-    /// Waits until a leader has applied what its followers may have acknowledged, which takes up to one round trip. Gives up
-    /// after two heartbeat intervals, because its callers must also work without a quorum.
-    pub async fn wait_for_early_commits(&self) {
-        let (index, limit) = (self.node.engine.granted(), 2 * self.node.options.heartbeat);
-        if index > self.applied().0 {
-            let _ = tokio::time::timeout(limit, self.node.wait_applied(index)).await;
-        }
-    }
-
     /// Returns the hash of the keys up to a revision, 0 for the current one. Reads all keys, on a blocking thread. The
     /// hash of a revision stays the same after the history is compacted up to it.
     pub async fn hash_kv(&self, revision: Revision, caller: &Caller) -> Result<pb::HashKvResponse> {
         self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
-        self.wait_for_early_commits().await;
+        self.catch_up_with_followers().await;
         self.compute_hash(move |store| store.hash_kv_cached(revision))
             .await
     }
@@ -147,7 +138,7 @@ impl Handle {
     pub async fn hash(&self, caller: &Caller) -> Result<pb::HashResponse> {
         self.node.require_voter_or_replica()?;
         self.authorize_root(caller)?;
-        self.wait_for_early_commits().await;
+        self.catch_up_with_followers().await;
         let store = self.node.state.store.clone();
         let timer = self.node.metrics.hash.start_timer();
         let (hash, revision) = self
@@ -178,9 +169,24 @@ impl Handle {
 
     /// Returns a consistent snapshot of the whole state. Also works on a learner.
     pub async fn snapshot(&self, caller: &Caller) -> Result<SnapshotSource> {
+        Ok(self.snapshot_with_warning(caller).await?.0)
+    }
+
+    /// Like [`Handle::snapshot`], with a warning for the operator if the snapshot may lack acknowledged writes. It does not
+    /// fail then, because it may be the last copy of the data.
+    pub async fn snapshot_with_warning(
+        &self,
+        caller: &Caller,
+    ) -> Result<(SnapshotSource, Option<&'static str>)> {
         self.authorize_root(caller)?;
-        self.wait_for_early_commits().await;
-        self.snapshot_unchecked()
+        let is_current = self.catch_up_with_followers().await && self.leader().is_some();
+        let warning = (!is_current).then_some(
+            "the snapshot may lack writes that other members have acknowledged, because this member reaches no working quorum",
+        );
+        if let Some(warning) = warning {
+            tracing::warn!("{warning}");
+        }
+        Ok((self.snapshot_unchecked()?, warning))
     }
 
     /// Returns the newest format in which this member takes a snapshot. With `keep_cluster_version`, that is the format of its

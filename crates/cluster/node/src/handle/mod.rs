@@ -1,6 +1,7 @@
 //! The interface of a node that the gateway uses.
 
 mod authentication;
+mod early_commits;
 pub(crate) mod keys;
 mod leases;
 pub(crate) mod maintenance;
@@ -131,7 +132,7 @@ impl Handle {
 
     /// Fails the requests of clients that wait for a leader, if there is none or this member lags, with `no leader`. A write
     /// that fails in this way has not been proposed. Requests from threads without a
-    /// [completion queue](Self::run_completion_queue) keep waiting.
+    /// [completion queue](Self::run_completion_queue) keep waiting, and so do those with [`Patience::Waits`](crate::Patience).
     pub fn withdraw_waiting(&self) {
         self.node.engine.withdraw_waiting();
     }

@@ -10,7 +10,7 @@ use crate::requests::completion::{self, CompletionQueue};
 use crate::requests::pending::{PendingRequest, RequestIdHasher};
 use crate::requests::waiter::{Arrival, Inbox, ReadIndexResult, Waiter};
 use crate::state::inner::NodeInner;
-use crate::{Caller, Error, RequestStats, Result};
+use crate::{Caller, Error, Patience, RequestStats, Result};
 use distributed_tracing::{SpanContext, TracedRequest};
 use model::Response;
 use model::pb::etcdserverpb as pb;
@@ -42,6 +42,7 @@ pub struct PendingCalls<P, R> {
     barriers: VecDeque<Barrier<R>>,
     next_barrier: u64,
     timer: DeadlineTimer,
+    patience: Patience,
 }
 
 /// Outcome of a call.
@@ -91,11 +92,17 @@ impl Handle {
             barriers: VecDeque::new(),
             next_barrier: 0,
             timer: DeadlineTimer::default(),
+            patience: Patience::Leaves,
         }
     }
 }
 
 impl<P, R> PendingCalls<P, R> {
+    /// Sets the patience of further proposals, and of all reads.
+    pub fn set_patience(&mut self, patience: Patience) {
+        self.patience = patience;
+    }
+
     /// Proposes a request. `number` identifies the call and must be unique. The client waits at most for `timeout`.
     pub fn propose(&mut self, number: u64, proposal: Proposal, timeout: Option<Duration>, state: P) {
         self.propose_charged(number, proposal, timeout, None, state);
@@ -115,6 +122,7 @@ impl<P, R> PendingCalls<P, R> {
             waiter: Waiter::Inbox(Arc::clone(&self.inbox), number),
             queue: self.queue.clone(),
             memory,
+            patience: self.patience,
         };
         self.node.requests.insert(id, request);
         let call = self.call(timeout, state);
@@ -223,6 +231,10 @@ impl<P, R> PendingCalls<P, R> {
         let Some(index) = self.barriers.iter().position(|barrier| barrier.number == number) else {
             return;
         };
+        if self.patience == Patience::Waits && result == Err(raft_engine::ReadError::NoLeader) {
+            let reader = Waiter::Inbox(Arc::clone(&self.inbox), number);
+            return self.node.request_read_index(self.queue.as_deref(), reader);
+        }
         let Some(mut barrier) = self.barriers.remove(index) else {
             return;
         };

@@ -4,6 +4,7 @@ pub(crate) mod caller;
 pub(crate) mod completion;
 mod old_etcd;
 pub(crate) mod own;
+pub(crate) mod patience;
 pub(crate) mod pending;
 mod rpc_thread;
 pub(crate) mod stats;

@@ -1,6 +1,7 @@
 //! Requests that wait for their result, by request id, and tasks that wait for an applied index.
 
 use super::completion::CompletionQueue;
+use super::patience::Patience;
 use super::waiter::{RequestResult, Waiter};
 use bytes::Bytes;
 use model::{Command, LogIndex, MemberId, Rejection};
@@ -34,6 +35,7 @@ pub(crate) struct PendingRequest {
     pub queue: Option<Arc<CompletionQueue>>,
     /// Is charged for the ranges in the response.
     pub memory: Option<Arc<dyn ReadMemory>>,
+    pub patience: Patience,
 }
 
 /// Hashes ids that are mostly sequential: a multiplication spreads them well enough.
@@ -89,6 +91,7 @@ impl PendingRequests {
             waiter: Waiter::Task(sender),
             queue,
             memory,
+            patience: Patience::current().unwrap_or(Patience::Leaves),
         };
         self.insert(id, request);
         RequestGuard {
@@ -117,7 +120,7 @@ impl PendingRequests {
     }
 
     /// Fails the client's request in an entry that will never be committed, with `no leader`. Returns false if the entry
-    /// is not from a client: background tasks prefer to wait for a leader.
+    /// is not from a client that can leave: background tasks prefer to wait for a leader.
     pub fn withdraw(&self, entry: &Bytes) -> bool {
         let Ok(command) = Command::decode(entry.clone()) else {
             return false;
@@ -126,7 +129,7 @@ impl PendingRequests {
         // Only the threads that serve clients have a queue.
         let is_from_client = shard
             .get(&command.id)
-            .is_some_and(|request| request.queue.is_some());
+            .is_some_and(|request| request.queue.is_some() && request.patience == Patience::Leaves);
         let request = is_from_client.then(|| shard.remove(&command.id)).flatten();
         drop(shard);
         if let Some(request) = request {

@@ -4,7 +4,7 @@ use super::completion::CompletionQueue;
 use super::waiter::{ReadIndexResult, Waiter};
 use crate::error::to_rejection;
 use crate::state::inner::NodeInner;
-use crate::{Caller, Error, Quota, RequestStats, Result, SiteBug};
+use crate::{Caller, Error, Patience, Quota, RequestStats, Result, SiteBug};
 use apply::quota;
 use auth::Principal;
 use bytes::Bytes;
@@ -163,12 +163,18 @@ impl NodeInner {
     #[seeded_bug(SiteBug::ReadWithoutBarrier, if self.is_replica() { return Ok(()) })]
     pub async fn read_barrier(&self) -> Result<(), Rejection> {
         let started = self.clock.now();
-        let (sender, receiver) = oneshot::channel();
-        self.request_read_index(self.completion_queue().as_deref(), Waiter::Task(sender));
-        let result = match tokio::time::timeout(self.request_timeout(), receiver).await {
-            Ok(result) => Some(result.unwrap_or(Err(ReadError::Stopped))),
-            Err(_) => None,
+        let barrier = async {
+            loop {
+                let (sender, receiver) = oneshot::channel();
+                self.request_read_index(self.completion_queue().as_deref(), Waiter::Task(sender));
+                match receiver.await {
+                    // Clients share their barriers, so the engine withdraws all of them.
+                    Ok(Err(ReadError::NoLeader)) if Patience::current() == Some(Patience::Waits) => {}
+                    result => return result.unwrap_or(Err(ReadError::Stopped)),
+                }
+            }
         };
+        let result = tokio::time::timeout(self.request_timeout(), barrier).await.ok();
         RequestStats::passed_barrier(self.clock.now());
         self.end_read_barrier(started, result)
     }

@@ -12,6 +12,8 @@ pub(crate) enum Problem {
 #[derive(Default)]
 pub(crate) struct Fitness {
     pub disks_lag: bool,
+    /// Concerns only the operator: the member serves from memory until its disks lag.
+    pub is_log_stalled: bool,
     pub is_behind_leader: bool,
     /// The messages for the operator.
     pub problems: BTreeMap<Problem, String>,

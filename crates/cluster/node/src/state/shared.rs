@@ -151,6 +151,11 @@ impl Shared {
         self.change_fitness(|fitness| fitness.disks_lag = lags);
     }
 
+    /// Records whether a write of the log hangs.
+    pub fn set_log_stalled(&self, is_stalled: bool) {
+        self.change_fitness(|fitness| fitness.is_log_stalled = is_stalled);
+    }
+
     /// Records whether a replica does not catch up with the leader that it knows.
     pub fn set_behind_leader(&self, is_behind: bool) {
         self.change_fitness(|fitness| fitness.is_behind_leader = is_behind);
@@ -165,7 +170,9 @@ impl Shared {
         let mut fitness = self.fitness.lock();
         change(&mut fitness);
         let is_lagging = fitness.disks_lag || fitness.is_behind_leader;
-        self.metrics.lagging.set(i64::from(is_lagging));
+        self.metrics
+            .lagging
+            .set(i64::from(is_lagging || fitness.is_log_stalled));
         let is_unfit = is_lagging || !fitness.problems.is_empty();
         self.leadership
             .lagging

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A request for the list of a member gets an election timeout, and at least this.
+const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 /// Rounds for which the same difference must last, because the voters may not have applied a change yet.
 const ROUNDS_MIN: u32 = 3;
 /// The pause between rounds grows up to this number of election timeouts.
@@ -105,7 +106,8 @@ async fn compare_until_equal(node: &NodeInner) {
                 lists.push(Some(own.clone()));
                 continue;
             }
-            let ids = timeout(PEER_TIMEOUT, node.options.peers.member_ids(node.cluster, voter)).await;
+            let limit = node.options.election_timeout.max(PEER_TIMEOUT_MIN);
+            let ids = timeout(limit, node.options.peers.member_ids(node.cluster, voter)).await;
             // A voter that does not list itself is still replaying its log.
             lists.push(
                 ids.ok()

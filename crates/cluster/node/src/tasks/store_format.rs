@@ -11,6 +11,7 @@ use std::time::Duration;
 
 /// Interval of checks while the store has an older format.
 const INTERVAL: Duration = Duration::from_secs(4);
+/// Enough for a new TLS connection with round trips of a second. A timeout only postpones the decision.
 const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
 const NEWEST: Capability = Capability::StoreFormat3;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 /// Interval of checks, unless members or the leader change.
 const INTERVAL: Duration = Duration::from_secs(4);
-/// Timeout of a request for the version of a member.
-const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A request for the version of a member gets an election timeout, and at least this.
+const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(node: Arc<NodeInner>) {
     loop {
@@ -42,7 +42,8 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) {
             continue;
         }
         let request = node.options.peers.version(member.id);
-        let response = tokio::time::timeout(PEER_TIMEOUT, request).await.ok().flatten();
+        let limit = node.options.election_timeout.max(PEER_TIMEOUT_MIN);
+        let response = tokio::time::timeout(limit, request).await.ok().flatten();
         versions.push(response.and_then(|version| version.parse().ok()));
     }
     // The lowest version only stands in until all members of a new cluster have responded.

@@ -42,6 +42,19 @@ impl Layer {
         Layer { batch, families }
     }
 
+    /// Returns one layer with the effect of several, which come oldest first.
+    pub fn joined<'a>(layers: impl Iterator<Item = &'a Layer>) -> Layer {
+        let mut batch = Batch::new();
+        for op in layers.flat_map(|layer| layer.batch.ops()) {
+            match op.clone() {
+                Op::Put(family, key, value) => batch.put(family, key, value),
+                Op::Delete(family, key) => batch.delete(family, key),
+                Op::DeleteRange(family, start, end) => batch.delete_range(family, start, end),
+            }
+        }
+        Layer::new(batch)
+    }
+
     pub fn batch(&self) -> &Batch {
         &self.batch
     }

@@ -12,7 +12,7 @@ mod tests;
 use bytes::Bytes;
 use layers::{Layer, LayeredSnapshot};
 use parking_lot::Mutex;
-use raft_engine::EntryRange;
+use raft_engine::{DelayBug, EntryRange};
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -22,6 +22,9 @@ use storage::{Backend, Batch, ColumnFamily, Error, Extent, KeyFilter, Result, Si
 
 /// Number of held changes from which background work must not add more.
 const OPS_MAX: usize = 100_000;
+
+/// Number of batches that readers search as one layer. A log that hangs for seconds collects thousands.
+const RUN_LEN: usize = 64;
 
 /// The batches that wait for the log.
 #[derive(Default)]
@@ -36,7 +39,34 @@ pub(crate) struct HeldWrites {
 struct HeldBatch {
     entries: EntryRange,
     layer: Arc<Layer>,
+    /// The changes of the [`RUN_LEN`] batches that begin with this one.
+    run: Option<Arc<Layer>>,
+    is_in_run: bool,
     engine: Arc<dyn Backend>,
+}
+
+/// Returns layers with the changes of all batches, oldest first.
+#[seeded_bug(DelayBug::HeldWritesSkipped, RUN_LEN => 2 * RUN_LEN)]
+fn layers_of(batches: &VecDeque<HeldBatch>) -> Vec<Arc<Layer>> {
+    let (mut layers, mut next) = (Vec::new(), 0);
+    while let Some(batch) = batches.get(next) {
+        layers.push(batch.run.as_ref().unwrap_or(&batch.layer).clone());
+        next += if batch.run.is_some() { RUN_LEN } else { 1 };
+    }
+    layers
+}
+
+/// Joins the newest batches in a run, if there are enough that belong to none.
+fn join_run(batches: &mut VecDeque<HeldBatch>) {
+    if let Some(first) = batches.len().checked_sub(RUN_LEN)
+        && !batches[first].is_in_run
+    {
+        let run = Layer::joined(batches.range(first..).map(|batch| &*batch.layer));
+        batches[first].run = Some(Arc::new(run));
+        batches
+            .range_mut(first..)
+            .for_each(|batch| batch.is_in_run = true);
+    }
 }
 
 impl HeldWrites {
@@ -102,13 +132,8 @@ impl HoldingBackend {
 
 impl Backend for HoldingBackend {
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
-        let held = {
-            let batches = self.held.batches.lock();
-            batches
-                .iter()
-                .rev()
-                .find_map(|batch| batch.layer.get(family, key))
-        };
+        let layers = layers_of(&self.held.batches.lock());
+        let held = layers.iter().rev().find_map(|layer| layer.get(family, key));
         held.map_or_else(|| self.engine.get(family, key), Ok)
     }
 
@@ -124,7 +149,7 @@ impl Backend for HoldingBackend {
         }
         // Under the lock, the engine can get no batch after the oldest one. To see that one twice changes nothing.
         let base = self.engine.snapshot()?;
-        let layers = batches.iter().map(|batch| batch.layer.clone()).collect();
+        let layers = layers_of(&batches);
         Ok(Arc::new(LayeredSnapshot { base, layers }))
     }
 
@@ -133,11 +158,15 @@ impl Backend for HoldingBackend {
         let Some(entries) = *waits_for else {
             return self.engine.write(batch);
         };
-        self.held.batches.lock().push_back(HeldBatch {
+        let mut batches = self.held.batches.lock();
+        batches.push_back(HeldBatch {
             entries,
             layer: Arc::new(Layer::new(batch)),
+            run: None,
+            is_in_run: false,
             engine: self.engine.clone(),
         });
+        join_run(&mut batches);
         Ok(())
     }
 

@@ -65,8 +65,10 @@ fn readers_see_all_writes_and_the_engine_only_the_released_ones() {
         let (holding, plain) = (held.wrap(engine.clone()), MemoryBackend::new());
         let mut views = vec![(holding.snapshot().unwrap(), plain.snapshot().unwrap())];
         let mut durable = 0;
-        for index in 1..50 {
-            if random.below(4) == 0 {
+        // Rare releases let runs form, and end within them.
+        let (writes, release_interval) = if seed < 4 { (400, 80) } else { (50, 4) };
+        for index in 1..writes {
+            if random.below(release_interval) == 0 {
                 durable += random.below(index - durable + 1);
                 held.release(durable).unwrap();
             }

@@ -1,0 +1,35 @@
+//! Lets a leader catch up with the writes that its followers have acknowledged before it.
+//!
+//! In etcd, the leader is the first to commit. Clients rely on that in requests that have no read barrier. These must also
+//! work without a quorum, so the wait is limited.
+
+use super::Handle;
+use raft_engine::DelayBug;
+use seeded_bugs::seeded_bug;
+
+impl Handle {
+    /// Returns whether this member leads, and a follower may have acknowledged a write that is not applied here.
+    #[seeded_bug(DelayBug::LeaderStaysBehind, return false)]
+    pub fn is_behind_followers(&self) -> bool {
+        self.node.engine.granted() > self.applied().0
+    }
+
+    /// Waits until a leader has applied what its followers may have acknowledged, which takes up to one round trip. Returns
+    /// false if that has not happened within an election timeout.
+    pub async fn catch_up_with_followers(&self) -> bool {
+        if !self.is_behind_followers() {
+            return true;
+        }
+        let applied = self.node.wait_applied(self.node.engine.granted());
+        matches!(
+            tokio::time::timeout(self.election_timeout(), applied).await,
+            Ok(Ok(()))
+        )
+    }
+
+    /// Like [`Handle::catch_up_with_followers`], but gives up after two heartbeat intervals. For the status, by which
+    /// clients judge whether a member responds.
+    pub async fn wait_for_early_commits(&self) {
+        let _ = tokio::time::timeout(2 * self.node.options.heartbeat, self.catch_up_with_followers()).await;
+    }
+}
