@@ -34,6 +34,8 @@ pub(crate) struct LimitedBody<B> {
     /// Length of the longest message of the decompressor. It stays charged: the handler of a stream keeps its buffer, and
     /// a few bytes can have made it grow.
     decompressed: usize,
+    /// Memory of the decompressor while it pauses.
+    paused: usize,
 }
 
 impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
@@ -57,6 +59,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             deadline: None,
             decompressor: Decompressor::take(headers),
             decompressed: 0,
+            paused: 0,
         }
     }
 
@@ -105,10 +108,16 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
         decompressor: &mut Decompressor,
     ) -> Poll<Result<Option<Bytes>, Status>> {
         loop {
-            let message = decompressor.next(self.bytes_max, |len| {
+            self.paused = 0;
+            let polled = decompressor.poll_next(cx, self.bytes_max, |len| {
                 self.decompressed = self.decompressed.max(len);
                 self.charge_received(0)
             })?;
+            let Poll::Ready(message) = polled else {
+                self.paused = decompressor.buffered();
+                self.charge_received(0)?;
+                return Poll::Pending;
+            };
             if message.is_some() {
                 return Poll::Ready(Ok(message));
             }
@@ -163,7 +172,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             _ => self.received + len,
         };
         self.received = bytes;
-        let bytes = bytes + self.decompressed;
+        let bytes = bytes.max(self.paused) + self.decompressed;
         match &self.charge {
             // An open charge counts as a lack of progress, whatever its size.
             Some(_) if bytes < SMALL_BYTES => {
@@ -256,6 +265,24 @@ mod tests {
             let received = body(&sent, chunk, MIB).collect().await.unwrap();
             assert_eq!(received.to_bytes(), expected);
         }
+    }
+
+    /// Fault: input without output holds the thread, or a pause within a header or a trailer damages the message.
+    #[tokio::test]
+    async fn costly_input_lets_other_tasks_run() {
+        let member = &compressed(1)[5..];
+        let four_empty_blocks = [0x02, 0x08, 0x20, 0x80, 0x00];
+        let padded = [
+            &member[..10],
+            &four_empty_blocks.repeat(20_000),
+            &member[10..],
+            &member.repeat(300),
+        ]
+        .concat();
+        let other = tokio::spawn(async {});
+        let received = body(&framed(1, &padded), MIB, 8 * MIB).collect().await.unwrap();
+        assert!(other.is_finished());
+        assert_eq!(received.to_bytes(), framed(0, &[7; 301]));
     }
 
     /// Fault: one frame expands to many messages at once, or a decompressed message is not charged.

@@ -5,3 +5,4 @@ pub(crate) mod client_body;
 pub(crate) mod grpc_frames;
 pub(crate) mod gzip;
 pub(crate) mod limited_body;
+mod time_share;
