@@ -255,12 +255,18 @@ impl Client {
 
     /// Returns a snapshot of the endpoint's store, in chunks.
     pub async fn snapshot(&self) -> Result<Streaming<SnapshotResponse>> {
+        Ok(self.snapshot_with_warning().await?.0)
+    }
+
+    /// Like [`Client::snapshot`], with the member's warning if the snapshot may lack acknowledged writes.
+    pub async fn snapshot_with_warning(&self) -> Result<(Streaming<SnapshotResponse>, Option<String>)> {
         let bytes_max = self.options().response_bytes_max;
         self.open(SnapshotRequest {}, move |channel, request| async move {
-            MaintenanceClient::new(channel)
-                .max_decoding_message_size(bytes_max)
-                .snapshot(request)
-                .await
+            let mut service = MaintenanceClient::new(channel).max_decoding_message_size(bytes_max);
+            let response = service.snapshot(request).await?;
+            let warning = response.metadata().get("quorate-warning");
+            let warning = warning.and_then(|text| text.to_str().ok()).map(str::to_owned);
+            Ok(response.map(|chunks| (chunks, warning)))
         })
         .await
     }

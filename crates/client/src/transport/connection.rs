@@ -189,7 +189,14 @@ pub(crate) fn transport(
     // The transport rejects `https` without its own TLS. It gets an `http` URL, and the real scheme as the origin.
     let origin = format!("{}://{authority}", if secure { "https" } else { "http" });
     let origin: Uri = origin.parse().map_err(|_| invalid("not host:port".into()))?;
+    // A member sends only those clients to other members that it knows to cope.
+    let user_agent = match options.endpoints.len() {
+        0 | 1 => "quorate-client/single",
+        _ => "quorate-client/failover",
+    };
     let mut target = Channel::from_shared(format!("http://{authority}"))
+        .map_err(|error| invalid(error.to_string()))?
+        .user_agent(user_agent)
         .map_err(|error| invalid(error.to_string()))?
         .origin(origin)
         .tcp_nodelay(true);

@@ -3,6 +3,7 @@
 use crate::call::client_version::ClientVersion;
 use crate::call::connection::Connection;
 use crate::call::kv_calls::KvCalls;
+use crate::call::mobility::Mobility;
 use crate::call::response_body::ResponseBody;
 use crate::call::rpc;
 use crate::messages::request_body::RequestSource;
@@ -50,6 +51,7 @@ impl Application for Router {
             rpc_thread: Arc::clone(&self.rpc_thread),
             services: Arc::clone(&self.services),
             version: ClientVersion::default(),
+            mobility: Arc::new(Mobility::new()),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! State of the calls of one connection.
 
 use super::client_version::ClientVersion;
+use super::mobility::Mobility;
 use crate::services::Services;
 use crate::shared::rpc_thread::RpcThread;
 use crate::transport::client::Client;
@@ -13,4 +14,5 @@ pub(crate) struct Connection {
     pub rpc_thread: Arc<RpcThread>,
     pub services: Arc<Services>,
     pub version: ClientVersion,
+    pub mobility: Arc<Mobility>,
 }

@@ -5,6 +5,7 @@ use super::admit::{AdmissionHeaders, admit};
 use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
 use super::kv_responses::reject;
+use super::mobility::Library;
 use crate::services::{reads_one_key, returns_values};
 use crate::shared::accounting::CallAccount;
 use crate::shared::caller::Credentials;
@@ -26,6 +27,7 @@ use prost::Message;
 use std::mem;
 use std::sync::Arc;
 use std::task::Context;
+use std::time::Duration;
 use tonic::Status;
 
 /// The calls of one connection.
@@ -42,6 +44,8 @@ pub(crate) struct KvCalls {
 pub(super) struct OpenCall {
     pub stream: StreamId,
     pub metrics: RpcMetricsGuard,
+    /// The time limit of the client.
+    pub timeout: Option<Duration>,
     /// Facts about a write, for the report if it is slow.
     pub stats: Option<RequestStats>,
     /// Held until the response has been sent.
@@ -121,7 +125,8 @@ impl KvCalls {
         let shared = &self.connection.rpc_thread.shared;
         let is_call = self.connection.client.accepts_grpc() && is_grpc(head.known(Known::ContentType));
         let is_too_large = message.len() > shared.options.message_bytes_max();
-        if !is_call || is_too_large || shared.options.print_headers {
+        // Only the services find out whether a client can be sent away.
+        if !is_call || is_too_large || shared.may_refuse() || shared.options.print_headers {
             return None;
         }
         let caller = match shared.node.auth().is_enabled() {
@@ -176,7 +181,6 @@ impl KvCalls {
                     _ => Ok(()),
                 };
                 validated.map_err(rejected)?;
-                shared.quorum_loss.check()?;
                 request.caller?;
                 let stats = self.pending.write_stats(&write);
                 let meter = returns_values(write.request()).then(|| connection.client.memory.meter());
@@ -207,7 +211,16 @@ impl DirectCalls for KvCalls {
         {
             return Dispatch::Declined;
         }
-        let stream = request.stream;
+        let mobility = &self.connection.mobility;
+        mobility.identify(|| {
+            let user_agent = head.fields().find(|(name, _)| *name == b"user-agent");
+            Library::of(
+                user_agent.map(|(_, value)| value),
+                head.known(Known::ClientApiVersion).is_some(),
+            )
+        });
+        self.pending.set_patience(mobility.patience(None));
+        let (stream, timeout) = (request.stream, head.timeout());
         let mut metrics = RpcMetricsGuard::start(Arc::clone(&self.connection.rpc_thread), method, || {
             head.known(Known::TraceParent)
         });
@@ -237,6 +250,7 @@ impl DirectCalls for KvCalls {
         let mut call = OpenCall {
             stream,
             metrics,
+            timeout,
             stats: None,
             charge: Some(charge),
             meter: None,
@@ -254,7 +268,7 @@ impl DirectCalls for KvCalls {
                     self.readable
                         .push((read, self.pending.permit_serializable_read()));
                 } else {
-                    self.pending.confirm_read(head.timeout(), read);
+                    self.pending.confirm_read(timeout, read);
                 }
             }
             Checked::Write(proposal, mut stats, meter) => {
@@ -266,7 +280,7 @@ impl DirectCalls for KvCalls {
                 call.meter.clone_from(&meter);
                 call.metrics.begin();
                 self.pending
-                    .propose_charged(number(stream), proposal, head.timeout(), meter, call);
+                    .propose_charged(number(stream), proposal, timeout, meter, call);
             }
         }
         Dispatch::Pending

@@ -4,6 +4,7 @@ use super::guard::RpcMetricsGuard;
 use super::kv_calls::{KvCalls, OpenCall, OpenRead};
 use crate::messages::unary;
 use crate::services::unexpected_response;
+use crate::shared::refused_calls::CallSignature;
 use crate::status::status;
 use crate::transport::http2::direct_calls::Responses;
 use crate::transport::refusal;
@@ -18,6 +19,7 @@ use node::{KeyRead, ReadPermit};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 use std::mem;
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 /// Number of the field `kvs` in a `RangeResponse`.
@@ -33,6 +35,18 @@ impl KvCalls {
     ) {
         let shared = &self.connection.rpc_thread.shared;
         call.metrics.conclude(result.as_ref().err());
+        if result.as_ref().is_err_and(refusal::is_refusal) && self.connection.mobility.may_return() {
+            let (now, waited) = (Instant::now(), call.metrics.started.elapsed());
+            let signature = CallSignature {
+                address: self.connection.client.memory.client(),
+                method: call.metrics.method,
+                deadline: call
+                    .timeout
+                    .and_then(|timeout| now.checked_add(timeout.saturating_sub(waited))),
+                digest: None,
+            };
+            shared.quorum_loss.refused.lock().add(signature, now);
+        }
         // The encoded response is charged instead.
         call.meter = None;
         let sent = result.and_then(|response| match response {

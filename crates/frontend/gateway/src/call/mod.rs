@@ -8,6 +8,7 @@ pub(crate) mod connection;
 mod guard;
 pub(crate) mod kv_calls;
 mod kv_responses;
+pub(crate) mod mobility;
 mod recheck;
 pub(crate) mod response_body;
 pub(crate) mod rpc;

@@ -4,6 +4,7 @@ use super::admit::{AdmissionHeaders, Admitted, admit};
 use super::authorize::{authorize, is_checked};
 use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
+use super::mobility::Library;
 use super::recheck::PermissionCheck;
 use super::response_body::{ResponseBody, RpcBody, StreamChecks};
 use super::termination::stream_termination;
@@ -13,7 +14,9 @@ use crate::messages::unary;
 use crate::services::SiteCall;
 use crate::shared::accounting::Accounting;
 use crate::shared::caller::Credentials;
+use crate::shared::refused_calls::CallSignature;
 use crate::status::status;
+use crate::transport::body::client_body::ClientBody;
 use crate::transport::body::limited_body::LimitedBody;
 use crate::transport::refusal::is_refusal;
 use api::methods::{Kind, Method, Permission, Recheck, Service};
@@ -22,14 +25,15 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body_util::{BodyExt, Full};
 use node::{Caller, RequestStats};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 use tonic::Status;
 
 /// Handles a gRPC call.
 pub(crate) async fn call(connection: &Connection, request: Request<RequestSource>) -> Response<ResponseBody> {
     let rpc_thread = &connection.rpc_thread;
-    let memory = &connection.client.memory;
     let method = match Method::find(request.uri().path()) {
         Ok(method) => method,
         Err(unknown) => match SiteCall::find(request.uri().path()) {
@@ -41,6 +45,52 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
         let unknown = format!("unknown service {}", Service::Console.name());
         return error_response(Status::unimplemented(unknown));
     }
+    let (loss, mobility) = (&rpc_thread.shared.quorum_loss, &connection.mobility);
+    if matches!(request.body(), RequestSource::Wire(_)) {
+        mobility.identify(|| {
+            let user_agent = request.headers().get(http::header::USER_AGENT);
+            Library::of(
+                user_agent.map(HeaderValue::as_bytes),
+                request.headers().contains_key("client-api-version"),
+            )
+        });
+    }
+    let signature = mobility
+        .may_return()
+        .then(|| signature(connection, method, &request));
+    if let Some(signature) = signature.filter(|_| loss.is_lost()) {
+        mobility.notice_return(loss, signature).await;
+    }
+    let patience = mobility.patience(loss.cause());
+    let response = patience.scope(call_method(connection, method, request)).await;
+    if let Some(signature) = signature.filter(|_| response.extensions().get().is_some_and(is_refusal)) {
+        loss.refused.lock().add(signature, Instant::now());
+    }
+    response
+}
+
+fn signature(connection: &Connection, method: Method, request: &Request<RequestSource>) -> CallSignature {
+    let digest = match request.body() {
+        RequestSource::Wire(ClientBody::Whole(body)) if connection.rpc_thread.shared.may_refuse() => {
+            Some(BuildHasherDefault::<DefaultHasher>::default().hash_one(body))
+        }
+        _ => None,
+    };
+    CallSignature {
+        address: connection.client.memory.client(),
+        method,
+        deadline: timeout(request.headers()).and_then(|timeout| Instant::now().checked_add(timeout)),
+        digest,
+    }
+}
+
+async fn call_method(
+    connection: &Connection,
+    method: Method,
+    request: Request<RequestSource>,
+) -> Response<ResponseBody> {
+    let rpc_thread = &connection.rpc_thread;
+    let memory = &connection.client.memory;
     let trace_parent = || request.headers().get("traceparent").map(HeaderValue::as_bytes);
     let mut call = RpcMetricsGuard::start(Arc::clone(rpc_thread), method, trace_parent);
     let accounted = match &rpc_thread.shared.accounting {
@@ -90,7 +140,7 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
     let response = if method.kind() == Kind::Unary {
         RpcBody::response(call, memory, Some(charge), response, None, Some(&stats))
     } else {
-        let termination = stream_termination(&rpc_thread.shared, method, needs_leader, timeout);
+        let termination = stream_termination(connection, method, needs_leader, timeout);
         let checks = StreamChecks {
             termination,
             permission,

@@ -1,6 +1,7 @@
 //! Decides when the server ends a stream.
 
-use crate::shared::{Shared, quorum_loss};
+use super::connection::Connection;
+use crate::shared::quorum_loss::{self, Cause};
 use crate::transport::client::Phase;
 use api::methods::Method;
 use model::Rejection;
@@ -17,20 +18,16 @@ pub(crate) type Termination = Pin<Box<dyn Future<Output = Status> + Send>>;
 /// Clients of long-lived streams reconnect to another member, so draining ends those at once. Other streams can finish
 /// until the drain timeout expires.
 pub(crate) fn stream_termination(
-    shared: &Arc<Shared>,
+    connection: &Connection,
     method: Method,
     needs_leader: bool,
     timeout: Option<Duration>,
 ) -> Termination {
+    let shared = &connection.rpc_thread.shared;
     let mut phase = shared.phase.clone();
     let mut leaderless = shared.leaderless.clone();
     let is_moved = method.kind().is_long_lived() && quorum_loss::needs_quorum(method);
-    let losses = match needs_leader {
-        _ if !is_moved || shared.options.leader_loss_timeout.is_none() => None,
-        // Without a leader, these streams end with etcd's error.
-        true => (!quorum_loss::is_served_while_lagging(method)).then(|| shared.node.lag_watch()),
-        false => Some(shared.quorum_loss.subscribe(method)),
-    };
+    let (mobility, causes) = (Arc::clone(&connection.mobility), shared.quorum_loss.subscribe());
     Box::pin(async move {
         let last_phase = if method.kind().is_long_lived() {
             Phase::Draining
@@ -52,13 +49,11 @@ pub(crate) fn stream_termination(
         };
         // Without this, a client that does not ask for a leader would get no events, and its leases would expire.
         let moved = async move {
-            if let Some(mut losses) = losses {
-                let is_lost = losses.wait_for(|is_lost| *is_lost).await.is_ok();
-                if is_lost {
-                    return quorum_loss::stream_status();
-                }
-            }
-            std::future::pending().await
+            // Without a leader, the streams that need one end with etcd's error.
+            let matters = |cause: Cause| {
+                is_moved && cause.stops(method.rules().quorum) && (cause == Cause::Lag || !needs_leader)
+            };
+            mobility.departure(causes, matters).await.status()
         };
         let late = async move {
             match timeout {

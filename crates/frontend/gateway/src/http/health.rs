@@ -59,6 +59,10 @@ async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
     if !serializable && *shared.node.lag_watch().borrow() {
         return Err("member lags behind the others".into());
     }
+    // The member still serves, but only until its memory is full.
+    if !serializable && shared.node.raft().writing_for() > 2 * shared.node.election_timeout() {
+        return Err("the disk of the log has stalled".into());
+    }
     let request = RangeRequest {
         key: Bytes::from_static(&[0]),
         limit: 1,

@@ -4,6 +4,7 @@
 use super::kv::unexpected_response;
 use crate::shared::Shared;
 use crate::shared::caller::{Credentials, is_status_login};
+use crate::shared::quorum_loss::login_status;
 use crate::status::status;
 use api::etcdserverpb::auth_server;
 use model::pb::etcdserverpb as pb;
@@ -70,11 +71,12 @@ macro_rules! commands {
                 request: Request<pb::AuthenticateRequest>,
             ) -> Result<Response<pb::AuthenticateResponse>, Status> {
                 let client = request.extensions().get::<ClientAddress>().and_then(|client| client.0);
+                let is_go_client = request.metadata().contains_key("client-api-version");
                 let login = match is_status_login(request.metadata().as_ref()) {
                     true => self.0.node.authenticate_for_status(request.into_inner(), client).await,
                     false => self.0.node.authenticate(request.into_inner(), client).await,
                 };
-                let mut response = login.map_err(status)?;
+                let mut response = login.map_err(|error| login_status(&self.0, error, is_go_client))?;
                 self.0.fill(&mut response.header);
                 Ok(Response::new(response))
             }

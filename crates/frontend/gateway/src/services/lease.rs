@@ -76,7 +76,7 @@ impl lease_server::Lease for Lease {
         request: Request<pb::LeaseLeasesRequest>,
     ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
         let caller = self.0.caller(&request).await?;
-        self.0.node.wait_for_early_commits().await;
+        self.0.node.catch_up_with_followers().await;
         let leases = self.0.node.leases(&caller).map_err(status)?;
         Ok(Response::new(pb::LeaseLeasesResponse {
             header: Some(self.0.header()),

@@ -91,10 +91,13 @@ impl maintenance_server::Maintenance for Maintenance {
                 "snapshots are not supported by this server",
             ));
         };
-        let source = self.0.node.snapshot(&caller).await.map_err(status)?;
-        Ok(Response::new(
-            snapshot::blobs(Arc::clone(&self.0), source, writer).await?,
-        ))
+        let (source, warning) = self.0.node.snapshot_with_warning(&caller).await.map_err(status)?;
+        let mut response = Response::new(snapshot::blobs(Arc::clone(&self.0), source, writer).await?);
+        if let Some(warning) = warning {
+            let warning = tonic::metadata::MetadataValue::from_static(warning);
+            response.metadata_mut().insert("quorate-warning", warning);
+        }
+        Ok(response)
     }
 
     async fn move_leader(

@@ -96,7 +96,7 @@ enum Sending {
     Progress,
 }
 
-type Check = Pin<Box<dyn Future<Output = (pb::WatchCreateRequest, Result<Caller, Status>)> + Send>>;
+type Check = Pin<Box<dyn Future<Output = (pb::WatchCreateRequest, Result<Option<Caller>, Status>)> + Send>>;
 
 impl Stream for WatchStream {
     type Item = Result<watch::Response, Status>;
@@ -175,7 +175,8 @@ impl WatchStream {
             let (request, permission) = std::task::ready!(check.as_mut().poll(cx));
             self.check = None;
             match permission {
-                Ok(caller) => {
+                Ok(None) => self.start(&request, None),
+                Ok(Some(caller)) => {
                     self.start(&request, Some(&caller.username));
                     self.permissions.set_user(caller.username);
                 }
@@ -214,14 +215,22 @@ impl WatchStream {
         {
             return self.reject(&request, &status);
         }
+        // Otherwise the watch would begin before a write that a follower has acknowledged.
+        let must_catch_up = request.start_revision == 0 && self.shared.node.is_behind_followers();
         // As in etcd, a negative start revision is rejected before the permission check.
-        if request.start_revision < 0 || !self.shared.node.auth().is_enabled() {
+        if request.start_revision < 0 || !(must_catch_up || self.shared.node.auth().is_enabled()) {
             return self.start(&request, None);
         }
         let shared = Arc::clone(&self.shared);
         let credentials = self.credentials.clone();
         self.check = Some(Box::pin(async move {
-            let permission = check_permission(&shared, &credentials, &request).await;
+            if must_catch_up {
+                shared.node.catch_up_with_followers().await;
+            }
+            let permission = match shared.node.auth().is_enabled() {
+                true => check_permission(&shared, &credentials, &request).await.map(Some),
+                false => Ok(None),
+            };
             (request, permission)
         }));
     }

@@ -5,6 +5,7 @@ pub(crate) mod caller;
 pub(crate) mod metrics;
 pub(crate) mod quorum_loss;
 pub(crate) mod recorded;
+pub(crate) mod refused_calls;
 pub(crate) mod rpc_thread;
 pub(crate) mod slow_requests;
 

@@ -2,34 +2,37 @@
 //!
 //! A member that is cut off from the others still has connections to its clients. A request that needs a quorum would
 //! wait there for its timeout, although another member could serve it at once. After [`Options::leader_loss_timeout`],
-//! such requests therefore fail at once, and in a way that clients can act on:
+//! the member therefore refuses such requests, but only those of clients that [can move](crate::call::mobility). All others
+//! wait, as with etcd.
 //!
-//! - **gRPC:** the stream is reset with `REFUSED_STREAM`, which guarantees that the request was not processed
-//!   (RFC 9113, section 8.7). gRPC clients repeat such a request, even a write. The connection gets a GOAWAY, so that
-//!   the repetition goes to another member.
-//! - **JSON:** status 503 with gRPC code 14 (`Unavailable`).
+//! A refusal resets the stream with `REFUSED_STREAM`, which guarantees that the request was not processed (RFC 9113, section
+//! 8.7). gRPC clients repeat such a request, even a write. The connection gets a GOAWAY, so that the repetition goes to
+//! another member.
 //!
-//! Requests that already wait for a leader fail in the same way, unless they are in the log or on their way to a leader. So does
+//! Requests that already wait for a leader are refused too, unless they are in the log or on their way to a leader. So is
 //! any request with a token that this member has not learned: its client has logged in at another member.
 //!
 //! A member that [lags](node::Handle::lag_watch) does the same, without a further delay. It still renews leases, because that
-//! needs neither its log nor its store, and the lease of a client without another member would end.
+//! needs neither its log nor its store.
 //!
 //! Only connections that send such requests are affected. Status, health, and serializable reads work as before.
 //!
 //! A client that was sent away connects again at once, to the same member first if it prefers that. This connection is
 //! closed before it can be used, like one to a closed port, so that the client tries the next member. A client that has
 //! no other member can connect after that. Clients in Rust send a request before they know that the connection works, and
-//! would lose it, so they are served, and refused again. A client is recognized by its address and its HTTP/2 settings, so
-//! that one in Rust does not lock out `etcdctl` on the same machine.
+//! would lose it, so their connection stays. A client is recognized by its address and its HTTP/2 settings, so that one in
+//! Rust does not lock out `etcdctl` on the same machine.
 //!
 //! [`Options::leader_loss_timeout`]: crate::Options::leader_loss_timeout
 
 use super::Shared;
+use super::refused_calls::RefusedCalls;
 use crate::status::status;
 use crate::transport::refusal::refusal;
 use api::methods::{Method, Quorum};
 use model::Rejection;
+use node::Patience;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -40,82 +43,110 @@ use tonic::Status;
 /// Interval at which requests are withdrawn that wait for a leader.
 const WITHDRAWAL_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The reason why this member cannot serve requests that need a quorum.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Cause {
+    /// It is far behind its leader.
+    Lag,
+    /// It has no leader, but the others may have one.
+    CutOff,
+    /// So many members are down that none can have a leader.
+    Outage,
+}
+
+impl Cause {
+    /// Returns whether a request with this need cannot be served.
+    pub fn stops(self, quorum: Quorum) -> bool {
+        self != Cause::Lag || matches!(quorum, Quorum::Always | Quorum::Request)
+    }
+
+    /// Returns a status after which etcd's clients resume a watch. They give up after the errors that they know by their
+    /// text, such as `no leader`.
+    pub fn status(self) -> Status {
+        Status::unavailable(match self {
+            Cause::Lag => "etcdserver: member lags behind the others",
+            Cause::CutOff | Cause::Outage => "etcdserver: member has lost its leader",
+        })
+    }
+}
+
 /// Whether this member has lost the quorum for too long, or lags.
 pub(crate) struct QuorumLoss {
-    /// The same as the last value of `changes`. Read by every request.
+    /// Whether there is a cause. Read by every request.
     is_lost: AtomicBool,
-    changes: watch::Sender<bool>,
-    /// Whether the cause is the lack of a leader.
-    is_cut_off: watch::Sender<bool>,
+    cause: watch::Sender<Option<Cause>>,
+    pub refused: Mutex<RefusedCalls>,
 }
 
 impl QuorumLoss {
     pub fn new() -> QuorumLoss {
         QuorumLoss {
             is_lost: AtomicBool::new(false),
-            changes: watch::Sender::new(false),
-            is_cut_off: watch::Sender::new(false),
+            cause: watch::Sender::new(None),
+            refused: Mutex::default(),
         }
     }
 
-    /// Returns whether requests that need a quorum are refused.
     pub fn is_lost(&self) -> bool {
         self.is_lost.load(Ordering::Relaxed)
     }
 
-    /// Refuses a request that needs a quorum, if there is none. Call before any part of the request has been proposed.
+    pub fn cause(&self) -> Option<Cause> {
+        self.is_lost().then(|| *self.cause.borrow()).flatten()
+    }
+
+    /// Refuses the current call, which needs a quorum, if there is none. Call before any part of it has been proposed.
     pub fn check(&self) -> Result<(), Status> {
-        match self.is_lost() {
+        match self.is_lost() && may_leave() {
             false => Ok(()),
             true => Err(refusal()),
         }
     }
 
-    /// Returns whether all requests of a method are refused.
+    /// Returns whether the current call is refused, whatever its request.
     pub fn refuses(&self, method: Method) -> bool {
-        self.is_lost()
+        self.cause()
+            .is_some_and(|cause| cause.stops(method.rules().quorum))
             && needs_quorum(method)
-            && (!is_served_while_lagging(method) || *self.is_cut_off.borrow())
+            && may_leave()
     }
 
-    /// Subscribes to changes of [`refuses`](Self::refuses), for a method that needs a quorum.
-    pub fn subscribe(&self, method: Method) -> watch::Receiver<bool> {
-        match is_served_while_lagging(method) {
-            true => self.is_cut_off.subscribe(),
-            false => self.changes.subscribe(),
-        }
+    pub fn subscribe(&self) -> watch::Receiver<Option<Cause>> {
+        self.cause.subscribe()
     }
 
-    /// Waits until this member is cut off, or until it lags if that can stop a request with this need.
+    /// Waits until the current call must be refused instead of waiting for this member's state.
     pub async fn wait_until_lost(&self, quorum: Quorum) {
-        let changes = match quorum {
-            Quorum::Always | Quorum::Request => &self.changes,
-            _ => &self.is_cut_off,
-        };
+        let is_refused =
+            |cause: &Option<Cause>| may_leave() && cause.is_some_and(|cause| cause.stops(quorum));
         // Fails only without the sender, which is borrowed.
-        let _ = changes.subscribe().wait_for(|is_lost| *is_lost).await;
+        let _ = self.subscribe().wait_for(is_refused).await;
     }
 
-    /// Returns whether [`is_lost`](Self::is_lost) has changed.
-    fn set(&self, is_cut_off: bool, is_lagging: bool) -> bool {
-        let is_lost = is_cut_off || is_lagging;
-        self.is_cut_off
-            .send_if_modified(|known| std::mem::replace(known, is_cut_off) != is_cut_off);
-        self.is_lost.store(is_lost, Ordering::Relaxed);
-        self.changes
-            .send_if_modified(|known| std::mem::replace(known, is_lost) != is_lost)
+    /// Returns whether the cause has changed.
+    fn set(&self, cause: Option<Cause>) -> bool {
+        self.is_lost.store(cause.is_some(), Ordering::Relaxed);
+        self.cause
+            .send_if_modified(|known| std::mem::replace(known, cause) != cause)
     }
+}
+
+impl Shared {
+    /// Returns whether a call that begins now may be refused, at once or while it waits for a leader.
+    pub fn may_refuse(&self) -> bool {
+        self.quorum_loss.is_lost() || self.node.leader().is_none()
+    }
+}
+
+/// Returns whether the client of the current call may be sent away.
+fn may_leave() -> bool {
+    Patience::current() == Some(Patience::Leaves)
 }
 
 /// Returns whether no request of a method can be served without a quorum. If this depends on the request, the handler calls
 /// [`QuorumLoss::check`].
 pub(crate) fn needs_quorum(method: Method) -> bool {
     matches!(method.rules().quorum, Quorum::Always | Quorum::Leader)
-}
-
-/// Returns whether a member that lags serves a method although it needs a quorum.
-pub(crate) fn is_served_while_lagging(method: Method) -> bool {
-    method.rules().quorum == Quorum::Leader
 }
 
 /// Returns the status of a failed request that makes at most one proposal. The node fails it with `no leader` only if that
@@ -127,10 +158,21 @@ pub(crate) fn single_proposal_status(error: node::Error) -> Status {
     }
 }
 
-/// Returns the status with which long-lived streams end. etcd's clients give up a watch that ends with `no leader`, and
-/// resume it on another member after any other error of this code.
-pub(crate) fn stream_status() -> Status {
-    Status::unavailable("etcdserver: member has lost its leader")
+/// Returns the status of a failed login. etcd's Go client logs in before it resumes a watch that this member has ended, and
+/// gives the watch up if that fails with an error of etcd. Other clients get etcd's errors.
+pub(crate) fn login_status(shared: &Shared, error: node::Error, is_go_client: bool) -> Status {
+    let is_transient = matches!(
+        error,
+        node::Error::DeadlineExceeded
+            | node::Error::Rejected(
+                Rejection::Timeout | Rejection::TimeoutLeaderFailure | Rejection::TimeoutConnectionLost
+            )
+    );
+    if !(is_transient && is_go_client && shared.options.leader_loss_timeout.is_some()) {
+        return single_proposal_status(error);
+    }
+    let timed_out = || Status::unavailable("etcdserver: request timed out during the login");
+    shared.quorum_loss.cause().map_or_else(timed_out, Cause::status)
 }
 
 /// Refuses requests while this member lags, or has had no leader for `timeout`. Returns when the node is dropped.
@@ -143,18 +185,25 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
         let has_leader = leader.borrow_and_update().is_some();
         let is_lagging = *lag.borrow_and_update();
         let decision = detector.update(has_leader, started.elapsed());
-        if shared.quorum_loss.set(decision == Decision::Refuse, is_lagging) {
-            match decision {
-                _ if is_lagging => {
-                    tracing::warn!(
-                        "member lags; refusing requests that need a quorum, so that clients use other members"
-                    );
+        let cause = match decision {
+            Decision::Refuse if shared.node.raft().health().others_lack_quorum => Some(Cause::Outage),
+            Decision::Refuse => Some(Cause::CutOff),
+            _ => is_lagging.then_some(Cause::Lag),
+        };
+        if shared.quorum_loss.set(cause) {
+            match cause {
+                Some(Cause::Lag) => {
+                    tracing::warn!("member lags; refusing requests of clients that can use other members")
                 }
-                Decision::Refuse => tracing::warn!(
+                Some(Cause::CutOff) => tracing::warn!(
                     timeout = ?timeout,
-                    "no leader for too long; refusing requests that need a quorum, so that clients use other members"
+                    "no leader for too long; refusing requests of clients that can use other members"
                 ),
-                _ => tracing::info!("leader found; serving all requests again"),
+                Some(Cause::Outage) => tracing::warn!(
+                    timeout = ?timeout,
+                    "no leader for too long; too many members are down, so clients wait here"
+                ),
+                None => tracing::info!("leader found; serving all requests again"),
             }
         }
         let wake_at = match decision {
@@ -162,7 +211,9 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
             Decision::ServeUntil(deadline) if !is_lagging => Some(started + deadline),
             _ => {
                 // Again and again, because requests that were admitted earlier can still be on their way.
-                shared.node.withdraw_waiting();
+                if cause != Some(Cause::Outage) {
+                    shared.node.withdraw_waiting();
+                }
                 Some(Instant::now() + WITHDRAWAL_INTERVAL)
             }
         };
@@ -252,25 +303,23 @@ mod tests {
     fn only_refusals_count_as_not_processed() {
         assert!(is_refusal(&refusal()));
         assert!(!is_refusal(&rejected(Rejection::NoLeader)));
-        assert!(!is_refusal(&stream_status()));
+        assert!(!is_refusal(&Cause::CutOff.status()));
     }
 
-    /// Catches: operators cannot examine a member that is cut off.
     /// Catches: the slow writes of one client end the lease of another one at the same member.
     #[test]
     fn only_a_member_without_a_leader_refuses_renewals() {
         let loss = QuorumLoss::new();
-        for (is_cut_off, is_lagging) in [(false, true), (true, true), (true, false), (false, false)] {
-            loss.set(is_cut_off, is_lagging);
-            for (method, expected) in [
-                (Method::LeaseKeepAlive, is_cut_off),
-                (Method::Watch, is_cut_off || is_lagging),
-            ] {
-                assert_eq!(
-                    (loss.refuses(method), *loss.subscribe(method).borrow()),
-                    (expected, expected)
-                );
-            }
+        for (cause, patience, expected) in [
+            (None, Patience::Leaves, [false, false]),
+            (Some(Cause::Lag), Patience::Leaves, [false, true]),
+            (Some(Cause::CutOff), Patience::Leaves, [true, true]),
+            (Some(Cause::CutOff), Patience::Waits, [false, false]),
+        ] {
+            loss.set(cause);
+            let refused =
+                async { [Method::LeaseKeepAlive, Method::Watch].map(|method| loss.refuses(method)) };
+            assert_eq!(patience.scope(refused).now_or_never(), Some(expected));
         }
     }
 
@@ -278,18 +327,23 @@ mod tests {
     #[test]
     fn a_lag_ends_the_wait_only_for_requests_that_it_can_stop() {
         let loss = QuorumLoss::new();
-        for (is_cut_off, is_lagging, expected) in [
-            (false, false, [false; 4]),
-            (false, true, [false, false, true, true]),
-            (true, false, [true; 4]),
+        for (cause, expected) in [
+            (None, [false; 4]),
+            (Some(Cause::Lag), [false, false, true, true]),
+            (Some(Cause::CutOff), [true; 4]),
         ] {
-            loss.set(is_cut_off, is_lagging);
-            let has_ended = [Quorum::None, Quorum::Leader, Quorum::Request, Quorum::Always]
-                .map(|quorum| loss.wait_until_lost(quorum).now_or_never().is_some());
+            loss.set(cause);
+            let has_ended = [Quorum::None, Quorum::Leader, Quorum::Request, Quorum::Always].map(|quorum| {
+                Patience::Leaves
+                    .scope(loss.wait_until_lost(quorum))
+                    .now_or_never()
+                    .is_some()
+            });
             assert_eq!(has_ended, expected);
         }
     }
 
+    /// Catches: operators cannot examine a member that is cut off.
     #[test]
     fn diagnosis_needs_no_quorum() {
         let served: Vec<&str> = Method::ALL

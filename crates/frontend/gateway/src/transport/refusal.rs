@@ -94,7 +94,7 @@ impl fmt::Display for NotProcessed {
 
 impl Error for NotProcessed {}
 
-/// Returns the status of a refused request. JSON clients see it, and gRPC clients a reset stream.
+/// Returns the status of a refused request. Metrics count it, and the client sees a reset stream.
 pub(crate) fn refusal() -> Status {
     let mut status = rejected(Rejection::NoLeader);
     status.set_source(Arc::new(NotProcessed));

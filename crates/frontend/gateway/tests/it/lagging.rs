@@ -1,6 +1,7 @@
 //! A follower that lags behind its leader.
 
 use crate::support::{MEMBER, Server, within};
+use api::etcdserverpb::watch_client::WatchClient;
 use gateway::Options;
 use http::{Request, StatusCode};
 use model::Revision;
@@ -58,7 +59,10 @@ async fn watch(server: &Server) -> tonic::Result<Streaming<pb::WatchResponse>> {
     request
         .metadata_mut()
         .insert("hasleader", "true".parse().unwrap());
-    Ok(server.watch().await.watch(request).await?.into_inner())
+    Ok(WatchClient::new(server.movable_channel().await)
+        .watch(request)
+        .await?
+        .into_inner())
 }
 
 /// Catches: clients wait for timeouts at a member whose store has stalled, or are refused after its recovery.
@@ -88,8 +92,14 @@ async fn clients_are_sent_away_until_the_member_has_caught_up() {
     within(server.node.lag_watch().wait_for(|lags| *lags))
         .await
         .unwrap();
-    let (status, _, _) = crate::http::send(&server, Request::post("/v3/kv/put"), r#"{"key":"YQ=="}"#).await;
-    assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
+    // An open watch ends, and new ones are refused.
+    while let Ok(mut open) = watch(&server).await {
+        let error = within(open.message()).await.unwrap_err();
+        assert!(error.message().contains("lags"), "{error}");
+    }
+    let json = Request::post("/v3/kv/put").header("grpc-timeout", "300m");
+    let (status, _, _) = crate::http::send(&server, json, r#"{"key":"YQ=="}"#).await;
+    assert_eq!(status, StatusCode::GATEWAY_TIMEOUT);
     for path in ["/readyz", "/health"] {
         let (status, reason) = crate::http::get(&server, path).await;
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);

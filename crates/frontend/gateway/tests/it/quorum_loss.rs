@@ -2,6 +2,7 @@
 
 use crate::http2::{GOAWAY, HEADERS, RST_STREAM, RawClient, block};
 use crate::support::{Server, enable_auth, get, put, within};
+use api::etcdserverpb::watch_client::WatchClient;
 use gateway::Options;
 use http::{Request, StatusCode};
 use model::pb::etcdserverpb as pb;
@@ -36,7 +37,7 @@ async fn refusing() -> Server {
     })
     .await;
     within(async {
-        while post(&server, "/v3/kv/put", r#"{"key":"YQ=="}"#).await.0 != StatusCode::SERVICE_UNAVAILABLE {
+        while !crate::http::get(&server, "/readyz").await.1.contains("no leader") {
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     })
@@ -44,12 +45,16 @@ async fn refusing() -> Server {
     server
 }
 
-async fn post(server: &Server, path: &str, body: &str) -> (StatusCode, String) {
-    let (status, _, body) = crate::http::send(server, Request::post(path), body).await;
-    (status, body)
+/// Checks that a JSON put waits until its own deadline.
+async fn assert_json_waits(server: &Server, token: &str) {
+    let request = Request::post("/v3/kv/put")
+        .header("grpc-timeout", "300m")
+        .header("authorization", token);
+    let (status, _, error) = crate::http::send(server, request, r#"{"key":"YQ=="}"#).await;
+    assert_eq!(status, StatusCode::GATEWAY_TIMEOUT, "{error}");
 }
 
-/// Sends a gRPC request in `frames` frames.
+/// Sends a gRPC request of etcd's Go client in `frames` frames.
 async fn call(client: &mut RawClient, stream: u32, path: &str, message: &impl Message, frames: usize) {
     call_with(client, stream, path, &[], message, frames).await;
 }
@@ -67,6 +72,8 @@ async fn call_with(
         (":scheme", "http"),
         (":path", path),
         ("content-type", "application/grpc"),
+        ("user-agent", "grpc-go/1.72.1"),
+        ("client-api-version", "3.7"),
     ];
     let fields = block(&[&fields, metadata].concat());
     client.send(HEADERS, 4, stream, &fields).await;
@@ -177,6 +184,84 @@ async fn a_client_that_was_sent_away_tries_the_next_member() {
 
     let mut client = RawClient::connect(&server).await;
     client.receive(&[SETTINGS]).await;
+    drop(client);
+    server.stop().await;
+}
+
+/// Catches: the write of a Go client with one address fails with `REFUSED_STREAM`, where etcd would let it wait.
+#[tokio::test]
+async fn a_client_that_returns_with_its_refused_call_is_kept() {
+    let server = refusing().await;
+    let mut refusals = 0;
+    // On a busy machine, an attempt can come too late to count as a return.
+    within(async {
+        loop {
+            let mut client = RawClient::connect(&server).await;
+            // A client that stays gets etcd's error for this header.
+            call_with(
+                &mut client,
+                1,
+                "/etcdserverpb.KV/Put",
+                &[("hasleader", "true")],
+                &put("a", "2"),
+                1,
+            )
+            .await;
+            match client.receive(&[HEADERS, RST_STREAM]).await.kind {
+                HEADERS => break,
+                _ => refusals += 1,
+            }
+            // The member closes the next connection.
+            let mut closed = TcpStream::connect(server.address).await.unwrap();
+            closed
+                .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+                .await
+                .unwrap();
+            let _ = closed.read(&mut [0; 1]).await;
+        }
+    })
+    .await;
+    assert!(refusals > 0);
+    server.stop().await;
+}
+
+/// Catches: libraries that repeat nothing get errors, or lose their watches.
+#[tokio::test]
+async fn unknown_clients_wait_and_keep_their_watches() {
+    let server = refusing().await;
+    let requests = futures::stream::pending::<pb::WatchRequest>();
+    let mut watch = server.watch().await.watch(requests).await.unwrap().into_inner();
+    let (mut writer, mut reader) = (server.kv().await, server.kv().await);
+    tokio::select! {
+        result = writer.put(put("a", "2")) => panic!("{result:?}"),
+        result = reader.range(get("a")) => panic!("{result:?}"),
+        result = watch.message() => panic!("{result:?}"),
+        () = assert_json_waits(&server, "") => {}
+    }
+    server.stop().await;
+}
+
+/// Catches: a login fails with `no leader`, after which etcd's Go client gives up the watch that it wanted to resume.
+#[tokio::test]
+async fn a_waiting_login_is_refused_like_a_new_one() {
+    let server = without_quorum(Options {
+        leader_loss_timeout: Some(Duration::from_millis(500)),
+        ..Default::default()
+    })
+    .await;
+    let mut client = RawClient::connect(&server).await;
+    call(
+        &mut client,
+        1,
+        "/etcdserverpb.Auth/Authenticate",
+        &pb::AuthenticateRequest::default(),
+        1,
+    )
+    .await;
+    assert_eq!(
+        client.receive(&[HEADERS, RST_STREAM]).await.payload,
+        REFUSED_STREAM
+    );
     drop(client);
     server.stop().await;
 }
@@ -311,9 +396,7 @@ async fn requests_with_a_token_from_after_the_loss_are_refused() {
                 );
             }
         }
-        let json = Request::post("/v3/kv/put").header("authorization", &token);
-        let (status, ..) = crate::http::send(&server, json, r#"{"key":"YQ=="}"#).await;
-        assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
+        assert_json_waits(&server, &token).await;
         drop((early, late));
         server.stop().await;
     }
@@ -339,11 +422,6 @@ async fn reads_without_a_quorum_and_diagnosis_continue() {
         reason.contains("linearizable_read failed: etcdserver: no leader"),
         "{reason}"
     );
-    let (_, error) = post(&server, "/v3/kv/put", r#"{"key":"YQ=="}"#).await;
-    assert!(
-        error.contains(r#""code":14"#) && error.contains("no leader"),
-        "{error}"
-    );
     server.stop().await;
 }
 
@@ -366,7 +444,11 @@ async fn watches_end_when_the_quorum_is_lost() {
         futures::stream::iter([request]),
         futures::stream::pending::<pb::WatchRequest>(),
     );
-    let mut watch = server.watch().await.watch(requests).await.unwrap().into_inner();
+    let mut watch = WatchClient::new(server.movable_channel().await)
+        .watch(requests)
+        .await
+        .unwrap()
+        .into_inner();
     assert!(within(watch.message()).await.unwrap().unwrap().created);
     let second = pb::MemberAddRequest {
         peer_urls: vec!["http://127.0.0.1:1".into()],

@@ -112,6 +112,17 @@ impl Server {
             .unwrap()
     }
 
+    /// Returns a channel of a client that a member may send to other members.
+    pub async fn movable_channel(&self) -> Channel {
+        let endpoint = Endpoint::from_shared(self.url()).unwrap();
+        endpoint
+            .user_agent("quorate-client/failover")
+            .unwrap()
+            .connect()
+            .await
+            .unwrap()
+    }
+
     pub async fn kv(&self) -> KvClient<Channel> {
         KvClient::new(self.channel().await)
     }

@@ -107,12 +107,19 @@ async fn replicas_serve_everything_until_they_are_cut_off() {
             .created()
     );
     cluster.members[..3].iter().for_each(|voter| voter.pause());
-    let ended = tokio::time::timeout(TIMEOUT, watch.message()).await;
-    assert!(ended.expect("the watch ends").is_err());
+    cluster.members[replicas[0]]
+        .wait_for_log("refusing requests")
+        .await;
     assert!(client.get("silent", None).await.is_err());
     assert_eq!(get(port, "/readyz").await.expect("a response").0, 503);
     cluster.members[..3].iter().for_each(|voter| voter.resume());
     cluster.wait_serving(replicas[0]).await;
+    // This library resumes no watch, so the replica must have kept it.
+    client.put("silent", "over", None).await.expect("a put");
+    let next = tokio::time::timeout(TIMEOUT, watch.message())
+        .await
+        .expect("an event");
+    assert_eq!(next.expect("a response").expect("a response").events().len(), 1);
 }
 
 /// Catches: a replica cannot add itself with client certificates, or only once.
