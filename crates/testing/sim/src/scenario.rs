@@ -20,9 +20,9 @@ pub enum Part {
 pub enum Scenario {
     /// The leader becomes slow, and hands over once.
     SlowLeader(Part),
-    /// The leader stalls, hands over once, and lags until it has recovered.
+    /// The leader stalls, and hands over once. With a stalled store, it lags until it has recovered.
     StalledLeader(Part),
-    /// A follower stalls, and lags until it has recovered.
+    /// A follower stalls. With a stalled store, it lags until it has recovered.
     StalledFollower(Part),
     /// All members become equally slow, and nothing changes.
     AllSlow(Part),
@@ -32,6 +32,20 @@ pub enum Scenario {
     PowerFailureAheadOfLog,
     /// The leader is slow, and the members with even IDs report nothing, like etcd. One of them takes over.
     SlowLeaderAmongOlder,
+    /// The log of the leader hangs. After the handover, it serves its clients in time, and then loses power.
+    BusyLeaderWithoutLog,
+    /// The same for a follower, without a handover.
+    BusyFollowerWithoutLog,
+    /// All logs hang for 30 seconds. The leader stays, and serves reads and renewals.
+    AllLogsHang,
+    /// The followers' logs hang while they have a grant. Renewals continue.
+    RenewalsWithoutCommits,
+    /// Round trips take up to a second. Reads and renewals succeed, and leases expire.
+    SlowLinks,
+    /// Large writes fill the links. They keep their rate, and reads and renewals overtake them.
+    NarrowLinks,
+    /// A comparison at the leader sees the write that a follower has just acknowledged. A snapshot without it warns.
+    LeaderAfterFollower,
     /// The leader dies with a follower's membership change, which fails long before its timeout.
     ChangeLostWithLeader,
     /// The first leader is cut off until the others have gone on without it.
@@ -74,6 +88,27 @@ impl Scenario {
         match self {
             Scenario::OneRoundTrip(members) => distant(members),
             Scenario::RevocationAheadOfLeader | Scenario::GrantsToStalledFollowers => distant(3),
+            Scenario::BusyLeaderWithoutLog | Scenario::BusyFollowerWithoutLog => SimConfig {
+                // The leader's log moves far beyond the last acknowledgement.
+                catch_up_entries: 200,
+                ..self.nearby(seed)
+            },
+            Scenario::AllLogsHang
+            | Scenario::RenewalsWithoutCommits
+            | Scenario::NarrowLinks
+            | Scenario::LeaderAfterFollower => SimConfig {
+                clients: 0,
+                watchers: 0,
+                lease_clients: 0,
+                compactor: false,
+                lease_checkpoints: false,
+                ..distant(3)
+            },
+            Scenario::SlowLinks => SimConfig {
+                heartbeat: 300 * MILLI,
+                election: 3 * SECOND,
+                ..self.nearby(seed)
+            },
             Scenario::DeposedLeaderWithFollower => distant(5),
             Scenario::SmallQuotas => SimConfig {
                 clients: 0,

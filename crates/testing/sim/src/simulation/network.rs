@@ -17,7 +17,7 @@ impl Simulation {
     /// Gives all sent messages to the network.
     pub(super) fn deliver_outbox(&mut self) {
         let mut voters = Vec::new();
-        for mut envelope in self.outbox.take() {
+        for mut envelope in self.net.split_lanes(self.outbox.take()) {
             if self.config.older_members && matches!(envelope.from, Endpoint::Member(id) if id % 2 == 0) {
                 envelope.message.hide_bound_proposals();
             }

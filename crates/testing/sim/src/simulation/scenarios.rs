@@ -1,5 +1,6 @@
 //! Plays a scenario, and checks its outcome.
 
+mod delays;
 mod guests;
 mod requests;
 mod round_trips;
@@ -51,12 +52,12 @@ impl Simulation {
             Scenario::StalledLeader(part) => {
                 self.stall(leader, part);
                 self.expect_handover(|next| next != leader)?;
-                self.recover_from_lag(leader)
+                self.recover_from_stall(leader, part)
             }
             Scenario::StalledFollower(part) => {
                 self.stall(follower, part);
                 self.expect_leader(leader, term, QUIET_TIME)?;
-                self.recover_from_lag(follower)
+                self.recover_from_stall(follower, part)
             }
             Scenario::AllSlow(part) => {
                 for id in 1..=self.config.members {
@@ -78,6 +79,13 @@ impl Simulation {
                 self.change(1, |machine| machine.slow_down(Part::Log, delay));
                 self.expect_handover(|next| next % 2 == 0)
             }
+            Scenario::BusyLeaderWithoutLog => self.play_hanging_log(leader),
+            Scenario::BusyFollowerWithoutLog => self.play_hanging_log(follower),
+            Scenario::AllLogsHang => self.play_hanging_logs(leader, follower, true),
+            Scenario::RenewalsWithoutCommits => self.play_hanging_logs(leader, follower, false),
+            Scenario::SlowLinks => self.play_slow_links(leader, follower),
+            Scenario::NarrowLinks => self.play_narrow_links(leader, follower),
+            Scenario::LeaderAfterFollower => self.play_leader_after_follower(leader, follower),
             Scenario::ChangeLostWithLeader => self.play_lost_change(leader, follower),
             Scenario::ReadsAfterTransfer => self.play_reads_after_transfer(leader, follower),
             Scenario::RenewalsBesideStalledStores => self.play_renewals(leader, follower),
@@ -239,8 +247,8 @@ impl Simulation {
         Ok(())
     }
 
-    fn recover_from_lag(&mut self, id: u64) -> Result<(), Violation> {
-        self.expect_lagging(Some(id))?;
+    fn recover_from_stall(&mut self, id: u64, part: Part) -> Result<(), Violation> {
+        self.expect_lagging((part == Part::Store).then_some(id))?;
         self.heal();
         self.run_until(self.now + 3 * SECOND)?;
         self.expect_lagging(None)

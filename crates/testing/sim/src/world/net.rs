@@ -4,6 +4,7 @@ use crate::config::SimConfig;
 use crate::world::rng::Rng;
 use crate::world::time::{MICRO, MILLI, Nanos, SECOND};
 use crate::world::transport::{Endpoint, Envelope, Message};
+use raft_engine::PeerMessage;
 use seeded_bugs::SeededBug;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +21,10 @@ pub struct Net {
     last: BTreeMap<(Endpoint, Endpoint), Nanos>,
     /// Time until which raft messages from and to a member are lost.
     resets: BTreeMap<u64, Nanos>,
+    /// Capacity of each direction between two members, if it is limited.
+    pub bytes_per_second: Option<u64>,
+    /// Time at which each such link has carried all its entries.
+    busy_until: BTreeMap<(Endpoint, Endpoint), Nanos>,
     /// Loss, duplication and delays are enabled.
     pub noisy: bool,
     /// Incremented by every change of connections.
@@ -104,6 +109,27 @@ impl Net {
         }
     }
 
+    /// Gives urgent raft messages a packet of their own on narrow links, where they have their own connection.
+    pub(crate) fn split_lanes(&self, mut envelopes: Vec<Envelope>) -> Vec<Envelope> {
+        if self.bytes_per_second.is_none() {
+            return envelopes;
+        }
+        let mut packets = Vec::new();
+        for Envelope { from, to, message } in &mut envelopes {
+            if let Message::Raft(messages) = message {
+                let urgent = messages.extract_if(.., |message| PeerMessage::is_urgent(message));
+                packets.push(Envelope {
+                    from: *from,
+                    to: *to,
+                    message: Message::Raft(urgent.collect()),
+                });
+            }
+        }
+        packets.append(&mut envelopes);
+        packets.retain(|packet| !matches!(&packet.message, Message::Raft(messages) if messages.is_empty()));
+        packets
+    }
+
     /// Decides whether and when a message is delivered.
     pub fn send(
         &mut self,
@@ -138,8 +164,15 @@ impl Net {
         let may_duplicate = raft && (SeededBug::ProposalTwice.is_on() || !envelope.message.proposes());
         let duplicate = may_duplicate && self.noisy && rng.chance(config.duplicate_ppm);
         let mut at = now + time;
-        // Raft messages may overtake each other. Streams preserve their order.
-        if !(raft && self.noisy) {
+        if let (Some(rate), Message::Raft(messages)) = (self.bytes_per_second, &envelope.message)
+            && !messages.iter().all(|message| PeerMessage::is_urgent(message))
+        {
+            let bytes: u64 = messages.iter().map(|message| message.len() as u64).sum();
+            let busy_until = self.busy_until.entry((envelope.from, envelope.to)).or_default();
+            *busy_until = at.max(*busy_until) + bytes * SECOND / rate;
+            at = *busy_until;
+        } else if !(raft && self.noisy) {
+            // Raft messages may overtake each other. Streams preserve their order.
             let last = self.last.entry((envelope.from, envelope.to)).or_default();
             at = at.max(*last + 1);
             *last = at;

@@ -70,7 +70,7 @@ fn single_member_recovers_all_acknowledged_writes() {
 /// Catches votes and append responses that are not durable, and half-installed snapshots.
 #[test]
 fn members_recover_votes_and_reported_log() {
-    let report = check(support::seeds(4..5), 3, 3);
+    let report = check(support::seeds(5..6), 3, 3);
     assert!(report.totals.answered >= 500, "{report:?}");
     assert!(report.totals.snapshots > 0, "{report:?}");
 }

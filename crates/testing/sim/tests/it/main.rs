@@ -1,6 +1,7 @@
 //! Tests of the simulator, and the seeds that every change must pass.
 
 mod crash_points;
+mod delays;
 mod failover;
 mod leases;
 mod operator;

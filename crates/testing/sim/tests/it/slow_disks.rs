@@ -17,13 +17,13 @@ fn slow_leader_hands_over_once_and_fails_no_request() {
 }
 
 #[test]
-fn stalled_leader_hands_over_once_and_lags_until_it_recovers() {
+fn stalled_leader_hands_over_once_and_lags_only_for_its_store() {
     play(Scenario::StalledLeader(Part::Log));
     play(Scenario::StalledLeader(Part::Store));
 }
 
 #[test]
-fn stalled_follower_lags_alone() {
+fn stalled_follower_lags_alone_and_only_for_its_store() {
     play(Scenario::StalledFollower(Part::Log));
     play(Scenario::StalledFollower(Part::Store));
 }
