@@ -78,7 +78,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1}
             exp_annotations:
-              summary: m1 is far behind the leader, and sends its clients to other members
+              summary: m1 is far behind the leader, or its log hangs
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberlags
       - eval_time: 15m
         alertname: MemberLags

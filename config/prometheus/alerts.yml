@@ -145,7 +145,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is far behind the leader, and sends its clients to other members"
+          summary: "{{ $labels.instance }} is far behind the leader, or its log hangs"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberlags
       - alert: StoreFillsUp
         expr: etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.8 or quorate_store_full_seconds < 86400
