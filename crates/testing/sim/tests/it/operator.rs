@@ -127,7 +127,7 @@ mod seeded {
             };
             let mut found = None;
             missed.extend(::seeded_bugs::local::undetected([bug].into_iter(), || {
-                found = (0..if loss.is_some() { 4 } else { SEEDS }).find_map(run);
+                found = (0..if loss.is_some() { 24 } else { SEEDS }).find_map(run);
                 found.is_some()
             }));
             if let Some((failure, focus)) = found {
