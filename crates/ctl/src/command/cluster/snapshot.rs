@@ -83,8 +83,11 @@ async fn save(context: &Context, path: &str, part: &str) -> Result<String, Strin
     let begin = Instant::now();
     let client = client.with_timeout(None);
     let preparing = |elapsed: Duration| format!("The member prepares the snapshot: {} s", elapsed.as_secs());
-    let stream = progress::during(client.snapshot(), preparing).await;
-    let mut stream = stream.map_err(|error| error.to_string())?;
+    let stream = progress::during(client.snapshot_with_warning(), preparing).await;
+    let (mut stream, warning) = stream.map_err(|error| error.to_string())?;
+    if let Some(warning) = warning {
+        log("warn", &warning, &[("endpoint", endpoint)]);
+    }
     log("info", "fetching snapshot", &[("endpoint", endpoint)]);
     // Received bytes, and all bytes.
     let sizes = Cell::new((0, 0));
