@@ -166,7 +166,7 @@ max-txn-ops: 128
 # Keys that all ranges, deletes and comparisons of one transaction may visit. A transaction can always visit every key
 # once, even if there are more.
 max-txn-keys: 1000000
-# Time without a leader after which the member rejects requests that need a quorum, so that clients use other members.
+# Time without a leader after which the member sends clients to other members, if they are known to cope.
 # Empty means three times `election-timeout`. With 0, all requests wait as in etcd, also at a member that lags.
 leader-loss-timeout: ""
 # Concurrent calls per connection. This default means 10000.
