@@ -165,7 +165,7 @@ async fn a_heartbeat_overtakes_appends() {
     a.add_peer(&b);
     a.connected(&b).await;
     a.send(&b, &["an entry that fills the link"; 2000]);
-    let heartbeat = bytes::Bytes::from_static(&[0x08, 0x08, 0x10, 0x02, 0x18, 0x01]);
+    let heartbeat = bytes::Bytes::from_static(&[0x08, 0x08, 0x10, 0x02, 0x18, 0x01, 0x62, 0x00]);
     raft_engine::Transport::send(&a.peers, 2, vec![heartbeat.clone()]);
     b.raft
         .until("the heartbeat", |received| received.messages.contains(&heartbeat))
