@@ -128,8 +128,8 @@ fn install(options: &Options, observer: Option<Observer>) -> Result<(), Settings
     let failed = |error: &dyn std::error::Error| SettingsError(format!("cannot set up logging: {error}"));
     let json = options.json;
     let mut queues = Vec::new();
-    for output in options.outputs.iter().cloned() {
-        let rotation = options.rotation.clone();
+    for output in &options.outputs {
+        let (output, rotation) = (output.clone(), options.rotation.clone());
         let opened = open(&output, rotation.as_ref())?;
         let output = Box::new(reopen::Reopening::new(opened, move || {
             open(&output, rotation.as_ref()).ok()
