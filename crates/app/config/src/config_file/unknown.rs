@@ -19,6 +19,7 @@ const SECURITY_KEYS: &[&str] = &[
     "discovery-config.client.auth",
     "discovery-config.client.secure",
     "host-whitelist",
+    "max-password-checks",
     "peer-transport-security",
     "tls-",
 ];

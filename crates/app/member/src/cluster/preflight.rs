@@ -59,7 +59,7 @@ pub async fn run(config: &Config, url: &str, connector: &dyn Connector) -> Resul
             quota(config, voter_space::read(&voters).await),
         ],
     };
-    findings.extend(has_old_etcd.then(|| Finding::Note(OLD_ETCD)));
+    findings.extend(has_old_etcd.then_some(Finding::Note(OLD_ETCD)));
     findings.push(Finding::Note(UNREADABLE));
     let client_urls = texts(&config.advertise_client);
     let is_twin = |member: &&Member| {
