@@ -101,7 +101,13 @@ async fn canceled_lock_requests_delete_their_key() {
     server.lock().await.lock(lock(1)).await.unwrap();
     let mut other = server.lock().await;
     let waiter = tokio::spawn(async move { other.lock(lock(2)).await });
-    wait_for_keys(&server, 2).await;
+    // As in etcd, a call that is canceled before it knows its key leaves it: a repeated call may own the lock with it.
+    within(async {
+        while server.node.watch_hub().stats().watchers == 0 {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    })
+    .await;
     waiter.abort();
     let mut kv = server.kv().await;
     within(async {
