@@ -3,7 +3,7 @@
 use super::guests;
 use super::protocol::within;
 use super::site::{ROOT, Site, path};
-use crate::twin::schedule::step::{Action, Change, Step};
+use crate::twin::schedule::step::{Action, Change, Stalled, Step};
 use anyhow::Context;
 use e2e_tests::Process;
 use etcd_client::MemberAddOptions;
@@ -103,6 +103,13 @@ async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result
             site.retry(machine, PATIENCE_SECONDS, attempt).await?;
         }
         Action::Stall { what, seconds } => {
+            // The harm of one broken link depends on who leads, and after a restart that differs between the twins.
+            let mut members = site.switched_on().into_iter();
+            if let Stalled::LinkTo(_) = what
+                && let Some(first) = members.find(|other| site.cluster(*other) == site.cluster(machine))
+            {
+                let _ = within(2, lead(site, first)).await;
+            }
             super::stalls::begin(site, machine, *what, Duration::from_secs(*seconds))
         }
         Action::Compact => {
@@ -189,7 +196,11 @@ async fn change_member(
         (Change::Promote, Some(member)) if member.is_learner() => {
             drop(client.member_promote(member.id()).await?)
         }
-        (Change::Remove, Some(member)) => drop(client.member_remove(member.id()).await?),
+        (Change::Remove, Some(member)) => match client.member_remove(member.id()).await {
+            // An earlier attempt has been applied while this one waited.
+            Err(error) if error.to_string().contains("member not found") => {}
+            result => drop(result?),
+        },
         (Change::MoveTo(new), Some(member)) => {
             drop(client.member_update(member.id(), [site.peer_url(new)]).await?)
         }
