@@ -24,6 +24,7 @@ use peer::{Connector, Identity};
 use prometheus::Registry;
 use rafthttp::{MixedOptions, Peers};
 use startup::{Started, Supervisor};
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -113,7 +114,9 @@ pub struct Running {
     /// The listeners for clients, until the gateway serves them.
     clients: Vec<gateway::Listener>,
     gateway: Option<Server<Result<(), gateway::Error>>>,
-    /// Whether the gateway accepts clients.
+    /// Whether the gateway accepts connections.
+    accepts: tokio::sync::watch::Sender<bool>,
+    /// Whether it serves all their requests.
     is_open: tokio::sync::watch::Sender<bool>,
     peer_server: Server<()>,
     /// Tasks that follow the other members.
@@ -212,6 +215,7 @@ impl Running {
             backup: None,
             clients,
             gateway: None,
+            accepts: tokio::sync::watch::Sender::new(false),
             is_open: tokio::sync::watch::Sender::new(false),
         })
     }
@@ -286,6 +290,7 @@ impl Running {
         tokio::select! {
             biased;
             () = node.ready() => {}
+            never = self.serve_operators(config, stops_abruptly) => match never {},
             () = node.stranded() => {
                 warn!("this replica finds no leader; it serves only requests that need no quorum, such as `site promote`");
                 self.open(config, stops_abruptly);
@@ -306,9 +311,37 @@ impl Running {
         Ok(())
     }
 
+    /// Serves the status and snapshots if this member has data and finds no leader.
+    async fn serve_operators(&mut self, config: &Config, stops_abruptly: bool) -> Infallible {
+        let node = self.node.clone();
+        let is_stranded = || {
+            let status = node.status(&node.root()).unwrap_or_default();
+            let has_replayed = status.raft_applied_index >= status.raft_index;
+            status.leader == 0 && has_replayed && node.header().revision > 1
+        };
+        loop {
+            // Longer than an election.
+            tokio::time::sleep(2 * config.election_timeout).await;
+            if !is_stranded() {
+                continue;
+            }
+            if self.gateway.is_none() {
+                self.start_gateway(config, stops_abruptly);
+            }
+            // From then on, the gateway sends away the clients that have other members.
+            tokio::time::sleep(config.leader_loss_timeout.unwrap_or_default()).await;
+            if is_stranded() {
+                warn!("no quorum since the start; serving only the status and snapshots");
+                self.accepts.send_replace(true);
+                return std::future::pending().await;
+            }
+        }
+    }
+
     /// Begins to accept clients.
     fn open(&mut self, config: &Config, stops_abruptly: bool) {
         self.is_open.send_replace(true);
+        self.accepts.send_replace(true);
         if self.gateway.is_none() {
             self.start_gateway(config, stops_abruptly);
         }
@@ -329,10 +362,11 @@ impl Running {
         if stops_abruptly {
             options.drain_timeout = Duration::ZERO;
         }
-        let clients = self
-            .clients
-            .drain(..)
-            .map(|it| it.with_clients_after(self.is_open.subscribe()));
+        let clients = self.clients.drain(..).map(|listener| {
+            listener
+                .with_clients_after(self.is_open.subscribe())
+                .with_operators_after(self.accepts.subscribe())
+        });
         let (clients, (stop, stopped)) = (clients.collect(), oneshot::channel());
         let (node, registry) = (self.node.clone(), self.prepared.registry.clone());
         let serving = gateway::serve(options, clients, node, registry, async { drop(stopped.await) });

@@ -8,6 +8,7 @@ use crate::services::{QueryThread, Recording, SNAPSHOTS_MAX, member_status};
 use crate::shared::Shared;
 use crate::shared::accounting::Accounting;
 use crate::shared::metrics::{Counters, Metrics};
+use crate::shared::opening::Opening;
 use crate::shared::quorum_loss::{self, QuorumLoss};
 use crate::shared::slow_requests::SlowRequests;
 use crate::socket::Listener;
@@ -59,7 +60,7 @@ pub async fn serve(
         phase: transport.phase.subscribe(),
         leaderless,
         quorum_loss: QuorumLoss::new(),
-        is_open: listeners.iter().find_map(|listener| listener.is_open.clone()),
+        opening: Opening::new(listeners.iter().find_map(|listener| listener.is_open.clone())),
         defragmenting: watch::Sender::new(0),
         node,
     });

@@ -31,6 +31,8 @@ pub struct Listener {
     pub(crate) protocols: AllowedProtocols,
     pub(crate) handshake: Handshake,
     /// Connections wait in the kernel until this is true.
+    pub(crate) accepts: Option<tokio::sync::watch::Receiver<bool>>,
+    /// Most calls wait until this is true.
     pub(crate) is_open: Option<tokio::sync::watch::Receiver<bool>>,
 }
 
@@ -61,6 +63,7 @@ impl Listener {
             socket,
             protocols,
             handshake: Handshake::None,
+            accepts: None,
             is_open: None,
         }
     }
@@ -71,6 +74,7 @@ impl Listener {
             socket,
             protocols,
             handshake: Handshake::Required(secure),
+            accepts: None,
             is_open: None,
         }
     }
@@ -81,6 +85,7 @@ impl Listener {
             socket,
             protocols,
             handshake: Handshake::Optional(secure),
+            accepts: None,
             is_open: None,
         }
     }
@@ -88,7 +93,20 @@ impl Listener {
     /// Lets connections wait until `is_open` is true, unless this listener is only for metrics and health checks.
     pub fn with_clients_after(self, is_open: tokio::sync::watch::Receiver<bool>) -> Listener {
         let is_open = (self.protocols != AllowedProtocols::Metrics).then_some(is_open);
-        Listener { is_open, ..self }
+        Listener {
+            accepts: is_open.clone(),
+            is_open,
+            ..self
+        }
+    }
+
+    /// Accepts the connections that [wait](Self::with_clients_after) as soon as `accepts` is true, and serves their
+    /// requests for the status and for snapshots.
+    pub fn with_operators_after(self, accepts: tokio::sync::watch::Receiver<bool>) -> Listener {
+        Listener {
+            accepts: self.accepts.and(Some(accepts)),
+            ..self
+        }
     }
 }
 

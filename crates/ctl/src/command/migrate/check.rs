@@ -39,6 +39,10 @@ pub fn report(cluster: &ClusterState) -> Result {
         "{:<8} change backup jobs that copy member/snap/db to `snapshot save`: in Quorate, that file has no data",
         "next"
     ))?;
+    print_line(format!(
+        "{:<8} do not use Talos' recovery from that file, or Gardener's etcd-backup-restore: both would delete the data",
+        "next"
+    ))?;
     match findings.iter().any(|(outcome, _)| *outcome == Outcome::Blocked) {
         true => Err(Failure::error("the cluster is not ready for a migration")),
         false => print_line("The cluster is ready for a migration."),

@@ -16,3 +16,11 @@ pub(crate) struct Connection {
     pub version: ClientVersion,
     pub mobility: Arc<Mobility>,
 }
+
+impl Connection {
+    /// Holds a request back until the member serves all of them.
+    pub async fn wait_until_open(&self) -> Result<(), tonic::Status> {
+        let _charge = self.client.memory.start_call()?;
+        self.rpc_thread.shared.opened().await
+    }
+}

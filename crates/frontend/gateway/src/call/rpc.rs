@@ -91,6 +91,11 @@ async fn call_method(
 ) -> Response<ResponseBody> {
     let rpc_thread = &connection.rpc_thread;
     let memory = &connection.client.memory;
+    if rpc_thread.shared.opening.holds_back(method, request.headers())
+        && let Err(status) = Box::pin(connection.wait_until_open()).await
+    {
+        return error_response(status);
+    }
     let trace_parent = || request.headers().get("traceparent").map(HeaderValue::as_bytes);
     let mut call = RpcMetricsGuard::start(Arc::clone(rpc_thread), method, trace_parent);
     let accounted = match &rpc_thread.shared.accounting {

@@ -53,7 +53,7 @@ async fn unhealthy_reason(shared: &Shared, uri: &Uri, serializable: bool) -> Opt
 }
 
 async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
-    if !serializable && shared.is_open.as_ref().is_some_and(|is_open| !*is_open.borrow()) {
+    if !serializable && !shared.opening.is_open() {
         return Err("member does not serve clients yet".into());
     }
     if !serializable && *shared.node.lag_watch().borrow() {

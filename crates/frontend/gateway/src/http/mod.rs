@@ -67,6 +67,14 @@ async fn route(connection: &Connection, request: Request<ClientBody>) -> Respons
     let shared = &connection.rpc_thread.shared;
     let path = request.uri().path();
     let is_metrics_only = connection.client.protocols == AllowedProtocols::Metrics;
+    // Scripts take any response to these as a sign that the member has joined. Calls of the API decide for themselves.
+    let is_exempt = is_metrics_only || path.starts_with("/v3/") || console::is_console_path(path);
+    if !is_exempt
+        && !shared.opening.is_open()
+        && let Err(status) = Box::pin(connection.wait_until_open()).await
+    {
+        return text(StatusCode::SERVICE_UNAVAILABLE, status.message().to_owned());
+    }
     match path {
         "/metrics" => metrics::scrape(shared, request.headers()),
         "/health" => health::health(shared, request.method(), request.uri()).await,

@@ -3,6 +3,7 @@
 pub(crate) mod accounting;
 pub(crate) mod caller;
 pub(crate) mod metrics;
+pub(crate) mod opening;
 pub(crate) mod quorum_loss;
 pub(crate) mod recorded;
 pub(crate) mod refused_calls;
@@ -34,8 +35,7 @@ pub(crate) struct Shared {
     /// True while no leader has been known for three election timeouts.
     pub leaderless: watch::Receiver<bool>,
     pub quorum_loss: QuorumLoss,
-    /// False while only metrics and health checks are served; `None` if clients are served from the beginning.
-    pub is_open: Option<watch::Receiver<bool>>,
+    pub opening: opening::Opening,
     /// Number of running defragmentations.
     pub defragmenting: watch::Sender<usize>,
     /// Memory that clients make this member hold.

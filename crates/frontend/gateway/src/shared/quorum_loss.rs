@@ -134,7 +134,7 @@ impl QuorumLoss {
 impl Shared {
     /// Returns whether a call that begins now may be refused, at once or while it waits for a leader.
     pub fn may_refuse(&self) -> bool {
-        self.quorum_loss.is_lost() || self.node.leader().is_none()
+        self.quorum_loss.is_lost() || self.node.leader().is_none() || !self.opening.is_open()
     }
 }
 

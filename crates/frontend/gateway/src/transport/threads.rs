@@ -131,8 +131,8 @@ async fn accept(
     workers: Arc<Vec<WorkerSender>>,
     connection_limit: Arc<Semaphore>,
 ) {
-    if let Some(is_open) = &mut listener.is_open
-        && is_open.wait_for(|is_open| *is_open).await.is_err()
+    if let Some(accepts) = &mut listener.accepts
+        && accepts.wait_for(|accepts| *accepts).await.is_err()
     {
         return;
     }

@@ -139,3 +139,39 @@ async fn a_snapshot_in_place_of_the_database_stops_the_start() {
     member.start();
     cluster.wait_ready().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_its_first_quorum_serves_only_operators() {
+    let mut cluster = Cluster::start(3).await;
+    cluster
+        .client_of(0)
+        .await
+        .put("key", "1", None)
+        .await
+        .expect("a put");
+    for member in &mut cluster.members {
+        member.stop().await;
+    }
+    cluster.members[0].start();
+    cluster.members[0]
+        .wait_for_log("serving only the status and snapshots")
+        .await;
+    let mut client = cluster.client_of(0).await;
+    let options = etcd_client::GetOptions::new().with_serializable();
+    let mut reader = client.clone();
+    let read = tokio::spawn(async move { reader.get("key", Some(options)).await });
+    assert_eq!(
+        client.status().await.expect("a status").errors(),
+        ["etcdserver: no leader"]
+    );
+    let file = cluster.dir().join("last.db");
+    cluster.members[0].save_snapshot(&file);
+    let (_, status) = ctl(
+        &cluster.endpoints(),
+        &["snapshot", "status", "-w=json", &file.to_string_lossy()],
+    );
+    assert!(status.contains(r#""revision":2"#), "{status}");
+    assert!(!read.is_finished());
+    cluster.members[1].start();
+    assert_eq!(read.await.expect("it ends").expect("a read").count(), 1);
+}
