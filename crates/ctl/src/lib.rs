@@ -21,6 +21,7 @@ mod web;
 
 pub use cli::dispatch::ETCD_VERSION;
 pub use cli::help::documented as command_line;
+pub use command::access::user::new_password;
 pub use command::completion::{PAGES as COMPLETION_PAGES, print_script};
 pub use command::keys::{txn, watch_args};
 pub use exit::Failure;

@@ -59,6 +59,8 @@ pub enum Command {
     Downgrade(Downgrade),
     /// Convert the data directory of a stopped member to another storage engine
     Convert(Convert),
+    /// Set a new password for root at the next start of a member
+    Passwd(crate::passwd::Passwd),
     /// Compare the sides of a split brain, and keep one
     #[command(subcommand, infer_subcommands = true)]
     History(crate::history::History),
@@ -234,7 +236,15 @@ const GROUPS: &[Group] = &[
     ("Backups:", &["snapshot", "restore", "backup"]),
     (
         "Data directories of stopped servers:",
-        &["defrag", "hashkv", "migrate", "revert", "downgrade", "convert"],
+        &[
+            "defrag",
+            "hashkv",
+            "migrate",
+            "revert",
+            "downgrade",
+            "convert",
+            "passwd",
+        ],
     ),
     ("Split brain:", &["history"]),
     ("Tools:", &["completion", "version"]),
@@ -396,7 +406,13 @@ const PAGES: &[Page] = &[
 
 /// Returns the documentation pages of all commands.
 pub fn pages() -> Vec<Page> {
-    [PAGES, crate::history::PAGES, ctl::COMPLETION_PAGES].concat()
+    [
+        PAGES,
+        crate::history::PAGES,
+        crate::passwd::PAGES,
+        ctl::COMPLETION_PAGES,
+    ]
+    .concat()
 }
 
 /// Returns the documented form of the grammar, see [`manual`].

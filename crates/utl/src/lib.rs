@@ -10,6 +10,7 @@ mod directory;
 mod history;
 mod log;
 mod ownership;
+mod passwd;
 mod print;
 mod progress;
 mod source;

@@ -22,6 +22,7 @@ impl Ownership {
     pub fn before(command: &Command) -> Vec<Ownership> {
         let (data_dir, wal_dir) = match command {
             Command::Defrag(flags) => (Some(&flags.data_dir), None),
+            Command::Passwd(flags) => (Some(&flags.data_dir), None),
             Command::Migrate(flags) => (Some(&flags.data_dir), None),
             Command::Downgrade(flags) => (Some(&flags.data_dir), None),
             Command::Hashkv(flags) => (flags.args.first(), None),

@@ -303,6 +303,7 @@ impl Running {
             let what = "initial corruption check failed; remove this member, delete its data directory, and add it again";
             return Err(failure(node, error, what));
         }
+        crate::data::root_password::reset(config.data_dir.clone(), node).await;
         node.start_corruption_checks(node::CorruptionChecks {
             periodic: Some(config.corrupt_check_interval).filter(|interval| !interval.is_zero()),
             compactions: Some(config.compact_hash_check_interval)

@@ -4,4 +4,5 @@ pub(crate) mod continuous_backup;
 pub(crate) mod data_dir;
 pub(crate) mod etcd_database;
 pub(crate) mod repairs;
+pub(crate) mod root_password;
 pub(crate) mod store;

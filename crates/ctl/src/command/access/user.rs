@@ -206,7 +206,7 @@ fn user_and_role(args: Vec<String>, usage: &str) -> Result<[String; 2]> {
 }
 
 /// Prompts for a password twice on the terminal, or reads a line from standard input.
-fn new_password(name: &str, interactive: bool) -> Result<String> {
+pub fn new_password(name: &str, interactive: bool) -> Result<String> {
     if !interactive {
         let mut line = String::new();
         std::io::stdin().read_line(&mut line).map_err(Failure::io)?;

@@ -101,6 +101,11 @@ impl Layout {
         self.member.join("superseded")
     }
 
+    /// Returns the path of the request for a new password of `root`.
+    pub fn root_password(&self) -> PathBuf {
+        self.member.join("root-password")
+    }
+
     /// Returns the path of the times at which other members were absent.
     pub fn absences(&self) -> PathBuf {
         self.member.join("absences")

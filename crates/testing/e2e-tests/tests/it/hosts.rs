@@ -175,3 +175,29 @@ async fn a_member_without_its_first_quorum_serves_only_operators() {
     cluster.members[1].start();
     assert_eq!(read.await.expect("it ends").expect("a read").count(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_root_password_is_replaced_on_all_members() {
+    let mut cluster = Cluster::start(3).await;
+    for command in [&["user", "add", "root:lost"][..], &["auth", "enable"]] {
+        let (succeeded, output) = ctl(&cluster.endpoints(), command);
+        assert!(succeeded, "{output}");
+    }
+    let member = &mut cluster.members[1];
+    member.stop().await;
+    shell(
+        member,
+        &format!(
+            "echo new | {} passwd --data-dir .",
+            e2e_tests::quorateutl().display()
+        ),
+    );
+    member.start();
+    member.wait_for_log("as `quorateutl passwd` has requested").await;
+    for endpoint in cluster.endpoints() {
+        let endpoints = [endpoint];
+        let logins =
+            ["--user=root:new", "--user=root:lost"].map(|user| ctl(&endpoints, &[user, "user", "list"]).0);
+        assert_eq!(logins, [true, false]);
+    }
+}

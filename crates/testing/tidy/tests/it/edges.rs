@@ -202,6 +202,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "utl",
         &[
+            "auth",
             "model",
             "storage",
             "storage-rocksdb",

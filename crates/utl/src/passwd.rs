@@ -1,0 +1,42 @@
+//! `passwd`: a new password for `root`, without the old one.
+
+use crate::Result;
+use crate::directory::Directory;
+use clap::{Args, ValueHint};
+use ctl::manual::Page;
+use ctl::{Failure, write_out};
+use std::io::IsTerminal;
+use std::path::PathBuf;
+
+pub const PAGES: &[Page] = &[Page {
+    path: "passwd",
+    args: &[],
+    examples: &[(
+        "Replace a lost password of root",
+        "quorateutl passwd --data-dir=/var/lib/quorate",
+    )],
+}];
+
+#[derive(Args, Debug)]
+pub struct Passwd {
+    /// Data directory of one voting member
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub data_dir: PathBuf,
+}
+
+pub fn run(flags: &Passwd) -> Result {
+    if let Directory::Etcd { .. } = Directory::find(&flags.data_dir)? {
+        let shown = flags.data_dir.display();
+        return Err(Failure::error(format!(
+            "{shown} is a data directory of etcd: start Quorate on it first"
+        )));
+    }
+    let password = ctl::new_password("root", std::io::stdin().is_terminal())?;
+    if password.is_empty() {
+        return Err(Failure::arguments("empty password"));
+    }
+    let hash = auth::password::hash(&password, auth::password::COST_DEFAULT).map_err(Failure::error)?;
+    startup::data_dir::request_root_password(&flags.data_dir, hash, crate::source::now_ms())
+        .map_err(Failure::error)?;
+    write_out(b"Start or restart this member within an hour. It sets the password for the whole cluster, and logs the result.\n")
+}
