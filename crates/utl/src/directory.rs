@@ -29,6 +29,8 @@ pub enum Directory {
 
 /// The store in a data directory of Quorate.
 pub struct StoreDir {
+    /// A running member locks this directory.
+    member: PathBuf,
     path: PathBuf,
     engine: Engine,
 }
@@ -62,7 +64,7 @@ impl Directory {
             )));
         };
         let engine = Engine::of(&path).map_err(Failure::error)?;
-        Ok(Directory::Quorate(StoreDir { path, engine }))
+        Ok(Directory::Quorate(StoreDir { member, path, engine }))
     }
 }
 
@@ -75,6 +77,21 @@ impl StoreDir {
             Ok(backend) => Ok(Some(backend)),
         })?
         .ok_or_else(|| in_use(&self.path))
+    }
+
+    /// Passes the store to `read`, and changes none of its files. Waits while its member runs.
+    pub fn read<T>(&self, timeout: Duration, read: impl FnOnce(Arc<dyn Backend>) -> Result<T>) -> Result<T> {
+        let _lock = lock(&self.member, FlockOperation::NonBlockingLockShared, timeout)?;
+        match crate::shadow::create(&self.path) {
+            Ok(shadow) => read(self.engine.open(shadow.path()).map_err(Failure::error)?),
+            // Many containers have no place for temporary files.
+            Err(error) => {
+                let message =
+                    "cannot prepare a temporary directory, and opens the store for writing; check TMPDIR";
+                crate::log("warn", message, &[("error", &error.to_string())]);
+                read(self.open(timeout)?)
+            }
+        }
     }
 }
 

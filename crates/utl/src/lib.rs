@@ -13,6 +13,7 @@ mod ownership;
 mod passwd;
 mod print;
 mod progress;
+mod shadow;
 mod source;
 
 use ctl::Failure;

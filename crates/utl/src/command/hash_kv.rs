@@ -29,10 +29,11 @@ fn hash(path: &Path, revision: Revision, timeout: Duration) -> Result<mvcc::Hash
         true => match Directory::find(path)? {
             Directory::Etcd { database } => database,
             Directory::Quorate(store) => {
-                let backend = store.open(timeout)?;
-                let (store, _) =
-                    mvcc::Store::open(backend, mvcc::Options::default()).map_err(Failure::error)?;
-                return store.hash_kv(revision).map_err(to_failure);
+                return store.read(timeout, |backend| {
+                    let (store, _) =
+                        mvcc::Store::open(backend, mvcc::Options::default()).map_err(Failure::error)?;
+                    store.hash_kv(revision).map_err(to_failure)
+                });
             }
         },
     };

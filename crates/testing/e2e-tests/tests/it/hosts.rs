@@ -201,3 +201,24 @@ async fn a_lost_root_password_is_replaced_on_all_members() {
         assert_eq!(logins, [true, false]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hashing_a_directory_changes_no_file() {
+    for engine in ["rocksdb", "fjall"] {
+        let mut cluster = Setup::default()
+            .flag(&format!("--storage-backend={engine}"))
+            .start(1)
+            .await;
+        let mut client = cluster.client().await;
+        client.put("key", "1", None).await.expect("a put");
+        client.defragment().await.expect("tables");
+        let hash = client.hash_kv(0).await.expect("a hash").hash();
+        let member = &mut cluster.members[0];
+        member.stop().await;
+        let files = || shell(member, "find member -printf '%p %s %C@\\n'");
+        let before = files();
+        let output = shell(member, &format!("{} hashkv .", e2e_tests::quorateutl().display()));
+        assert!(output.contains(&hash.to_string()), "{engine}: {output}");
+        assert_eq!(files(), before);
+    }
+}
