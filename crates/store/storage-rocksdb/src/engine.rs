@@ -10,6 +10,7 @@ use crate::memory::Memory;
 use crate::options::{Options, Settings};
 use crate::prefetch;
 use crate::rate_limiter::RateLimiter;
+use crate::replaced_files::ReplacedFiles;
 use crate::tables::{self, ActivePurge};
 use crate::verify::{self, Source};
 use bytes::Bytes;
@@ -48,6 +49,14 @@ struct Engine {
     fail_stop: FailStop,
     waits: Arc<Waits>,
     rate_limiter: RateLimiter,
+    replaced: ReplacedFiles,
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        // Otherwise the next start removes them.
+        let _ = self.replaced.without(&self.db, || Ok(()));
+    }
 }
 
 /// Opens the store in `path`, or creates one if the directory is missing or empty.
@@ -86,6 +95,7 @@ fn open_with(path: &Path, settings: Settings) -> Result<Arc<dyn Backend>> {
         fail_stop: FailStop::default(),
         waits,
         rate_limiter,
+        replaced: ReplacedFiles::default(),
     }))
 }
 
@@ -168,6 +178,27 @@ impl Engine {
     fn property(&self, property: &CStr) -> Result<u64> {
         let value = self.db.rocks().property_int_value(property);
         Ok(value.map_err(runtime_error)?.unwrap_or(0))
+    }
+
+    fn compact_all(&self) -> Result<()> {
+        let mut options = CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        // Also compact the last level, where most deleted rows are, but not the files that this call has written.
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        let errors = self.property(BACKGROUND_ERRORS.as_c_str())?;
+        self.flush()?;
+        for family in ColumnFamily::ALL {
+            if family == ColumnFamily::Log && !tables::may_have_garbage(&self.db, family)? {
+                // It has most of the data. A rewrite would free nothing, but would find damage, as this does.
+                self.read_all(family)?;
+                continue;
+            }
+            let (handle, all) = (self.db.family(family), None::<&[u8]>);
+            // The C interface discards the status.
+            self.db.rocks().compact_range_cf_opt(handle, all, all, &options);
+            self.check_background(errors)?;
+        }
+        Ok(())
     }
 
     /// Reads all rows of a column family, so that RocksDB compares their checksums.
@@ -269,24 +300,7 @@ impl Backend for Engine {
     }
 
     fn defragment(&self) -> Result<()> {
-        let mut options = CompactOptions::default();
-        options.set_exclusive_manual_compaction(false);
-        // Also compact the last level, where most deleted rows are, but not the files that this call has written.
-        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-        let errors = self.property(BACKGROUND_ERRORS.as_c_str())?;
-        self.flush()?;
-        for family in ColumnFamily::ALL {
-            if family == ColumnFamily::Log && !tables::may_have_garbage(&self.db, family)? {
-                // It has most of the data. A rewrite would free nothing, but would find damage, as this does.
-                self.read_all(family)?;
-                continue;
-            }
-            let (handle, all) = (self.db.family(family), None::<&[u8]>);
-            // The C interface discards the status.
-            self.db.rocks().compact_range_cf_opt(handle, all, all, &options);
-            self.check_background(errors)?;
-        }
-        Ok(())
+        self.replaced.without(&self.db, || self.compact_all())
     }
 
     fn extents(&self, family: ColumnFamily) -> Result<Option<Vec<Extent>>> {
@@ -317,6 +331,7 @@ impl Backend for Engine {
     }
 
     fn maintain(&self) -> Result<()> {
+        self.replaced.turn(&self.db)?;
         self.memory
             .end_interval(self.sum(TOTAL_SST_FILES_SIZE.as_c_str())?);
         tables::merge_small_files(&self.db)

@@ -16,6 +16,7 @@ mod memory;
 mod options;
 mod prefetch;
 mod rate_limiter;
+mod replaced_files;
 mod tables;
 mod verify;
 

@@ -114,3 +114,29 @@ fn small_files_are_merged() {
     assert!(is_merged);
     assert_eq!(keys(&*store, Log), (0..4000).collect::<Vec<_>>());
 }
+
+#[test]
+fn replaced_files_stay_for_a_while_if_the_disk_has_room() {
+    let ends: [fn(&dyn Backend); 2] = [
+        |store| (0..60).for_each(|_| store.maintain().unwrap()),
+        |store| store.defragment().unwrap(),
+    ];
+    for end in ends {
+        let scratch = tempfile::tempdir().unwrap();
+        let store = open(scratch.path(), Options::default()).unwrap();
+        store.maintain().unwrap();
+        write_files(&*store, 1);
+        let files = std::fs::read_dir(&scratch)
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        let tables: Vec<_> = files
+            .filter(|path| path.extension() == Some("sst".as_ref()))
+            .collect();
+        store.purge(Log, &(key(0)..=key(99)), None).unwrap();
+        let disk = rustix::fs::statvfs(scratch.path()).unwrap();
+        assert!(tables.iter().all(|path| path.exists()) || disk.f_bavail * disk.f_frsize < 5 << 30);
+        end(&*store);
+        assert!(!tables.iter().all(|path| path.exists()));
+        assert_eq!(keys(&*store, Current).len(), 100);
+    }
+}

@@ -1,0 +1,54 @@
+//! Removes replaced files only now and then.
+//!
+//! `cp -r` and `tar` fail if a file that they have listed is gone, and `kubeadm upgrade` copies a running member in that way.
+
+use crate::db::Db;
+use crate::error::runtime_error;
+use parking_lot::Mutex;
+use storage::Result;
+
+/// Turns between two removals: five minutes in a member.
+const TURNS_MAX: u32 = 60;
+const BYTES_MAX: u64 = 256 << 20;
+/// Far more than compactions write between two turns.
+const FREE_BYTES_MIN: u64 = 4 << 30;
+
+/// The turns for which files have been kept; `None` while RocksDB removes them at once.
+#[derive(Default)]
+pub(crate) struct ReplacedFiles(Mutex<Option<u32>>);
+
+impl ReplacedFiles {
+    /// Keeps the files until the next turn, as far as the bounds allow.
+    pub fn turn(&self, db: &Db) -> Result<()> {
+        let Some(mut turns) = self.0.try_lock() else {
+            return Ok(());
+        };
+        let disk = rustix::fs::statvfs(db.rocks().path());
+        let has_room = disk.is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= FREE_BYTES_MIN);
+        let bytes = db.rocks().property_int_value("rocksdb.obsolete-sst-files-size");
+        let is_small = matches!(bytes, Ok(Some(..BYTES_MAX)));
+        if !has_room || !is_small || *turns >= Some(TURNS_MAX) {
+            return release(&mut turns, db);
+        }
+        if turns.is_none() {
+            db.rocks().disable_file_deletions().map_err(runtime_error)?;
+        }
+        *turns.get_or_insert(0) += 1;
+        Ok(())
+    }
+
+    /// Removes the files, and keeps none while `work` runs.
+    pub fn without<T>(&self, db: &Db, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        let mut turns = self.0.lock();
+        release(&mut turns, db)?;
+        work()
+    }
+}
+
+/// RocksDB counts the calls, so a checkpoint that is being made keeps its files.
+fn release(turns: &mut Option<u32>, db: &Db) -> Result<()> {
+    match turns.take() {
+        Some(_) => db.rocks().enable_file_deletions().map_err(runtime_error),
+        None => Ok(()),
+    }
+}
