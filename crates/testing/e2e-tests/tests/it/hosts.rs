@@ -2,7 +2,7 @@
 
 use crate::replicas::{TIMEOUT, ctl};
 use anyhow::ensure;
-use e2e_tests::{Cluster, Member, Setup, eventually};
+use e2e_tests::{Cluster, Member, Setup, binary, eventually};
 use prerequisites::needs;
 use std::process::Command;
 
@@ -189,7 +189,7 @@ async fn a_lost_root_password_is_replaced_on_all_members() {
         member,
         &format!(
             "echo new | {} passwd --data-dir .",
-            e2e_tests::quorateutl().display()
+            binary("QUORATEUTL_BIN", "quorateutl").display()
         ),
     );
     member.start();
@@ -217,7 +217,10 @@ async fn hashing_a_directory_changes_no_file() {
         member.stop().await;
         let files = || shell(member, "find member -printf '%p %s %C@\\n'");
         let before = files();
-        let output = shell(member, &format!("{} hashkv .", e2e_tests::quorateutl().display()));
+        let output = shell(
+            member,
+            &format!("{} hashkv .", binary("QUORATEUTL_BIN", "quorateutl").display()),
+        );
         assert!(output.contains(&hash.to_string()), "{engine}: {output}");
         assert_eq!(files(), before);
     }

@@ -3,7 +3,7 @@
 use super::guests;
 use super::protocol::within;
 use super::site::{ROOT, Site, path};
-use crate::twin::schedule::step::{Action, Change, Stalled, Step};
+use crate::twin::schedule::step::{Action, Change, Stall, Step};
 use anyhow::Context;
 use e2e_tests::Process;
 use etcd_client::MemberAddOptions;
@@ -105,7 +105,7 @@ async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result
         Action::Stall { what, seconds } => {
             // The harm of one broken link depends on who leads, and after a restart that differs between the twins.
             let mut members = site.switched_on().into_iter();
-            if let Stalled::LinkTo(_) = what
+            if let Stall::LinkTo(_) = what
                 && let Some(first) = members.find(|other| site.cluster(*other) == site.cluster(machine))
             {
                 let _ = within(2, lead(site, first)).await;
