@@ -17,7 +17,9 @@ impl Client {
         let request = LeaseKeepAliveRequest { id };
         // The attempt includes the response, because a rejected token or a lost leader is reported in its place.
         self.unary(Retry::Idempotent, request, |channel, request| async move {
-            let request = request.map(tokio_stream::once);
+            // etcd's gRPC proxy drops the response if the requests end before it.
+            let (_open, closed) = futures::channel::mpsc::channel(0);
+            let request = request.map(|request| tokio_stream::once(request).chain(closed));
             let responses = LeaseClient::new(channel).lease_keep_alive(request).await?;
             let response = responses.into_inner().message().await?;
             let ended = || Status::unavailable("the stream ended without a response");

@@ -57,7 +57,7 @@ impl WatchStream {
                     next => return next,
                 },
                 () = tokio::time::sleep_until(self.progress_due), if self.check.is_reliable() => {
-                    self.progress_due = Instant::now() + ProgressCheck::INTERVAL;
+                    self.progress_due = Instant::now() + self.check.request();
                     *self.is_report_own.get_mut() = true;
                     // A full queue has such a request already, and a closed stream ends the responses.
                     _ = self.requests.try_send(progress_request());
