@@ -3,6 +3,7 @@
 pub mod access;
 pub mod args;
 pub mod check;
+mod child_input;
 pub mod cluster;
 pub mod completion;
 pub mod console;

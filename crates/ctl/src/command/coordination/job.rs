@@ -8,7 +8,7 @@ use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait};
 use std::collections::HashMap;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 use tokio::signal::unix::{self, SignalKind};
 use tokio::time::Instant;
@@ -28,7 +28,7 @@ pub struct Job {
 }
 
 impl Job {
-    /// Starts a command without standard input.
+    /// Starts a command.
     pub fn start(mut command: Command) -> io::Result<Job> {
         let child_exits = unix::signal(SignalKind::child())?;
         let inherited = match wait(WaitOptions::NOHANG) {
@@ -38,7 +38,7 @@ impl Job {
         #[cfg(target_os = "linux")]
         bind_to_this_process(&mut command);
         Ok(Job {
-            pid: Pid::from_child(&command.stdin(Stdio::null()).spawn()?),
+            pid: Pid::from_child(&command.spawn()?),
             status: None,
             child_exits,
             inherited,

@@ -2,6 +2,7 @@
 
 use super::job::Job;
 use super::lock_loss::Loss;
+use crate::command::child_input;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::go::io_error;
@@ -47,6 +48,9 @@ pub struct Flags {
     /// Seconds before the lock is released if this client disappears
     #[arg(value_name = "SECONDS", long, default_value_t = 10, value_parser = parse_int)]
     ttl: i64,
+    /// Pass standard input on to the command
+    #[arg(long)]
+    stdin: bool,
 }
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
@@ -64,7 +68,12 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     };
     if let Some((program, arguments)) = command.split_first() {
         let grace = GRACE_MAX.min(Duration::from_secs(ttl.unsigned_abs()) / 10);
-        return run_locked(&session, mutex, program, arguments, grace).await;
+        if !flags.stdin {
+            child_input::warn_of_loss();
+        }
+        let mut command = Command::new(program);
+        command.args(arguments).stdin(child_input::stdio(flags.stdin));
+        return run_locked(&session, mutex, program, command, grace).await;
     }
     tokio::select! {
         held = hold(context, &session, mutex.key()) => held?,
@@ -78,12 +87,10 @@ async fn run_locked(
     session: &Session,
     mutex: Mutex,
     program: &str,
-    arguments: &[String],
+    mut command: Command,
     grace: Duration,
 ) -> Result {
-    let mut command = Command::new(program);
     command
-        .args(arguments)
         .env("ETCD_LOCK_KEY", OsStr::from_bytes(mutex.key()))
         .env("ETCD_LOCK_REV", mutex.revision().to_string())
         .env("ETCD_LOCK_FENCING_TOKEN", mutex.fencing_token().to_string());
