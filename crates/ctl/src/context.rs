@@ -108,7 +108,7 @@ impl Context {
         if endpoints.iter().any(|endpoint| error(endpoint).is_none()) {
             endpoints.retain(|endpoint| {
                 error(endpoint)
-                    .inspect(|error| eprintln!("Warning: {error}"))
+                    .inspect(|error| print_error!("Warning: {error}"))
                     .is_none()
             });
         }
@@ -197,7 +197,7 @@ impl Context {
         let list = |linearizable| client.member_list(MemberListRequest { linearizable });
         let members = match list(true).await {
             Err(error) if error.is_transient() => list(false).await.map_err(|_| error).inspect(|_| {
-                eprintln!("Warning: no quorum confirms the list of members, so it may be outdated.");
+                print_error!("Warning: no quorum confirms the list of members, so it may be outdated.");
             }),
             members => members,
         };
@@ -245,7 +245,7 @@ async fn discovered(global: &Global) -> Result<Vec<String>> {
         if record.scheme == "https" || global.insecure_discovery {
             endpoints.push(url);
         } else {
-            eprintln!(
+            print_error!(
                 "ignoring discovered insecure endpoint {}",
                 go::quote(url.as_bytes())
             );

@@ -107,7 +107,7 @@ impl Failure {
     /// Prints the message and returns the exit code.
     pub fn report(self) -> ExitCode {
         if let Some(message) = self.message {
-            eprintln!("Error: {message}");
+            print_error!("Error: {message}");
         }
         ExitCode::from(self.code)
     }

@@ -149,7 +149,7 @@ pub fn show_flags(global: &Global) {
     ];
     flags.sort();
     for (flag, value) in flags {
-        eprintln!("{}={value}", variable(flag));
+        print_error!("{}={value}", variable(flag));
     }
 }
 

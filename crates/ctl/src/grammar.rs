@@ -2,7 +2,7 @@
 
 use crate::exit::Failure;
 use crate::go;
-use crate::output::write_out;
+use crate::output::write_styled;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction};
 use std::any::TypeId;
@@ -107,7 +107,7 @@ pub fn parse_failure(error: &clap::Error, grammar: &clap::Command) -> Failure {
             false => text.to_string(),
         };
         // A closed pipe does not matter to help.
-        _ = write_out(format!("{}\n", text.trim_end()).as_bytes());
+        _ = write_styled(format!("{}\n", text.trim_end()).as_bytes());
         return Failure::silent(0);
     }
     let given = context(ContextKind::InvalidArg);
@@ -198,7 +198,7 @@ pub fn parse_int(text: &str) -> Result<i64, String> {
     if text.starts_with('0') && i64::from_str_radix(text, 8).is_ok_and(|octal| octal != number) {
         // A command line can be parsed several times.
         WARNING.call_once(|| {
-            eprintln!("Warning: {quoted} is read as {number}. etcd's tools read it as an octal number.")
+            print_error!("Warning: {quoted} is read as {number}. etcd's tools read it as an octal number.")
         });
     }
     Ok(number)

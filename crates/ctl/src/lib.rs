@@ -3,6 +3,9 @@
 //! Does not depend on the server. Pure functions of the responses ([`mod@print`]) make the output, so that tests of its
 //! format need no server.
 
+#[macro_use]
+mod output;
+
 mod advice;
 mod cli;
 mod command;
@@ -13,7 +16,6 @@ mod global_flags;
 pub mod go;
 pub mod grammar;
 pub mod manual;
-mod output;
 pub mod print;
 pub mod progress;
 pub mod ui;

@@ -2,7 +2,20 @@
 
 use crate::exit::{Failure, Result};
 use crate::go::{Object, json_string};
-use std::io::{ErrorKind, Write};
+use crate::print::terminal::harmless;
+use std::io::{ErrorKind, IsTerminal, Write};
+
+/// Like `eprintln!`, but keys and names in the line cannot control a terminal.
+macro_rules! print_error {
+    ($($line:tt)*) => { $crate::output::write_error(format_args!($($line)*)) };
+}
+
+pub(crate) fn write_error(line: std::fmt::Arguments<'_>) {
+    match std::io::stderr().is_terminal() {
+        true => eprintln!("{}", harmless(line.to_string().as_bytes())),
+        false => eprintln!("{line}"),
+    }
+}
 
 /// Prints a line in the format of etcd's logs, which programs that call etcdctl know to ignore.
 pub fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
@@ -12,11 +25,19 @@ pub fn log(level: &str, message: &str, fields: &[(&str, &str)]) {
     for (name, value) in fields {
         line = line.field(name, json_string(value));
     }
-    eprintln!("{}", line.finish());
+    print_error!("{}", line.finish());
 }
 
-/// Writes to standard output without buffering.
+/// Writes to standard output without buffering. A terminal gets control characters as escapes.
 pub fn write_out(bytes: &[u8]) -> Result {
+    match std::io::stdout().is_terminal() {
+        true => write_styled(harmless(bytes).as_bytes()),
+        false => write_styled(bytes),
+    }
+}
+
+/// Writes this program's own control sequences. The caller has escaped the text between them.
+pub(crate) fn write_styled(bytes: &[u8]) -> Result {
     let mut out = std::io::stdout().lock();
     let written = out.write_all(bytes).and_then(|()| out.flush());
     written.map_err(|error| match error.kind() {

@@ -20,6 +20,8 @@ pub fn warn_of_loss() {
         kind => kind == FileType::Fifo,
     };
     if may_have_data {
-        eprintln!("Warning: the command gets no standard input. Pass it on with --stdin, or add </dev/null.");
+        print_error!(
+            "Warning: the command gets no standard input. Pass it on with --stdin, or add </dev/null."
+        );
     }
 }

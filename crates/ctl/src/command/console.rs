@@ -49,9 +49,9 @@ pub fn print(
 /// Tells on standard error that the response is incomplete.
 pub fn note(restricted: bool, more: bool) {
     if restricted {
-        eprintln!("Some keys are not shown, because you may not read them.");
+        print_error!("Some keys are not shown, because you may not read them.");
     }
     if more {
-        eprintln!("There are more results. Use --limit to get them.");
+        print_error!("There are more results. Use --limit to get them.");
     }
 }

@@ -8,7 +8,7 @@ mod protobuf;
 mod report;
 mod simple;
 mod table;
-mod terminal;
+pub(crate) mod terminal;
 pub mod top;
 
 pub use report::{Health, Report};

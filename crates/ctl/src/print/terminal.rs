@@ -37,6 +37,11 @@ pub(super) fn key(bytes: &[u8]) -> Cow<'_, [u8]> {
     }
 }
 
+/// Escapes all that could control a terminal. A carriage return within a line would hide the text before it.
+pub(crate) fn harmless(bytes: &[u8]) -> String {
+    escaped(bytes).replace("\r\n", "\n").replace('\r', "\\x0d")
+}
+
 fn note(bytes: &[u8], form: &str) -> String {
     format!("({form}; a pipe or --hex gives the {} bytes)", bytes.len())
 }
@@ -88,5 +93,13 @@ mod tests {
             "\\xff\\x1b[2J\n(binary, escaped; a pipe or --hex gives the 5 bytes)"
         );
         assert_eq!(&*key("a\u{9b}b".as_bytes()), b"a\\xc2\\x9bb");
+    }
+
+    #[test]
+    fn no_output_controls_the_terminal() {
+        assert_eq!(
+            harmless("ä\x1b]0;\x07\u{9b}\rb\t\r\n".as_bytes()),
+            "ä\\x1b]0;\\x07\\xc2\\x9b\\x0db\t\n"
+        );
     }
 }

@@ -74,7 +74,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         Ok(_) => None,
         Err(error) if error.is_unimplemented() => {
             client.status(StatusRequest {}).await?;
-            eprintln!(
+            print_error!(
                 "The cluster does not have Quorate's console service: load, events and sizes are missing."
             );
             Some(Plain::new(client.clone(), context.options()))
@@ -95,10 +95,13 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let mut terminate = signal(SignalKind::terminate()).map_err(Failure::io)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::io)?;
     print_line(&url)?;
-    eprintln!("This address has your permissions in the cluster: do not share it. Ctrl-C ends the console.");
+    print_error!(
+        "This address has your permissions in the cluster: do not share it. Ctrl-C ends the console."
+    );
     let _redirect = flags.open.then(|| open(&url)).and_then(|opened| {
-        let report =
-            |error: &std::io::Error| eprintln!("Cannot start a browser: {error}. Open the address yourself.");
+        let report = |error: &std::io::Error| {
+            print_error!("Cannot start a browser: {error}. Open the address yourself.")
+        };
         opened.inspect_err(report).ok()
     });
     loop {

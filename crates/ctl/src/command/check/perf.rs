@@ -196,7 +196,7 @@ fn evaluate(results: Results, load: &Load, elapsed: Duration) -> Result {
         true => print_line("PASS"),
         false => {
             print_line("FAIL")?;
-            eprintln!(
+            print_error!(
                 "The cluster is too slow for this load: it needs {} writes/s, each within {SLOWEST_MAX} s, with a standard \
                  deviation of at most {DEVIATION_MAX} s. The usual cause is a slow disk, see the metric \
                  etcd_disk_wal_fsync_duration_seconds.",

@@ -51,7 +51,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             ))?,
             Err(error) => {
                 let reason = reason(&error);
-                eprintln!("Failed to defragment etcd member[{endpoint}]. took {took}. ({reason})");
+                print_error!("Failed to defragment etcd member[{endpoint}]. took {took}. ({reason})");
                 failed = true;
             }
         }

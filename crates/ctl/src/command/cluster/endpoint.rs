@@ -107,7 +107,7 @@ async fn health(context: &Context, endpoints: Vec<String>) -> Result {
             } else {
                 "failed to commit proposal: "
             };
-            eprintln!(
+            print_error!(
                 "{} is unhealthy: {cause}{}",
                 health.endpoint,
                 advice::without_transport_errors(&health.error)
@@ -184,7 +184,7 @@ async fn split_brain(client: &Client, endpoint: &str) -> String {
     if report.is_empty() || report.starts_with(SPLIT_BRAIN) {
         return report;
     }
-    eprintln!("Warning: {endpoint} reports that {report}");
+    print_error!("Warning: {endpoint} reports that {report}");
     String::new()
 }
 
@@ -212,12 +212,12 @@ async fn status(context: &Context, endpoints: Vec<String>) -> Result {
         match status {
             Ok((_, status)) => found.push((endpoint, status)),
             Err(error) => {
-                eprintln!(
+                print_error!(
                     "Failed to get the status of endpoint {endpoint} ({})",
                     reason(&error)
                 );
                 if let Some(advice) = advice::of_endpoint(&error) {
-                    eprintln!("{advice}");
+                    print_error!("{advice}");
                 }
                 failed = true;
             }
@@ -241,7 +241,7 @@ async fn hash_kv(context: &Context, endpoints: Vec<String>, revision: i64) -> Re
         match hash {
             Ok(hash) => found.push((endpoint, hash)),
             Err(error) => {
-                eprintln!(
+                print_error!(
                     "Failed to get the hash of endpoint {endpoint} ({})",
                     reason(&error)
                 );

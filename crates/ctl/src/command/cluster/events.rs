@@ -51,7 +51,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         ));
     }
     if overview.leader == 0 {
-        eprintln!(
+        print_error!(
             "Warning: this member has no leader, and may have missed events. 'quoratectl top' shows what to do."
         );
     }

@@ -43,7 +43,7 @@ pub async fn print(context: &Context, client: &Client, members: &[Member]) -> Re
         };
         match format {
             Format::Table => print_line(line)?,
-            _ => eprintln!("{line}"),
+            _ => print_error!("{line}"),
         }
     }
     Ok(())
@@ -69,7 +69,9 @@ pub async fn warn_of_promotion(context: &Context, client: &Client, id: u64) {
         Some(format!("{} {state}", learner.name))
     };
     if let Ok(Some(found)) = timeout(2 * TIMEOUT, find).await {
-        eprintln!("Warning: {found}. As a voter it counts towards the quorum, and writes can wait for it.");
+        print_error!(
+            "Warning: {found}. As a voter it counts towards the quorum, and writes can wait for it."
+        );
     }
 }
 

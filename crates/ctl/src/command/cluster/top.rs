@@ -5,7 +5,7 @@ use crate::command::console;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
-use crate::output::write_out;
+use crate::output::{write_out, write_styled};
 use crate::print::{Format, age, console::json, top};
 use crate::{advice, go};
 use clap::Args;
@@ -64,7 +64,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             // A person keeps watching until the cluster returns. A script gets the error.
             (Err(error), Some((old, loaded_ms))) if is_terminal && count == 0 && format == Format::Simple => {
                 let notice = age::old_overview(*loaded_ms, age::now_ms(), &advice::plain(&error));
-                write_out(format!("{CLEAR}{notice}{}", top::render(old, None)).as_bytes())?;
+                write_styled(CLEAR.as_bytes())?;
+                write_out(format!("{notice}{}", top::render(old, None)).as_bytes())?;
                 tokio::time::sleep(interval).await;
                 continue;
             }
@@ -77,7 +78,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             // Without a terminal, the first output waits for the rates.
             let clear = if is_terminal { CLEAR } else { "" };
             let text = top::render(&overview, before.as_ref().map(|(before, _)| before));
-            write_out(format!("{clear}{text}").as_bytes())?;
+            write_styled(clear.as_bytes())?;
+            write_out(text.as_bytes())?;
             shown += 1;
         }
         if count > 0 && shown >= count {

@@ -96,7 +96,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     })?;
     console::note(whole.restricted, !whole.cursor.is_empty());
     if whole.compact_revision > 0 && whole.cursor.is_empty() {
-        eprintln!(
+        print_error!(
             "Older changes were compacted up to revision {}.",
             whole.compact_revision
         );

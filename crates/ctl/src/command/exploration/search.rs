@@ -97,7 +97,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let highlight = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     console::print(context, "SearchResponse", &whole, || {
         let lines = whole.matches.iter().map(|found| search_match(found, highlight));
-        lines.collect()
+        crate::output::write_styled(lines.collect::<Result<String>>()?.as_bytes())?;
+        Ok(String::new())
     })?;
     console::note(whole.restricted, !whole.cursor.is_empty());
     Ok(())

@@ -57,7 +57,9 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let response = response.map_err(console::failure)?;
     console::print(context, "TreeResponse", &response, || Ok(tree(&response)))?;
     if response.nodes.iter().any(|node| node.estimated) {
-        eprintln!("Sizes with ~ are estimates from a sample of the keys. A longer prefix gives exact ones.");
+        print_error!(
+            "Sizes with ~ are estimates from a sample of the keys. A longer prefix gives exact ones."
+        );
     }
     console::note(response.restricted, !response.cursor.is_empty());
     Ok(())

@@ -46,7 +46,7 @@ pub struct Flags {
 pub async fn run(context: &Context, flags: Flags) -> Result {
     let request = flags.request()?;
     if let ([key, end], false) = (&flags.args[..], flags.range) {
-        eprintln!(
+        print_error!(
             "Warning: Keys between {} and {} will be deleted. Please interrupt the command within next 2 seconds to \
              cancel. You can provide `--range` flag to avoid the delay.",
             quote(key.as_encoded_bytes()),

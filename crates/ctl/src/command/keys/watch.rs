@@ -162,7 +162,7 @@ async fn follow(
                 }
             }
             Err(error) => {
-                eprintln!("watch was canceled ({error})");
+                print_error!("watch was canceled ({error})");
                 if let client::Error::WatchEnded(response) = error {
                     write_out(&printer.render(&Report::Watch(&response))?)?;
                 }
@@ -196,7 +196,7 @@ async fn run_for_events(command: &[OsString], response: &WatchResponse) -> Resul
             .iter()
             .map(|word| quote(word.as_encoded_bytes()))
             .collect();
-        eprintln!("command [{}] error ({problem})", words.join(" "));
+        print_error!("command [{}] error ({problem})", words.join(" "));
         return Err(Failure::silent(1));
     }
     Ok(())
@@ -225,15 +225,15 @@ async fn interactive(context: &Context, env: Environment) -> Result {
         }
         let text = String::from_utf8_lossy(&line);
         match words.first().map(Vec::as_slice) {
-            None => eprintln!("Invalid command: {text} (watch and progress supported)"),
+            None => print_error!("Invalid command: {text} (watch and progress supported)"),
             Some(b"watch") if words.len() < 2 && env.0.is_none() => {
-                eprintln!("Invalid command {text} (command type or key is not provided)");
+                print_error!("Invalid command {text} (command type or key is not provided)");
             }
             Some(b"watch") => {
                 let (watcher, command) = match start(&client, &words, env.clone())? {
                     Ok(started) => started,
                     Err(reason) => {
-                        eprintln!("Invalid command {text} ({reason})");
+                        print_error!("Invalid command {text} ({reason})");
                         continue;
                     }
                 };
@@ -248,7 +248,7 @@ async fn interactive(context: &Context, env: Environment) -> Result {
                     _ = progress_sender.try_send(());
                 }
             }
-            Some(_) => eprintln!("Invalid command {text} (only support watch)"),
+            Some(_) => print_error!("Invalid command {text} (only support watch)"),
         }
     }
 }

@@ -51,7 +51,7 @@ impl<'a> StaleKeys<'a> {
             };
             let page = match outlast_outage(|| self.destination.range(request.clone())).await {
                 Err(error) if error.is(Rejection::PermissionDenied) && !self.prune => {
-                    eprintln!(
+                    print_error!(
                         "Warning: the destination cannot be read ({error}), so it may keep keys that the source has \
                          deleted earlier. --rev continues a mirror without such a gap."
                     );
@@ -88,8 +88,8 @@ impl<'a> StaleKeys<'a> {
         self.found += 1;
         match self.prune {
             _ if self.found > NAMED_MAX => {}
-            true => eprintln!("Deleted {name}, which the source does not have."),
-            false => eprintln!("Warning: the destination has {name}, and the source does not."),
+            true => print_error!("Deleted {name}, which the source does not have."),
+            false => print_error!("Warning: the destination has {name}, and the source does not."),
         }
         Ok(())
     }
@@ -98,8 +98,8 @@ impl<'a> StaleKeys<'a> {
     pub fn report(self) {
         match (self.found, self.prune) {
             (0, _) => {}
-            (found, true) => eprintln!("Keys deleted in the destination: {found}."),
-            (found, false) => eprintln!("Keys only in the destination: {found}. --prune deletes them."),
+            (found, true) => print_error!("Keys deleted in the destination: {found}."),
+            (found, false) => print_error!("Keys only in the destination: {found}. --prune deletes them."),
         }
     }
 }

@@ -32,6 +32,6 @@ pub(super) async fn check(context: &Context, members: &[&Member], force: bool) -
              meet, and those of the old site are lost"
         )));
     }
-    eprintln!("Warning: {found}.");
+    print_error!("Warning: {found}.");
     Ok(())
 }

@@ -83,7 +83,7 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
         {
             Ok(_) => request.replicas = trial.replicas,
             Err(reason) if reason.contains(CANNOT_FOLLOW) => {
-                eprintln!("Warning: {reason}, so it cannot be kept.")
+                print_error!("Warning: {reason}, so it cannot be kept.")
             }
             Err(reason) => return Err(Failure::error(reason)),
         }
@@ -172,7 +172,7 @@ async fn check_left_out(
             .ok()?;
         let is_newer = state.header?.member_id == member.id && log_end(&state) > log_end(&newest.state);
         if !is_newer && state.is_replica {
-            eprintln!("Warning: the replica {} at {url} works, but will be removed, because it is not among the endpoints.", member.name);
+            print_error!("Warning: the replica {} at {url} works, but will be removed, because it is not among the endpoints.", member.name);
         }
         is_newer.then(|| {
             format!(
@@ -187,7 +187,7 @@ async fn check_left_out(
                 "{found}. Add it, or accept the loss with --force"
             )));
         }
-        eprintln!("Warning: {found}.");
+        print_error!("Warning: {found}.");
     }
     Ok(())
 }

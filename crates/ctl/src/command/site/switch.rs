@@ -44,7 +44,7 @@ pub async fn run(context: &Context, args: &[String], dry_run: bool) -> Result {
     }
     writes::warn_of_obstacles(context, &members, &voters).await;
     if voters.len() < 3 {
-        eprintln!("Warning: with fewer than three voters, the cluster stops if one of them fails.");
+        print_error!("Warning: with fewer than three voters, the cluster stops if one of them fails.");
     }
     if !dry_run {
         let advice = "The cluster keeps working. `site switch` with the same members continues, and with the previous voters \
@@ -159,7 +159,7 @@ pub(super) async fn complete(
             return Err(Failure::error(format!("{reason}\n{advice}")));
         }
         if is_not_ready && reason != printed {
-            eprintln!("Waiting: {reason}");
+            print_error!("Waiting: {reason}");
             printed = reason;
         }
         sleep(PAUSE).await;

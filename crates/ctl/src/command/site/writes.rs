@@ -43,7 +43,7 @@ pub(super) async fn warn_of_obstacles(context: &Context, members: &[Member], vot
         reasons.extend(errors.into_iter().filter(|error| error.contains("alarm:")));
     }
     for reason in reasons {
-        eprintln!("Warning: the new voters will reject writes: {}.", reason.trim());
+        print_error!("Warning: the new voters will reject writes: {}.", reason.trim());
     }
 }
 
