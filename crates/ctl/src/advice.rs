@@ -17,6 +17,7 @@ const NO_RESPONSE: &str = "No endpoint responds in time. A member that accepts c
      overloaded, or waits for its first quorum since its start. See docs/emergency.md#no-member-responds";
 const NO_LOGIN: &str = "No endpoint completes the login in time. The members are frozen or overloaded, or lack a quorum: check \
      that a majority runs, or raise --dial-timeout. See docs/emergency.md#no-member-responds";
+const EXPECTS_TLS: &str = "The server expects TLS, or this is its peer port: use https:// with --cacert, and a client URL in --endpoints.";
 const PEER_PORT: &str =
     "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";
 
@@ -31,10 +32,7 @@ const KNOWN: &[(&str, &str)] = &[
         "received fatal alert",
         "The server rejected the client certificate: check --cert and --key, and that the server trusts their CA.",
     ),
-    (
-        "try https://",
-        "The server expects TLS, or this is its peer port: use https:// with --cacert, and a client URL in --endpoints.",
-    ),
+    ("try https://", EXPECTS_TLS),
     (
         "InvalidContentType",
         "The server does not use TLS there: leave out https:// and the certificate flags.",
@@ -45,7 +43,7 @@ const KNOWN: &[(&str, &str)] = &[
     ),
     (
         "etcdserver: mvcc: database space exceeded",
-        "The store has reached its quota: 'quoratectl tree' shows what fills it, and 'quoratectl top' what to do.",
+        "The store has reached its quota: 'quoratectl top' shows how much of it is old revisions, and what to do.",
     ),
 ];
 
@@ -63,7 +61,10 @@ pub async fn explain(context: &Context, failure: Failure) -> Failure {
 /// Returns the advice for an error.
 pub async fn find(context: &Context, message: &str) -> Option<&'static str> {
     match known(message) {
-        None => probe(context, message).await,
+        None if has_unclear_cause(message) => {
+            let (lacks_tls, advice) = tokio::join!(lacks_tls(context), probe(context, message));
+            if lacks_tls { Some(EXPECTS_TLS) } else { advice }
+        }
         known => known,
     }
 }
@@ -169,11 +170,23 @@ pub fn outcome(context: &Context, failure: &Failure) -> Option<&'static str> {
     }
 }
 
+/// Returns whether an endpoint that is used without TLS requires it.
+async fn lacks_tls(context: &Context) -> bool {
+    let has_tls = context.options().tls.is_some();
+    let plain = context
+        .endpoints
+        .iter()
+        .filter_map(|endpoint| match endpoint.split_once("://") {
+            Some((scheme, address)) => (scheme == "http").then_some(address.trim_end_matches('/')),
+            None => (!has_tls).then_some(endpoint.as_str()),
+        });
+    futures::future::join_all(plain.map(crate::tls_probe::requires_tls))
+        .await
+        .contains(&true)
+}
+
 /// Asks the endpoints for their state, if the error can have several causes.
 async fn probe(context: &Context, message: &str) -> Option<&'static str> {
-    if !has_unclear_cause(message) {
-        return None;
-    }
     let status = async {
         let client = match context.last_client() {
             Some(client) => client,
