@@ -27,4 +27,4 @@ pub use keys::curve::Curve;
 pub use keys::private_key::PrivateKey;
 pub use keys::public_key::{KeyType, PublicKey};
 pub use keys::scheme::{Hash, Scheme};
-pub use revocation_list::revoked_serials;
+pub use revocation_list::{RevocationList, revoked_serials};

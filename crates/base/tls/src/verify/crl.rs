@@ -4,32 +4,31 @@ use super::VerificationFailure;
 use crate::reload::file_reloader::FileReloader;
 use crate::{Error, files};
 use rustls::CertificateError;
-use std::collections::HashSet;
 use std::path::{Path, PathBuf};
-use x509::{Certificate, pem};
+use x509::{Certificate, RevocationList, pem};
 
 /// The revocation lists of a file, which is reloaded if it has changed before a handshake.
 #[derive(Debug)]
 pub(crate) struct Crl {
     path: PathBuf,
-    revoked_serials: FileReloader<HashSet<Vec<u8>>>,
+    lists: FileReloader<Vec<RevocationList>>,
 }
 
 impl Crl {
     /// Loads the list. As in etcd, the file may appear after the start.
     pub fn open(path: &Path) -> Crl {
         let files = vec![path.to_owned()];
-        let loaded = FileReloader::new(files.clone(), || revoked_serials(path));
-        let revoked_serials = loaded.unwrap_or_else(|error| {
+        let loaded = FileReloader::new(files.clone(), || read_lists(path));
+        let lists = loaded.unwrap_or_else(|error| {
             tracing::warn!(
                 error = error.to_string(),
                 "cannot read the certificate revocation list; rejecting all certificates until it can be read"
             );
-            FileReloader::unloaded(files, HashSet::new())
+            FileReloader::unloaded(files, Vec::new())
         });
         Crl {
             path: path.to_owned(),
-            revoked_serials,
+            lists,
         }
     }
 
@@ -39,14 +38,11 @@ impl Crl {
         &self,
         presented: impl IntoIterator<Item = &'a Certificate>,
     ) -> Result<(), rustls::Error> {
-        let revoked_serials = self
-            .revoked_serials
-            .current(|_| revoked_serials(&self.path))
-            .map_err(|error| {
-                VerificationFailure(format!("cannot read the certificate revocation list: {error}"))
-            })?;
+        let lists = self.lists.current(|_| read_lists(&self.path)).map_err(|error| {
+            VerificationFailure(format!("cannot read the certificate revocation list: {error}"))
+        })?;
         for certificate in presented {
-            if revoked_serials.contains(certificate.serial()) {
+            if is_revoked(&lists, certificate) {
                 let serial: String = certificate
                     .serial()
                     .iter()
@@ -64,13 +60,21 @@ impl Crl {
     }
 }
 
-/// Returns the error that would make a revocation file reject all certificates.
-pub fn check_crl(path: &Path) -> Result<(), Error> {
-    revoked_serials(path).map(drop)
+/// Serial numbers are unique only for one CA. But etcd ignores the issuer, so a list that another CA has signed may be meant
+/// for a certificate whose own CA has none, or whose number is too long to match by chance.
+fn is_revoked(lists: &[RevocationList], certificate: &Certificate) -> bool {
+    let is_own = |list: &RevocationList| list.has_issuer_of(certificate);
+    let mut matching = lists.iter().filter(|list| list.has_serial_of(certificate));
+    matching.any(|list| is_own(list) || certificate.serial().len() >= 8 || !lists.iter().any(is_own))
 }
 
-/// Returns the serial numbers of all lists in a file. A damaged list is an error, because it may revoke any certificate.
-fn revoked_serials(path: &Path) -> Result<HashSet<Vec<u8>>, Error> {
+/// Returns the error that would make a revocation file reject all certificates.
+pub fn check_crl(path: &Path) -> Result<(), Error> {
+    read_lists(path).map(drop)
+}
+
+/// Returns all lists in a file. A damaged list is an error, because it may revoke any certificate.
+fn read_lists(path: &Path) -> Result<Vec<RevocationList>, Error> {
     let unusable = |reason: String| files::unusable(path, "certificate revocation list", reason);
     let bytes = files::read(path)?;
     let pem::File { blocks, damaged } = pem::parse(&bytes);
@@ -78,8 +82,7 @@ fn revoked_serials(path: &Path) -> Result<HashSet<Vec<u8>>, Error> {
         return Err(unusable(format!("the PEM block in line {line} is damaged")));
     }
     if blocks.is_empty() {
-        let serials = x509::revoked_serials(&bytes).map_err(|error| unusable(error.to_string()))?;
-        return Ok(serials.into_iter().collect());
+        return RevocationList::parse_all(&bytes).map_err(|error| unusable(error.to_string()));
     }
     let end = b"-----END ";
     if bytes.windows(end.len()).filter(|part| part == end).count() > blocks.len() {
@@ -92,8 +95,8 @@ fn revoked_serials(path: &Path) -> Result<HashSet<Vec<u8>>, Error> {
     }
     let mut lists = Vec::new();
     for pem::Block { label, der, line, .. } in blocks {
-        match x509::revoked_serials(&der) {
-            Ok(serials) => lists.push(serials),
+        match RevocationList::parse_all(&der) {
+            Ok(joined) => lists.extend(joined),
             Err(error) if label.contains("CRL") => return Err(unusable(format!("line {line}: {error}"))),
             // Some files also have the certificates of the CAs.
             Err(_) => {}
@@ -101,6 +104,6 @@ fn revoked_serials(path: &Path) -> Result<HashSet<Vec<u8>>, Error> {
     }
     match lists.is_empty() {
         true => Err(unusable("the file has no PEM block X509 CRL".to_owned())),
-        false => Ok(lists.into_iter().flatten().collect()),
+        false => Ok(lists),
     }
 }
