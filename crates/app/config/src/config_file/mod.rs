@@ -11,8 +11,6 @@ mod yaml;
 use crate::flag::{self, FLAGS, Flag, Kind, obsolete};
 use crate::settings::{Settings, SettingsError};
 use crate::value;
-use serde::de::DeserializeOwned;
-use serde_yaml::Value;
 use yaml::{Entry, Node};
 
 pub use yaml::decode;
@@ -174,15 +172,12 @@ impl<'a> Reader<'a> {
     }
 
     fn read_structured(&mut self, key: StructuredKey, node: &Node) -> Result<(), String> {
-        fn read<T: DeserializeOwned>(node: &Node) -> Result<T, String> {
-            serde_yaml::from_value(to_value(node)).map_err(|error| error.to_string())
-        }
         let clients = &mut self.settings.listed_clients;
         match key {
-            StructuredKey::AuditRules => self.settings.audit_rules = read(node)?,
-            StructuredKey::Users => clients.users = read(node)?,
-            StructuredKey::Certificates => clients.certificates = read(node)?,
-            StructuredKey::Addresses => clients.addresses = read(node)?,
+            StructuredKey::AuditRules => self.settings.audit_rules = yaml::deserialize(node)?,
+            StructuredKey::Users => clients.users = yaml::deserialize(node)?,
+            StructuredKey::Certificates => clients.certificates = yaml::deserialize(node)?,
+            StructuredKey::Addresses => clients.addresses = yaml::deserialize(node)?,
         }
         Ok(())
     }
@@ -267,26 +262,8 @@ fn whole_fraction(text: &str) -> Option<i128> {
     number.to_string().parse().ok()
 }
 
-/// Converts a node for serde. All scalars become strings.
-fn to_value(node: &Node) -> Value {
-    match node {
-        Node::Null => Value::Null,
-        Node::Scalar { text, .. } => text.as_str().into(),
-        Node::List(items) => items.iter().map(to_value).collect(),
-        Node::Map(entries) => {
-            let pair = |entry: &Entry| (entry.key.as_str().into(), to_value(&entry.value));
-            Value::Mapping(entries.iter().map(pair).collect())
-        }
-    }
-}
-
 /// Returns the text that release 5c7bd85 made of an unquoted YAML scalar, if that is another one: `1.1` for `1.10`.
 fn earlier_text(flag: &Flag, text: &str) -> Option<String> {
-    let earlier = match serde_yaml::from_str(text).ok()? {
-        serde_yaml::Value::Bool(value) => value.to_string(),
-        serde_yaml::Value::Number(number) if number.is_f64() => number.as_f64()?.to_string(),
-        serde_yaml::Value::Number(number) => number.to_string(),
-        _ => return None,
-    };
+    let earlier = yaml::typed_text(text)?;
     (flag.kind == Kind::Text && earlier != text).then_some(earlier)
 }

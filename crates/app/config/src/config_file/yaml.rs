@@ -7,6 +7,7 @@ use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, MapAccess, SeqAccess, VariantAccess,
     Visitor,
 };
+use serde_yaml::Value;
 use std::fmt;
 
 /// serde_yaml hides this standard tag, but reports a local one. Both have the same length, so positions do not change.
@@ -301,5 +302,33 @@ impl<'de> Visitor<'de> for TokenIn<'_> {
             text: text.replace(BINARY.1, BINARY.0),
             end: end.filter(|end| self.0.is_char_boundary(*end)),
         })
+    }
+}
+
+/// Reads a node as a type of serde.
+pub fn deserialize<T: serde::de::DeserializeOwned>(node: &Node) -> Result<T, String> {
+    serde_yaml::from_value(to_value(node)).map_err(|error| error.to_string())
+}
+
+/// Converts a node for serde. All scalars become strings.
+fn to_value(node: &Node) -> Value {
+    match node {
+        Node::Null => Value::Null,
+        Node::Scalar { text, .. } => text.as_str().into(),
+        Node::List(items) => items.iter().map(to_value).collect(),
+        Node::Map(entries) => {
+            let pair = |entry: &Entry| (entry.key.as_str().into(), to_value(&entry.value));
+            Value::Mapping(entries.iter().map(pair).collect())
+        }
+    }
+}
+
+/// Returns the text of the number or truth value for which an unquoted scalar stands.
+pub fn typed_text(scalar: &str) -> Option<String> {
+    match serde_yaml::from_str(scalar).ok()? {
+        Value::Bool(value) => Some(value.to_string()),
+        Value::Number(number) if number.is_f64() => Some(number.as_f64()?.to_string()),
+        Value::Number(number) => Some(number.to_string()),
+        _ => None,
     }
 }
