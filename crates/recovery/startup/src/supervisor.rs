@@ -360,7 +360,7 @@ pub(crate) fn yield_to(
 }
 
 fn is_full(error: &files::Error) -> bool {
-    support::fs::mentions_full_disk(&error.to_string())
+    matches!(error, files::Error::DiskFull(_))
 }
 
 /// Returns the profile without the parts that change all the time, and the term.

@@ -178,10 +178,7 @@ impl<R: Read> Opener<R> {
         match &magic {
             MAGIC | MAGIC_1 => {}
             [kind @ .., format @ b'3'..=b'9'] if MAGIC.starts_with(kind) => {
-                let format = char::from(*format);
-                return Err(invalid(format!(
-                    "it has format {format}: use the version of Quorate that wrote it"
-                )));
+                return Err(Unreadable::Format(char::from(*format)).into());
             }
             _ => return Err(invalid("not an object of a backup")),
         }
@@ -190,9 +187,9 @@ impl<R: Read> Opener<R> {
         let cipher = if id == [0; 8] {
             None
         } else {
-            let key = keys.iter().find(|key| key.id() == id).ok_or_else(|| match keys {
-                [] => invalid("it is encrypted: give --encryption-key-file"),
-                _ => invalid("it is encrypted with another key: give that one to --encryption-key-file, too"),
+            let key = keys.iter().find(|key| key.id() == id).ok_or(match keys {
+                [] => Unreadable::NoKey,
+                _ => Unreadable::OtherKey,
             })?;
             Some(key.derive(&salt).map_err(|_| invalid("cannot derive the key"))?)
         };
@@ -247,6 +244,23 @@ fn read_exact(input: &mut impl Read, out: &mut [u8]) -> io::Result<()> {
         ErrorKind::UnexpectedEof => invalid("the object is incomplete"),
         _ => error,
     })
+}
+
+/// The reason why an object that may be intact cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unreadable {
+    #[error("it is encrypted: give --encryption-key-file")]
+    NoKey,
+    #[error("it is encrypted with another key: give that one to --encryption-key-file, too")]
+    OtherKey,
+    #[error("it has format {0}: use the version of Quorate that wrote it")]
+    Format(char),
+}
+
+impl From<Unreadable> for io::Error {
+    fn from(reason: Unreadable) -> io::Error {
+        io::Error::new(ErrorKind::InvalidData, reason)
+    }
 }
 
 fn invalid(reason: impl Into<String>) -> io::Error {

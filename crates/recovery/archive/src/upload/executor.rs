@@ -6,6 +6,7 @@ use crate::destination::download::collect;
 use crate::destination::progress::Progress;
 use crate::format::claim::Claim;
 use crate::format::item::{Item, Kind};
+use crate::format::seal::Unreadable;
 use crate::format::trailer::{read_trailer, write_trailer};
 use crate::machine::{Lane, Operation, Outcome};
 use crate::upload::metrics::Metrics;
@@ -279,14 +280,9 @@ impl Executor {
 fn judge(mut sealed: impl Read, path: &str, keys: &[Key]) -> Verdict {
     let read =
         Opener::new(&mut sealed, path, keys).and_then(|mut opener| io::copy(&mut opener, &mut io::sink()));
-    match read
-        .and_then(|_| read_trailer(sealed, path))
-        .map_err(|error| error.to_string())
-    {
+    match read.and_then(|_| read_trailer(sealed, path)) {
         Ok(_) => Verdict::Intact,
-        Err(text) if text.starts_with("it is encrypted") || text.starts_with("it has format") => {
-            Verdict::Unreadable
-        }
+        Err(error) if error.get_ref().is_some_and(|cause| cause.is::<Unreadable>()) => Verdict::Unreadable,
         Err(_) => Verdict::Damaged,
     }
 }

@@ -1,6 +1,8 @@
 //! Errors. Each message names the cause, and the next step where there is one.
 
+use std::any::Any;
 use std::fmt::Display;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use thiserror::Error;
 
@@ -15,6 +17,9 @@ pub enum Error {
         .0.display()
     )]
     InUse(PathBuf),
+    /// The disk is full, or its quota is used up.
+    #[error("{0}")]
+    DiskFull(String),
     /// The contents do not allow the operation, or cannot be read or written.
     #[error("{0}")]
     Failed(String),
@@ -45,8 +50,14 @@ pub(crate) trait At<T> {
     fn at(self, path: &Path) -> Result<T>;
 }
 
-impl<T, E: Display> At<T> for Result<T, E> {
+impl<T, E: Display + Any> At<T> for Result<T, E> {
     fn at(self, path: &Path) -> Result<T> {
-        self.map_err(|error| Error::Failed(format!("{}: {error}", path.display())))
+        self.map_err(|error| {
+            let message = format!("{}: {error}", path.display());
+            match (&error as &dyn Any).downcast_ref().map(io::Error::kind) {
+                Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => Error::DiskFull(message),
+                _ => Error::Failed(message),
+            }
+        })
     }
 }
