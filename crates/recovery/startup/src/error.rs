@@ -12,9 +12,50 @@ pub enum Error {
     /// It must start again at once, to begin or to follow a promoted history.
     #[error("the member starts again for the promotion of its site")]
     Restart,
+    /// It has decided not to serve. The text names the way out.
+    #[error("{1}")]
+    Refused(Refusal, String),
     /// Any other reason, with the operator's next step.
     #[error("{0}")]
     Failed(String),
+}
+
+/// The rule by which a member does not serve.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Refusal {
+    /// Its settings describe no cluster that it could found or join.
+    Settings,
+    /// No member of the cluster that it should join responds.
+    NoCluster,
+    /// That cluster does not list it.
+    NotListed,
+    /// That cluster has no room for another learner.
+    TooManyLearners,
+    /// Its member ID has been used with other data.
+    UsedId,
+    /// It is forced at an address that its cluster has given to another member.
+    AddressTaken,
+    /// Another member of its cluster was forced before.
+    SecondForce,
+    /// Its backup cannot be restored.
+    NoRestore,
+    /// The founders have restored different states.
+    DifferentRestores,
+    /// It is a copy of a running member.
+    Copy,
+    /// A quorum of its own voters has other data.
+    Outvoted,
+    /// Its cluster was forced or restored without it.
+    Replaced,
+    /// A standby site was promoted.
+    OldSite,
+    /// It has taken the place of a member of a working cluster.
+    Usurper,
+    /// An operator has kept another history.
+    Dropped,
+    /// It has yielded to another history at an earlier start.
+    HasYielded,
 }
 
 impl From<files::Error> for Error {

@@ -44,7 +44,7 @@ pub use bugs::{AuthorityBug, LinkBug, PromotionBug, StartBug};
 pub use environment::{
     Activity, Addition, Answer, Environment, Fetched, Network, NewReplica, Node, NodeView, Restored,
 };
-pub use error::Error;
+pub use error::{Error, Refusal};
 pub use history::{Profile, Promotion, Rivals, Side, keep_history};
 pub use lobby::{Caller, Lobby};
 pub use settings::{Initial, Settings};

@@ -6,6 +6,7 @@ mod reports;
 
 pub use promotion::{PromotionMarks, VoterSurvey};
 
+use crate::Refusal;
 use crate::data_dir::new_member::{RESTORED_FROM, source_members};
 use crate::files::blocking::blocking;
 use crate::files::{self, Disk, Layout};
@@ -337,11 +338,17 @@ pub(crate) fn yield_to(
     disk: &Disk,
     layout: &Layout,
 ) -> Error {
-    match conflict {
+    let refusal = match conflict {
         Conflict::Removed => return Error::Removed,
         Conflict::Follows(_) => return Error::Restart,
-        _ => {}
-    }
+        Conflict::Promoted(_) => Refusal::OldSite,
+        Conflict::Copy(_) => Refusal::Copy,
+        Conflict::Outvoted(_) if !own.record().is_empty() => Refusal::Outvoted,
+        Conflict::LostDisk(_) | Conflict::Outvoted(_) => Refusal::UsedId,
+        Conflict::Replaced(_) => Refusal::Replaced,
+        Conflict::Usurper(_) => Refusal::Usurper,
+        Conflict::Dropped(_) => Refusal::Dropped,
+    };
     let mut message = conflict.explain(own, layout);
     if let Some(urls) = conflict.lasting_urls(own) {
         let (directory, urls) = (Some(own.record().directory), urls.to_vec());
@@ -356,7 +363,7 @@ pub(crate) fn yield_to(
             );
         }
     }
-    Error::Failed(message)
+    Error::Refused(refusal, message)
 }
 
 fn is_full(error: &files::Error) -> bool {

@@ -2,6 +2,7 @@
 //! or can be reached.
 
 use super::{Empty, Facts, HELD_BACK, Step, found, join, replica};
+use crate::Refusal;
 use crate::founding::{LISTEN_TIME, Stage};
 use crate::{Answer, Initial, Restored, Settings, StartBug};
 use seeded_bugs::seeded_bug;
@@ -17,7 +18,7 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, empty: &Empty) -> Step 
         return Step::Discover;
     };
     if let (Err(reason), false) = (&initial.founders, settings.joins_by_itself()) {
-        return Step::Stop(reason.clone());
+        return Step::Stop(Refusal::Settings, reason.clone());
     }
     let own = own_urls(settings, initial, facts);
     let callers = facts.callers.values().flat_map(|it| it.peer_urls.iter());

@@ -3,6 +3,7 @@
 //! This is the one decision that can be wrong, because a cluster whose members are all unreachable looks like no cluster.
 //! The crate's module `history` resolves the conflict when they meet.
 
+use crate::Refusal;
 use super::{Entry, Facts, Step};
 use crate::data_dir::NewMember;
 use crate::history::overlap;
@@ -46,12 +47,12 @@ pub(super) fn decide(
         return match (settings.target_voters, &initial.founders) {
             (Some(_), Ok(_)) => cannot_found("--initial-cluster-state is existing"),
             (Some(_), Err(reason)) => cannot_found(reason),
-            (None, _) if urls.is_empty() => Step::Stop(
+            (None, _) if urls.is_empty() => Step::Stop(Refusal::NoCluster, 
                 "cannot fetch cluster info from peer urls: --initial-cluster names no other member"
                     .to_owned(),
             ),
             (None, _) if facts.has_timed_out && facts.elapsed < JOIN_WAIT => Step::Listen,
-            (None, _) => Step::Stop(format!(
+            (None, _) => Step::Stop(Refusal::NoCluster, format!(
                 "cannot fetch cluster info from peer urls: {urls}: no member with data responds"
             )),
         };
@@ -89,7 +90,7 @@ fn others(founder: &NewMember) -> impl Iterator<Item = &Member> {
 fn restore(settings: &Settings, facts: &Facts, listed: Option<NewMember>, own: &[String]) -> Option<Step> {
     let backed_up = match &facts.backup_members {
         None => return Some(Step::ReadBackup),
-        Some(Err(error)) if listed.is_some() => return Some(Step::Stop(error.clone())),
+        Some(Err(error)) if listed.is_some() => return Some(Step::Stop(Refusal::NoRestore, error.clone())),
         Some(Err(_)) => return None,
         Some(Ok(members)) => former_voters(members, own),
     };
@@ -116,7 +117,7 @@ fn restore(settings: &Settings, facts: &Facts, listed: Option<NewMember>, own: &
         .disagrees_since
         .is_some_and(|since| facts.elapsed >= since + DISAGREEMENT_MAX)
     {
-        return Some(Step::Stop(
+        return Some(Step::Stop(Refusal::DifferentRestores, 
             "the members have restored different states; check that all have the same backup destination and initial \
              members, and that the old cluster has stopped, and start them again"
                 .to_owned(),

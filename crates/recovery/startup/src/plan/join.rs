@@ -2,6 +2,7 @@
 //! other members rely on the votes and the entries that it has forgotten.
 
 use super::{Empty, Entry, Facts, HELD_BACK, Step, replica};
+use crate::Refusal;
 use crate::data_dir::NewMember;
 use crate::founding::{Candidate, EMPTY_REVISION, Seeds, Stage};
 use crate::history::{Origin, Profile, overlap, token_digest};
@@ -125,7 +126,7 @@ fn refuse_used_id(settings: &Settings, initial: &Initial, running: &Profile, rea
         Ok((cluster, _)) if may_found && cluster.id().0 != running.record().cluster => Step::Wait(format!(
             "{reason}. To found a new cluster at this address instead, stop the members of that one"
         )),
-        _ => Step::Stop(reason),
+        _ => Step::Stop(Refusal::UsedId, reason),
     }
 }
 
@@ -217,10 +218,13 @@ fn not_listed(settings: &Settings, clusters: &[Responders<'_>]) -> Step {
             "the initial members do not match the cluster at {urls}; correct the URL, or list two of its current members \
              with their names"
         )),
-        (false, true) => Step::Stop(format!(
-            "error validating peerURLs of the cluster at {urls}: member count is unequal or a member is unmatched, because \
+        (false, true) => Step::Stop(
+            Refusal::NotListed,
+            format!(
+                "error validating peerURLs of the cluster at {urls}: member count is unequal or a member is unmatched, because \
              the running cluster does not contain this member; {add}"
-        )),
+            ),
+        ),
         (false, false) => Step::Wait(format!(
             "the cluster at {urls} has data, and does not list this member; {add}. To found a new cluster, correct the \
              URL or stop that cluster, and restart this member"

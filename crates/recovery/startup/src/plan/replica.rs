@@ -1,6 +1,7 @@
 //! The start of a replica without data. It founds no cluster, and adds itself to the running one.
 
 use super::Step;
+use crate::Refusal;
 use crate::history::Profile;
 use crate::{NewReplica, Settings};
 use membership::Member;
@@ -33,10 +34,13 @@ pub(super) fn check_limit(settings: &Settings, own: Option<&Member>, running: &P
     let is_other = |it: &&Member| it.is_learner && own.is_none_or(|own| own.id != it.id);
     let needed = running.members.iter().filter(is_other).count() + 1;
     (needed > settings.learners_max).then(|| {
-        Step::Stop(format!(
-            "this replica would be learner number {needed}, but its --max-learners is {}. {RAISE_LIMIT}",
-            settings.learners_max
-        ))
+        Step::Stop(
+            Refusal::TooManyLearners,
+            format!(
+                "this replica would be learner number {needed}, but its --max-learners is {}. {RAISE_LIMIT}",
+                settings.learners_max
+            ),
+        )
     })
 }
 
@@ -44,7 +48,7 @@ pub(super) fn check_limit(settings: &Settings, own: Option<&Member>, running: &P
 /// With automatic replacement, the leader finds that out.
 pub(super) fn check_address(settings: &Settings, voter: &Member) -> Option<Step> {
     settings.target_voters.is_none().then(|| {
-        Step::Stop(format!(
+        Step::Stop(Refusal::UsedId, format!(
             "--initial-advertise-peer-urls has the address of the voter {:?}, which has already been bootstrapped as member {}; \
              give this replica an address of its own. If this machine is that voter and has lost its data, start it without \
              --replica",

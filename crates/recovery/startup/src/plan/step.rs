@@ -1,8 +1,8 @@
 //! The result of a decision.
 
-use crate::NewReplica;
 use crate::data_dir::NewMember;
 use crate::history::{Conflict, Origin, Profile};
+use crate::{NewReplica, Refusal};
 use model::MemberId;
 use std::collections::BTreeSet;
 
@@ -39,7 +39,7 @@ pub(crate) enum Step {
     /// Start the node.
     Run(Entry),
     /// End with this message.
-    Stop(String),
+    Stop(Refusal, String),
     /// End because of another history.
     Yield(Conflict),
 }

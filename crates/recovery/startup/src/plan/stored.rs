@@ -1,6 +1,7 @@
 //! The start of a member that has a log.
 
 use super::{Entry, Facts, Step, Stored};
+use crate::Refusal;
 use crate::history::promotion::can_follow;
 use crate::history::{Conflict, Profile, judge, keep_command, overlap, refuses_force};
 use crate::{Answer, Settings};
@@ -90,19 +91,25 @@ fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) 
             && other.member_at(&settings.peer_urls).is_some()
     };
     if let Some((url, _)) = responses.iter().find(|(_, other)| has_successor(other)) {
-        return Step::Stop(format!(
-            "the member has been permanently removed from the cluster at {url}, which works, and has given this address to \
+        return Step::Stop(
+            Refusal::AddressTaken,
+            format!(
+                "the member has been permanently removed from the cluster at {url}, which works, and has given this address to \
              another member. The data here is unchanged. Force it at another address, or stop that cluster first"
-        ));
+            ),
+        );
     }
     match responses
         .iter()
         .find(|(url, other)| is_in_place && refuses_force(own, url, other))
     {
-        Some((url, _)) => Step::Stop(format!(
-            "the member at {url} was already forced to a new cluster, and --force-new-cluster belongs on one member only. \
+        Some((url, _)) => Step::Stop(
+            Refusal::SecondForce,
+            format!(
+                "the member at {url} was already forced to a new cluster, and --force-new-cluster belongs on one member only. \
              The data here is unchanged. Move it away and add this member to that cluster, or stop that cluster first"
-        )),
+            ),
+        ),
         None => Step::Run(Entry::Force),
     }
 }
@@ -139,7 +146,7 @@ fn after_yielding(
         }
     };
     Some(if has_answer {
-        Step::Stop(text)
+        Step::Stop(Refusal::HasYielded, text)
     } else {
         Step::Wait(text)
     })

@@ -90,7 +90,7 @@ fn an_id_that_ran_beside_etcd_is_not_taken_again() {
             &[etcd("b", members(THREE, "bc")), etcd("c", members(THREE, "abc"))],
         );
         assert!(
-            matches!(&step, Step::Stop(text) if text.contains("quoratectl member remove")),
+            matches!(&step, Step::Stop(crate::Refusal::UsedId, text) if text.contains("quoratectl member remove")),
             "{step:?}"
         );
         let step = decide(&settings, &facts, &[etcd("b", members(THREE, "bc"))]);
@@ -181,7 +181,7 @@ fn only_a_cluster_that_serves_at_its_address_keeps_another_one_from_being_founde
         facts.advance(facts.elapsed, Vec::new(), &settings);
         match decide(&settings, &facts, &[]) {
             Step::Run(Entry::Found(_)) if may_found => {}
-            Step::Stop(_) if !may_found && is_listed && token.is_empty() => {}
+            Step::Stop(..) if !may_found && is_listed && token.is_empty() => {}
             Step::Wait(_) if !may_found => {}
             step => panic!("{step:?} for {name:?}, {token:?}, {has_leader}, {is_listed}"),
         }

@@ -5,6 +5,7 @@ mod repairs;
 
 pub use repairs::begin_repair;
 
+use crate::Refusal;
 use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging};
 use crate::files::Disk;
 use crate::files::blocking::blocking;
@@ -96,7 +97,9 @@ pub async fn start(
             Step::Listen => run.pause(LISTEN_STEP).await,
             Step::Wait(reason) => run.wait(reason).await,
             Step::Run(entry) => return run.finish(entry).await,
-            Step::Stop(reason) => return run.discard_staging().and(Err(Error::Failed(reason))),
+            Step::Stop(refusal, reason) => {
+                return run.discard_staging().and(Err(Error::Refused(refusal, reason)));
+            }
             Step::Yield(conflict) => {
                 let own = run.profile().ok_or(Error::Removed)?;
                 let rivals = Rivals::new(
@@ -314,9 +317,12 @@ impl Run<'_> {
             Addition::Retry(reason) => self.wait(reason).await,
             Addition::Refused(reason) => return Err(Error::Failed(reason)),
             Addition::TooManyLearners => {
-                return Err(Error::Failed(format!(
-                    "the cluster has as many learners as the --max-learners of its voters allows. {RAISE_LIMIT}"
-                )));
+                return Err(Error::Refused(
+                    Refusal::TooManyLearners,
+                    format!(
+                        "the cluster has as many learners as the --max-learners of its voters allows. {RAISE_LIMIT}"
+                    ),
+                ));
             }
         }
         Ok(())

@@ -18,6 +18,7 @@ mod migration;
 mod network;
 mod procedure;
 mod site;
+mod stops;
 mod writes;
 
 use crate::run::{Failure, TRACE_LINES, panic_text};

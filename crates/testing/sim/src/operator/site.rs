@@ -253,43 +253,14 @@ impl Site {
     }
 
     fn on_failure(&mut self, number: usize, error: &Error) -> Result<(), Violation> {
-        /// The outcomes that a member may report, by a part of their message.
-        const EXPECTED: [(&str, &str); 23] = [
-            ("an operator has kept another history", "stops: dropped"),
-            ("was promoted, and continues without", "stops: old site"),
-            ("starts again for the promotion", "starts again for a promotion"),
-            ("Raise --max-learners", "stops: too many learners"),
-            ("was forced or restored without", "stops: replaced"),
-            ("permanently removed", "stops: removed"),
-            ("has a history of its own", "stops: usurper"),
-            ("has yielded to another history", "stops: has yielded"),
-            ("belongs to another founding", "stops: outvoted"),
-            ("has already been bootstrapped", "stops: used ID"),
-            ("is a copy of member", "stops: copy"),
-            ("was already forced", "stops: second force"),
-            ("cannot fetch cluster info", "stops: no cluster"),
-            ("does not contain this member", "stops: not listed"),
-            ("needs a data directory with data", "stops: nothing to force"),
-            ("the flags lack this member", "stops: not in its flags"),
-            (
-                "missing from --initial-advertise-peer-urls",
-                "stops: not in its flags",
-            ),
-            ("the store is corrupt", "stops: corrupt"),
-            ("the log has lost all entries", "stops: corrupt"),
-            ("but the log ends at", "stops: corrupt"),
-            ("WAL is corrupt", "stops: corrupt"),
-            ("cannot found the cluster from its backup", "stops: no restore"),
-            ("have restored different states", "stops: different restores"),
-        ];
         let message = error.to_string();
         self.record(&format!("h{number} stops: {message:.150}"));
-        let Some((_, outcome)) = EXPECTED.iter().find(|(part, _)| message.contains(part)) else {
+        let Some(outcome) = super::stops::outcome(error) else {
             return Err(format!("h{number} has stopped unexpectedly: {message}"));
         };
         self.count(outcome);
         self.check_authority(number, outcome)?;
-        match *outcome {
+        match outcome {
             "stops: outvoted" => self.check_outvoted(number)?,
             "stops: corrupt" if !self.hosts[number].volume.is_damaged() => {
                 return Err(format!("h{number} has damaged its own files: {message}"));
@@ -299,7 +270,7 @@ impl Site {
         let volume = &self.hosts[number].volume;
         let has_data = volume.has_served || !volume.has_founded;
         if matches!(
-            *outcome,
+            outcome,
             "stops: replaced" | "stops: usurper" | "stops: old site" | "stops: dropped"
         ) && has_data
         {
