@@ -166,3 +166,20 @@ tests:
             exp_annotations:
               summary: "m2 meets a member with another history"
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#divergedpeer
+  - interval: 1m
+    input_series:
+      - series: quorate_problem{instance="m1", kind="store_full"}
+        values: 1x10
+      - series: quorate_problem{instance="m1", kind="data_differs"}
+        values: 0x10
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: DataDiffers
+        exp_alerts: []
+      - eval_time: 2m
+        alertname: StoreFull
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: m1, kind: store_full}
+            exp_annotations:
+              summary: "m1 rejects writes, because the alarm NOSPACE is active"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#storefull

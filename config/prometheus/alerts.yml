@@ -231,3 +231,52 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} meets a member with another history"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#divergedpeer
+      - alert: StoreFull
+        expr: quorate_problem{kind="store_full"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rejects writes, because the alarm NOSPACE is active"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#storefull
+      - alert: DataDiffers
+        expr: quorate_problem{kind="data_differs"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rejects requests, because the alarm CORRUPT is active"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#datadiffers
+      - alert: DiskFillsUp
+        expr: quorate_problem{kind="disk_fills_up"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has less than a tenth of its disk free"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#diskfillsup
+      - alert: MemoryNearLimit
+        expr: quorate_problem{kind="memory_near_limit"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses most of its memory limit"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memorynearlimit
+      - alert: ClientsLimited
+        expr: quorate_problem{kind="clients_limited"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} rejects clients that exceed their limits"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#clientslimited
+      - alert: SettingsDoNotFit
+        expr: quorate_problem{kind="settings"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is not ready, because its settings do not fit the cluster"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#settingsdonotfit
+      - alert: WorkKeepsFailing
+        expr: quorate_problem{kind="failing_work"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps failing in its background work"
+          runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#workkeepsfailing

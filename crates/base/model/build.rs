@@ -26,6 +26,7 @@ const RAW: &[(&str, &str)] = &[
 const LATER: &[(&str, &str)] = &[
     ("OverviewResponse", "member_samples"),
     ("OverviewResponse", "replicas"),
+    ("OverviewResponse", "health"),
 ];
 
 const FILES: &[&str] = &[
@@ -54,6 +55,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(["."])
         .message_attribute("OverviewExtension", "#[non_exhaustive]")
         .message_attribute("MemberSample", "#[non_exhaustive]")
+        .message_attribute("MemberHealth", "#[non_exhaustive]")
+        .message_attribute("Finding", "#[non_exhaustive]")
+        .message_attribute("Link", "#[non_exhaustive]")
+        .enum_attribute("Finding.Kind", "#[non_exhaustive]")
         .message_attribute("RoundTrip", "#[non_exhaustive]")
         .message_attribute("ReplicaStatus", "#[non_exhaustive]")
         .message_attribute(".quorate.sites.v1", "#[non_exhaustive]")

@@ -5,6 +5,7 @@
 //! `proto/` are in [`pb`].
 
 mod command;
+mod finding;
 mod id;
 mod key_range;
 mod rejection;

@@ -10,7 +10,7 @@ use distributed_tracing::TracedRequest;
 use futures::stream::BoxStream;
 use model::MemberId;
 use model::pb::etcdserverpb as pb;
-use model::pb::quorate::console::v1::MemberStatus;
+use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use parking_lot::RwLock;
 use peer::{Error, Inbox, IncomingConnection, Requests, Versions};
 use raft_engine::{Checkpoint, Transport};
@@ -226,6 +226,16 @@ impl Peers {
             });
         }
         self.quorate.status(id).await
+    }
+
+    /// Queries a member for its problems. Neither etcd nor earlier versions report any.
+    pub async fn health(&self, id: MemberId) -> Option<MemberHealth> {
+        self.quorate.health(id).await.ok()
+    }
+
+    /// Returns whether a member is known to run etcd.
+    pub fn is_etcd(&self, id: MemberId) -> bool {
+        self.etcd(id).is_some()
     }
 
     /// Announces traced requests to a member. Does nothing for members that run etcd, which have no such method.

@@ -26,7 +26,7 @@ pub use execution::source::{ChangeVisitor, HistoryRead, Leases, Source, Version,
 pub use formats::decode::decode;
 pub use formats::descriptors::{Descriptors, InvalidDescriptors};
 pub use matching::matcher::{InvalidPattern, Matcher};
-pub use problems::problems;
+pub use problems::{kinds_in_status, problems, problems_with_health};
 pub use queries::diff::{Diff, DiffSlice};
 pub use queries::history::{ChangeForm, History, HistorySlice};
 pub use queries::search::{Search, SearchSlice};

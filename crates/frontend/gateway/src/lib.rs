@@ -99,7 +99,7 @@ pub use error::Error;
 pub use http::content_encoding::encode_page;
 pub use json::requests as json_requests;
 pub use options::{
-    Backup, ConsoleOptions, Options, SnapshotWriter, StatusExchange, StatusSource, WriteBackup,
+    Backup, ConsoleOptions, HealthSource, Options, SnapshotWriter, StatusExchange, StatusSource, WriteBackup,
 };
 pub use serve::serve;
 pub use serve_service::serve_service;

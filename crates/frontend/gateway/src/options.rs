@@ -2,6 +2,7 @@
 
 use admission::client_limits;
 use admission::memory::FREE_BYTES;
+use console::pb::MemberHealth;
 use console::pb::MemberStatus;
 use distributed_tracing::Tracer;
 use model::MemberId;
@@ -105,6 +106,9 @@ pub struct ConsoleOptions {
 /// Returns the current status of a member; `None` after it has stopped.
 pub type StatusSource = Box<dyn Fn() -> Option<MemberStatus> + Send + Sync>;
 
+/// Returns the current problems of a member; `None` after it has stopped.
+pub type HealthSource = Box<dyn Fn() -> Option<MemberHealth> + Send + Sync>;
+
 /// Exchanges the status of members, so that each can show the whole cluster.
 pub trait StatusExchange: Send + Sync {
     /// Returns the status of another member, or why there is none.
@@ -112,6 +116,19 @@ pub trait StatusExchange: Send + Sync {
 
     /// Sets the source for requests of other members.
     fn serve(&self, source: StatusSource);
+
+    /// Returns the problems of another member, if it reports them.
+    fn fetch_health(&self, _member: MemberId) -> node::BoxFuture<Option<MemberHealth>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// Sets the source of this member's problems.
+    fn serve_health(&self, _source: HealthSource) {}
+
+    /// Returns whether another member runs etcd.
+    fn runs_etcd(&self, _member: MemberId) -> bool {
+        false
+    }
 }
 
 impl Default for ConsoleOptions {

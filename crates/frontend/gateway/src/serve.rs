@@ -7,6 +7,7 @@ use crate::route::Router;
 use crate::services::{QueryThread, Recording, SNAPSHOTS_MAX, member_status};
 use crate::shared::Shared;
 use crate::shared::accounting::Accounting;
+use crate::shared::health::ProblemCollector;
 use crate::shared::metrics::{Counters, Metrics};
 use crate::shared::opening::Opening;
 use crate::shared::quorum_loss::{self, QuorumLoss};
@@ -60,11 +61,15 @@ pub async fn serve(
         phase: transport.phase.subscribe(),
         leaderless,
         quorum_loss: QuorumLoss::new(),
+        health: Default::default(),
         opening: Opening::new(listeners.iter().find_map(|listener| listener.is_open.clone())),
         defragmenting: watch::Sender::new(0),
         node,
     });
+    ProblemCollector::register(&shared)?;
     if let Some(exchange) = &shared.options.console.exchange {
+        let weak = Arc::downgrade(&shared);
+        exchange.serve_health(Box::new(move || Some(weak.upgrade()?.member_health())));
         let shared = Arc::downgrade(&shared);
         exchange.serve(Box::new(move || Some(member_status(&*shared.upgrade()?))));
     }

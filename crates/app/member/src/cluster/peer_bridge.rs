@@ -3,8 +3,9 @@
 use crate::cluster::replacement::JoinHandler;
 use config::command_line::{ETCD_VERSION, VERSION};
 use distributed_tracing::TracedRequest;
-use gateway::{MemberStatus, StatusExchange, StatusSource};
+use gateway::{HealthSource, MemberStatus, StatusExchange, StatusSource};
 use model::pb::etcdserverpb as pb;
+use model::pb::quorate::console::v1::MemberHealth;
 use model::{ClusterId, LeaseId, MemberId, Rejection, Revision};
 use node::{BoxFuture, Handle, WeakHandle};
 use peer::{Checkpoint, Error, JoinRequest, JoinResponse, StoreEngine, StoreRequest, Versions};
@@ -154,6 +155,7 @@ pub struct StatusBridge {
     peers: Peers,
     /// State of this member. Set once it serves clients.
     source: OnceLock<StatusSource>,
+    health: OnceLock<HealthSource>,
 }
 
 impl StatusBridge {
@@ -162,6 +164,7 @@ impl StatusBridge {
         Arc::new(StatusBridge {
             peers,
             source: OnceLock::new(),
+            health: OnceLock::new(),
         })
     }
 }
@@ -170,6 +173,19 @@ impl StatusExchange for StatusBridge {
     fn fetch(&self, member: MemberId) -> BoxFuture<Result<MemberStatus, String>> {
         let peers = self.peers.clone();
         Box::pin(async move { peers.status(member).await.map_err(plain_reason) })
+    }
+
+    fn fetch_health(&self, member: MemberId) -> BoxFuture<Option<MemberHealth>> {
+        let peers = self.peers.clone();
+        Box::pin(async move { peers.health(member).await })
+    }
+
+    fn runs_etcd(&self, member: MemberId) -> bool {
+        self.peers.is_etcd(member)
+    }
+
+    fn serve_health(&self, source: HealthSource) {
+        let _ = self.health.set(source);
     }
 
     fn serve(&self, source: StatusSource) {
@@ -310,6 +326,14 @@ impl peer::Requests for PeerRequestHandler {
     fn status(&self) -> Result<MemberStatus, Rejection> {
         let status = self.status.source.get().and_then(|source| source());
         status.ok_or(Rejection::Stopped)
+    }
+
+    fn health(&self) -> Result<MemberHealth, Rejection> {
+        self.status
+            .health
+            .get()
+            .and_then(|source| source())
+            .ok_or(Rejection::Stopped)
     }
 
     fn add_announced_traces(&self, requests: Vec<TracedRequest>) {

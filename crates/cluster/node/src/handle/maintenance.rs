@@ -52,28 +52,7 @@ impl Handle {
         let engine = &self.node.engine;
         let sizes = self.node.state.store.sizes();
         let leader = self.leader();
-        let mut errors = Vec::new();
-        if leader.is_none() {
-            errors.push(Rejection::NoLeader.message().to_owned());
-        }
-        for alarm in self.alarms().list(pb::AlarmType::None as i32) {
-            let kind = pb::AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
-            // Protobuf text format, as etcd prints it.
-            errors.push(format!("memberID:{} alarm:{kind}", alarm.member_id));
-        }
-        if let Some(archive) = &self.node.options.archive {
-            errors.extend(archive.problem(self.node.clock.time_of_day()));
-        }
-        errors.extend(self.node.fitness.lock().problems.values().cloned());
-        errors.extend(self.node.divergence.problem.lock().clone());
-        errors.extend(self.node.failing_work.messages(self.node.clock.now()));
-        if let Some(damage) = self.damage() {
-            errors.push(format!(
-                "the {} is corrupt: {}",
-                damage.part.name(),
-                damage.reason
-            ));
-        }
+        let errors = self.status_errors();
         let downgrade = match self.cluster().downgrade() {
             Downgrade::Off => pb::DowngradeInfo::default(),
             Downgrade::To(version) => pb::DowngradeInfo {

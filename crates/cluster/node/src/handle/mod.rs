@@ -2,6 +2,7 @@
 
 mod authentication;
 mod early_commits;
+mod findings;
 pub(crate) mod keys;
 mod leases;
 pub(crate) mod maintenance;

@@ -1,5 +1,7 @@
 //! The reasons for which a member with a leader is not ready, and sends its clients to the others.
 
+use model::pb::quorate::console::v1::Finding;
+use model::pb::quorate::console::v1::finding::Kind;
 use std::collections::BTreeMap;
 
 /// A setting of this member that does not fit its cluster.
@@ -20,6 +22,16 @@ pub(crate) struct Fitness {
 }
 
 impl Fitness {
+    pub fn findings(&self) -> Vec<Finding> {
+        let lag = (self.disks_lag || self.is_behind_leader)
+            .then(|| Kind::Lagging.found("it lags so far behind that it refuses requests"));
+        self.problems
+            .values()
+            .map(|detail| Kind::Settings.found(detail))
+            .chain(lag)
+            .collect()
+    }
+
     pub fn set_problem(&mut self, problem: Problem, message: Option<String>) {
         if let Some(reason) = message {
             if self.problems.insert(problem, reason.clone()).is_none() {

@@ -4,13 +4,14 @@ pub(crate) mod traces;
 
 use crate::connection::chain;
 use crate::{Connector, Error, Peers, StoreEngine, Versions, http};
+use api::quorate::peer::diagnosis_client::DiagnosisClient;
 use api::quorate::peer::lease_handover_client::LeaseHandoverClient;
 use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::{HandOverRequest, LeaseKeepAlivesRequest, MemberStatusRequest, RemainingTime};
 use distributed_tracing::TracedRequest;
 use futures::stream::{FuturesOrdered, StreamExt};
 use model::pb::etcdserverpb as pb;
-use model::pb::quorate::console::v1::MemberStatus;
+use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::{LeaseId, MemberId, Rejection};
 use std::time::Duration;
 use tonic::transport::Channel;
@@ -107,6 +108,14 @@ impl Peers {
     pub async fn status(&self, id: MemberId) -> Result<MemberStatus, Error> {
         self.ask(id, MemberStatusRequest {}, async |mut client, request| {
             client.member_status(request).await
+        })
+        .await
+    }
+
+    /// Queries a member for its problems. Fails for earlier versions.
+    pub async fn health(&self, id: MemberId) -> Result<MemberHealth, Error> {
+        self.call(id, MemberStatusRequest {}, async |channel, request| {
+            DiagnosisClient::new(channel).health(request).await
         })
         .await
     }

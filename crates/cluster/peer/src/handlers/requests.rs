@@ -2,7 +2,7 @@
 
 use distributed_tracing::TracedRequest;
 use model::pb::etcdserverpb as pb;
-use model::pb::quorate::console::v1::MemberStatus;
+use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::{MemberId, Rejection};
 use raft_engine::Checkpoint;
 use serde::{Deserialize, Serialize};
@@ -73,6 +73,11 @@ pub trait Requests: Send + Sync + 'static {
 
     /// Returns the state of this member, as the console shows it.
     fn status(&self) -> Result<MemberStatus, Rejection> {
+        Err(Rejection::Stopped)
+    }
+
+    /// Returns the problems of this member.
+    fn health(&self) -> Result<MemberHealth, Rejection> {
         Err(Rejection::Stopped)
     }
 

@@ -9,6 +9,7 @@ use crate::identity::REMOVED;
 use crate::snapshot::fetch;
 use ::http::header::{CONTENT_TYPE, ORIGIN};
 use ::http::{Method, Request, Response, StatusCode, Version};
+use api::quorate::peer::diagnosis_server::DiagnosisServer;
 use api::quorate::peer::lease_handover_server::LeaseHandoverServer;
 use api::quorate::peer::peer_server::PeerServer;
 use hyper::body::Incoming;
@@ -17,6 +18,7 @@ use tower::Service as _;
 
 /// Beginning of the paths of the gRPC service `LeaseHandover`.
 const LEASE_HANDOVER_PATH: &str = "/quorate.peer.LeaseHandover/";
+const DIAGNOSIS_PATH: &str = "/quorate.peer.Diagnosis/";
 
 #[derive(Clone)]
 pub(super) struct Router {
@@ -49,9 +51,14 @@ impl Router {
                     false => tonic::Status::unavailable(reason).into_http(),
                 };
             }
-            let Ok(response) = match request.uri().path().starts_with(LEASE_HANDOVER_PATH) {
-                true => LeaseHandoverServer::new(self.service).call(request).await,
-                false => self.grpc.call(request).await,
+            let Ok(response) = match request.uri().path() {
+                path if path.starts_with(DIAGNOSIS_PATH) => {
+                    DiagnosisServer::new(self.service).call(request).await
+                }
+                path if path.starts_with(LEASE_HANDOVER_PATH) => {
+                    LeaseHandoverServer::new(self.service).call(request).await
+                }
+                _ => self.grpc.call(request).await,
             };
             return response;
         }

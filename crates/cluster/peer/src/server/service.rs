@@ -8,6 +8,7 @@ use crate::connection::{BATCH_TIMEOUT, dial};
 use crate::identity::{REMOVED, Sender};
 use crate::shared::Shared;
 use crate::snapshot::receive::receive;
+use api::quorate::peer::diagnosis_server::Diagnosis;
 use api::quorate::peer::lease_handover_server::LeaseHandover;
 use api::quorate::peer::peer_server::Peer;
 use api::quorate::peer::{
@@ -17,7 +18,7 @@ use api::quorate::peer::{
 };
 use futures::stream::BoxStream;
 use model::pb::etcdserverpb as pb;
-use model::pb::quorate::console::v1::MemberStatus;
+use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::{LeaseId, Rejection};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,6 +56,14 @@ impl Service {
             return Err(Status::failed_precondition(REMOVED));
         }
         self.shared.step(sender.member, batches)
+    }
+}
+
+#[tonic::async_trait]
+impl Diagnosis for Service {
+    async fn health(&self, request: Request<MemberStatusRequest>) -> Result<Response<MemberHealth>, Status> {
+        self.authenticate(&request)?;
+        into_response(self.requests.health())
     }
 }
 

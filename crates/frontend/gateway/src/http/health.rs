@@ -5,6 +5,7 @@ use super::message::query;
 use crate::call::response_body::ResponseBody;
 use crate::shared::Shared;
 use bytes::Bytes;
+use console::pb::finding::Kind;
 use http::{HeaderValue, Method, Response, StatusCode, Uri, header};
 use model::Rejection;
 use model::pb::etcdserverpb::{AlarmType, RangeRequest};
@@ -56,8 +57,12 @@ async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
     if !serializable && !shared.opening.is_open() {
         return Err("member does not serve clients yet".into());
     }
-    if !serializable && *shared.node.lag_watch().borrow() {
-        return Err("member lags behind the others".into());
+    for finding in shared.node.findings().into_iter().filter(|_| !serializable) {
+        match finding.kind() {
+            Kind::Settings => return Err(finding.detail),
+            Kind::Lagging => return Err("member lags behind the others".into()),
+            _ => {}
+        }
     }
     // The member still serves, but only until its memory is full.
     if !serializable && shared.node.raft().writing_for() > 2 * shared.node.election_timeout() {

@@ -2,6 +2,7 @@
 
 pub(crate) mod accounting;
 pub(crate) mod caller;
+pub(crate) mod health;
 pub(crate) mod metrics;
 pub(crate) mod opening;
 pub(crate) mod quorum_loss;
@@ -35,6 +36,7 @@ pub(crate) struct Shared {
     /// True while no leader has been known for three election timeouts.
     pub leaderless: watch::Receiver<bool>,
     pub quorum_loss: QuorumLoss,
+    pub health: health::Health,
     pub opening: opening::Opening,
     /// Number of running defragmentations.
     pub defragmenting: watch::Sender<usize>,

@@ -1,44 +1,28 @@
-//! Lasting faults that only a member itself knows, such as corrupt files, on their way into the overview of another one.
+//! The findings of a member as one text, for `MemberOverview.error` and for members that run version 0.2 or earlier.
 //!
-//! `MemberStatus` has no field for them, and a new one would break programs that construct this released type. So they
-//! travel as one of its recent events, which earlier releases show as such.
+//! Those have no `MemberHealth`. They send and expect the text as one of the recent events in a status.
 
-use console::pb::cluster_event::Kind;
-use console::pb::{ClusterEvent, MemberStatus};
-use model::Rejection;
+use console::pb::finding::Kind;
+use console::pb::{ClusterEvent, Finding, MemberStatus, cluster_event};
 
 const PREFIX: &str = "Still reports: ";
 /// Earlier releases add the event to their list once for each time that it has.
 const REPEAT_MS: i64 = 600_000;
 
-/// Returns the faults that slow a member down, and that its status does not name.
-pub(super) fn of_speed(node: &node::Handle) -> Vec<String> {
-    let fault = match node.raft().status().disk_stalled {
-        true => Some("its disk has not completed a write of the log for an election timeout"),
-        false => node
-            .lag_watch()
-            .borrow()
-            .then_some("it lags so far behind that it refuses requests"),
-    };
-    fault.into_iter().map(str::to_owned).collect()
-}
-
-/// Adds those errors of a member's status that the overview does not show otherwise.
-pub(super) fn add(errors: &[String], time_ms: i64, status: &mut MemberStatus) {
-    let is_shown = |error: &str| {
-        error == Rejection::NoLeader.message()
-            || error.starts_with("memberID:")
-            || error.contains("continuous backup")
-    };
-    let faults: Vec<&str> = errors
-        .iter()
-        .map(String::as_str)
-        .filter(|error| !is_shown(error))
-        .collect();
+/// Adds those findings that the overview does not show otherwise.
+pub(super) fn add(findings: &[Finding], time_ms: i64, status: &mut MemberStatus) {
+    let shown = [
+        Kind::NoLeader,
+        Kind::StoreFull,
+        Kind::DataDiffers,
+        Kind::BackupBehind,
+    ];
+    let faults = findings.iter().filter(|finding| !shown.contains(&finding.kind()));
+    let faults: Vec<&str> = faults.map(|finding| &*finding.detail).collect();
     if !faults.is_empty() {
         status.recent_events.push(ClusterEvent {
             time_ms: time_ms - time_ms % REPEAT_MS,
-            kind: Kind::Repair as i32,
+            kind: cluster_event::Kind::Repair as i32,
             member: 0,
             description: format!("{PREFIX}{}", faults.join("; ")),
             is_warning: true,
@@ -63,12 +47,12 @@ mod tests {
     fn only_faults_without_another_report_are_passed_on() {
         let mut status = MemberStatus::default();
         let mut errors = vec![
-            "etcdserver: no leader".to_owned(),
-            "memberID:1 alarm:NOSPACE".to_owned(),
+            Kind::NoLeader.found("etcdserver: no leader"),
+            Kind::StoreFull.found("memberID:1 alarm:NOSPACE"),
         ];
         add(&errors, 1, &mut status);
         assert_eq!(take(&mut status), "");
-        errors.push("the store is corrupt: bad block".into());
+        errors.push(Kind::CorruptFiles.found("the store is corrupt: bad block"));
         add(&errors, 1, &mut status);
         assert_eq!(take(&mut status), "the store is corrupt: bad block");
         assert_eq!(status, MemberStatus::default());

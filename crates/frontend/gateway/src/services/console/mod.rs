@@ -38,9 +38,7 @@ impl Console {
         let respond = async {
             let (request, _charge) = unary::read::<pb::OverviewRequest>(request)?;
             let message = *request.get_ref();
-            let mut extension = pb::OverviewExtension::default();
-            let overview;
-            (overview, extension.replicas) = self.overview_and_replicas(&request).await?;
+            let (overview, mut extension) = self.extended_overview(&request).await?;
             if message.with_timeline {
                 extension.member_samples = self.0.recorder.member_samples(message.samples_after_ms);
             }
@@ -54,10 +52,10 @@ impl Console {
         respond.await.unwrap_or_else(unary::error_response)
     }
 
-    async fn overview_and_replicas(
+    async fn extended_overview(
         &self,
         request: &Request<pb::OverviewRequest>,
-    ) -> Result<(pb::OverviewResponse, Vec<pb::ReplicaStatus>), Status> {
+    ) -> Result<(pb::OverviewResponse, pb::OverviewExtension), Status> {
         let caller = self
             .0
             .caller_of(api::methods::Method::ConsoleOverview, request)
@@ -72,7 +70,7 @@ impl console_server::Console for Console {
         &self,
         request: Request<pb::OverviewRequest>,
     ) -> Result<Response<pb::OverviewResponse>, Status> {
-        Ok(Response::new(self.overview_and_replicas(&request).await?.0))
+        Ok(Response::new(self.extended_overview(&request).await?.0))
     }
 
     async fn tree(&self, request: Request<pb::TreeRequest>) -> Result<Response<pb::TreeResponse>, Status> {

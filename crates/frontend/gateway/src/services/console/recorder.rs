@@ -43,7 +43,7 @@ impl Recording {
     pub async fn run(self) {
         let shared = &self.shared;
         if !shared.options.console.enabled {
-            return;
+            return observe_member(shared).await;
         }
         let (loaded, has_loaded) = tokio::sync::oneshot::channel();
         let keep = async {
@@ -160,10 +160,17 @@ async fn observe_member(shared: &Shared) {
         });
         shared.recorder.0.lock().clients = clients.collect();
         let registry = shared.registry.clone();
-        let read = move || Gauges::read(&registry.gather());
-        let Ok(gauges) = tokio::task::spawn_blocking(read).await else {
+        let directory = shared.options.console.data_dir.clone();
+        let read = move || (registry.gather(), status::disk(&directory));
+        let Ok((metrics, disk)) = tokio::task::spawn_blocking(read).await else {
             continue;
         };
+        let gauges = Gauges::read(&metrics);
+        shared
+            .health
+            .symptoms
+            .lock()
+            .read(metrics, &status::peers(shared), time_ms());
         let mut recorded = shared.recorder.0.lock();
         if gauges.slow_syncs > recorded.gauges.slow_syncs {
             recorded.own_events.add(ClusterEvent {
@@ -175,5 +182,8 @@ async fn observe_member(shared: &Shared) {
             });
         }
         recorded.gauges = gauges;
+        drop(recorded);
+        *shared.health.in_status.lock() =
+            console::kinds_in_status(status::with_disk(shared, disk), time_ms());
     }
 }

@@ -4,7 +4,11 @@ use super::faults;
 use crate::options::StatusExchange;
 use crate::shared::{Shared, recorded};
 use crate::status::status as to_status;
-use console::pb::{MemberOverview, MemberStatus, OverviewRequest, OverviewResponse, ReplicaStatus};
+use console::pb::finding::Kind;
+use console::pb::{
+    MemberHealth, MemberOverview, MemberStatus, OverviewExtension, OverviewRequest, OverviewResponse,
+    ReplicaStatus,
+};
 use futures::future::join_all;
 use model::pb::etcdserverpb::Member;
 use model::{KeyRange, MemberId};
@@ -21,17 +25,19 @@ const CURRENT_LAG_MAX: u64 = 1000;
 /// Ends the error for the status of a member that runs etcd.
 const RUNS_ETCD: &str = "members that run etcd do not report their state";
 
-/// Returns the state of the cluster, and that of its replicas.
+/// Returns the state of the cluster, with the fields that its struct does not have.
 pub(super) async fn overview(
     shared: &Shared,
     caller: &Caller,
     request: &OverviewRequest,
-) -> Result<(OverviewResponse, Vec<ReplicaStatus>), Status> {
+) -> Result<(OverviewResponse, OverviewExtension), Status> {
     let node = &shared.node;
     node.authorize_user(caller).map_err(to_status)?;
     let cluster = node.cluster();
-    let mut members = members(shared, request.local).await;
-    let replicas = members.iter().filter_map(replica_status).collect();
+    let (mut members, health) = tokio::join!(members(shared, request.local), health(shared, request.local));
+    let mut extension = OverviewExtension::default();
+    extension.health = health;
+    extension.replicas = members.iter().filter_map(replica_status).collect();
     let is_root = node.authorize_root(caller).is_ok();
     for status in members.iter_mut().filter_map(|member| member.status.as_mut()) {
         status.recent_events.clear();
@@ -60,14 +66,42 @@ pub(super) async fn overview(
         events: Vec::new(),
     };
     if !request.local {
-        overview.problems = console::problems(&overview);
+        overview.problems = console::problems_with_health(&overview, &extension.health);
     }
     if request.with_timeline {
         shared
             .recorder
             .add_to_overview(&mut overview, request.samples_after_ms);
     }
-    Ok((overview, replicas))
+    Ok((overview, extension))
+}
+
+/// Returns the other members that run Quorate.
+pub(super) fn peers(shared: &Shared) -> Vec<u64> {
+    let (cluster, exchange) = (shared.node.cluster(), shared.options.console.exchange.as_deref());
+    let others = cluster
+        .members()
+        .map(|member| member.id)
+        .filter(|id| *id != shared.node.member_id());
+    others
+        .filter(|id| exchange.is_some_and(|exchange| !exchange.runs_etcd(*id)))
+        .map(|id| id.0)
+        .collect()
+}
+
+async fn health(shared: &Shared, local: bool) -> Vec<MemberHealth> {
+    let exchange = shared.options.console.exchange.as_deref().filter(|_| !local);
+    let fetch = |id| async move {
+        tokio::time::timeout(FETCH_TIMEOUT, exchange?.fetch_health(MemberId(id)))
+            .await
+            .ok()?
+    };
+    let others = join_all(peers(shared).into_iter().map(fetch)).await;
+    others
+        .into_iter()
+        .flatten()
+        .chain([shared.member_health()])
+        .collect()
 }
 
 fn replica_status(member: &MemberOverview) -> Option<ReplicaStatus> {
@@ -142,11 +176,16 @@ fn set_lags(members: &mut [MemberOverview]) {
 
 /// Returns the state of this member. `lag` contains only the entries that it knows to be committed.
 pub(crate) fn member_status(shared: &Shared) -> MemberStatus {
+    with_disk(shared, disk(&shared.options.console.data_dir))
+}
+
+/// Like [`member_status`], with a result of [`disk`].
+pub(super) fn with_disk(shared: &Shared, disk: Option<(i64, i64)>) -> MemberStatus {
     let node = &shared.node;
     let options = &shared.options.console;
     // Fails only for callers without permission.
     let status = node.status(&node.root()).unwrap_or_default();
-    let (disk_free_bytes, disk_total_bytes) = disk(&options.data_dir).unwrap_or_default();
+    let (disk_free_bytes, disk_total_bytes) = disk.unwrap_or_default();
     let mut member = MemberStatus {
         version: status.version,
         quorate_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -173,21 +212,19 @@ pub(crate) fn member_status(shared: &Shared) -> MemberStatus {
     if let Some(lag) = node.replica_lag() {
         timeline::Latency::replica_lag(lag.as_secs_f64()).add_to(&mut member);
     }
-    faults::add(
-        &[faults::of_speed(node), status.errors.clone()].concat(),
-        recorded::time_ms(),
-        &mut member,
-    );
+    let findings = node.findings();
+    faults::add(&findings, recorded::time_ms(), &mut member);
     if let Some(backup) = &mut member.backup {
-        // The other errors are about the leader and about alarms.
-        let problem = status.errors.into_iter().find(|error| error.contains("backup"));
-        backup.problem = problem.unwrap_or_default();
+        let finding = findings
+            .into_iter()
+            .find(|finding| finding.kind() == Kind::BackupBehind);
+        backup.problem = finding.unwrap_or_default().detail;
     }
     member
 }
 
 /// Returns the space that the member can still use on a disk, and its size.
-fn disk(directory: &Path) -> Option<(i64, i64)> {
+pub(super) fn disk(directory: &Path) -> Option<(i64, i64)> {
     let disk = rustix::fs::statvfs(directory).ok()?;
     let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize) as i64;
     // Some blocks are reserved for root, and neither free nor used for others.

@@ -1,0 +1,71 @@
+//! The problems that a node knows without a measurement. Its status, the health checks and the console all use this list.
+
+use super::Handle;
+use model::Rejection;
+use model::pb::etcdserverpb::AlarmType;
+use model::pb::quorate::console::v1::Finding;
+use model::pb::quorate::console::v1::finding::Kind;
+
+impl Handle {
+    /// Returns the current problems of this member. Needs neither a quorum nor a disk.
+    pub fn findings(&self) -> Vec<Finding> {
+        let (node, mut found) = (&self.node, Vec::new());
+        if self.leader().is_none() {
+            found.push(Kind::NoLeader.found(Rejection::NoLeader.message()));
+        }
+        for alarm in self.alarms().list(AlarmType::None as i32) {
+            let name = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
+            let kind = match alarm.alarm() {
+                AlarmType::Nospace => Kind::StoreFull,
+                AlarmType::Corrupt => Kind::DataDiffers,
+                AlarmType::None => Kind::Unknown,
+            };
+            // Protobuf text format, as etcd prints it.
+            found.push(kind.found(format!("memberID:{} alarm:{name}", alarm.member_id)));
+        }
+        let backup = node
+            .options
+            .archive
+            .as_ref()
+            .and_then(|archive| archive.problem(node.clock.time_of_day()));
+        found.extend(backup.map(|detail| Kind::BackupBehind.found(detail)));
+        if self.raft().status().disk_stalled {
+            found.push(
+                Kind::StalledLog
+                    .found("its disk has not completed a write of the log for an election timeout"),
+            );
+        }
+        found.extend(node.fitness.lock().findings());
+        let kind = if node.divergence.split_brain.get() == 1 {
+            Kind::SplitBrain
+        } else {
+            Kind::DivergedPeer
+        };
+        found.extend(
+            node.divergence
+                .problem
+                .lock()
+                .as_ref()
+                .map(|detail| kind.found(detail)),
+        );
+        let failures = node.failing_work.messages(node.clock.now());
+        found.extend(failures.into_iter().map(|detail| Kind::FailingWork.found(detail)));
+        if let Some(damage) = self.damage() {
+            found.push(Kind::CorruptFiles.found(format!(
+                "the {} is corrupt: {}",
+                damage.part.name(),
+                damage.reason
+            )));
+        }
+        found
+    }
+
+    /// Returns the errors of the status. Installers replace a member that has one, so a mere delay is left out.
+    pub(super) fn status_errors(&self) -> Vec<String> {
+        let lasting = self
+            .findings()
+            .into_iter()
+            .filter(|finding| !matches!(finding.kind(), Kind::Lagging | Kind::StalledLog));
+        lasting.map(|finding| finding.detail).collect()
+    }
+}

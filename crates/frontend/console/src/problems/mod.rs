@@ -1,0 +1,376 @@
+//! Finds problems in the state of a cluster, and says what to do about them.
+
+mod remedies;
+mod reported;
+mod space;
+#[cfg(test)]
+mod tests;
+
+use model::pb::etcdserverpb::AlarmType;
+use model::pb::quorate::console::v1::finding::Kind;
+use model::pb::quorate::console::v1::problem::Severity::{self, Critical, Warning};
+use model::pb::quorate::console::v1::{
+    Certificate, MemberHealth, MemberOverview, MemberStatus, OverviewResponse, Problem,
+};
+
+/// Entries that a healthy member can lag behind under load.
+const LAG_MAX: u64 = 5000;
+/// Free space of a disk, in percent, below which a problem is reported.
+const DISK_FREE_PERCENT: i64 = 10;
+/// Used share of a limit, in percent, above which a problem is reported.
+const USED_PERCENT: i64 = 85;
+/// A certificate is a problem if it expires within this time, and within a quarter of its lifetime.
+const EXPIRY_MS: i64 = 21 * DAY_MS;
+const DAY_MS: i64 = 86_400_000;
+
+/// Returns the problems in the other fields of the response, most urgent first.
+pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
+    problems_with_health(overview, &[])
+}
+
+/// Like [`problems`], with what the members know about themselves.
+pub fn problems_with_health(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<Problem> {
+    let mut found = Found::default();
+    let has_leader =
+        overview.leader != 0 || health.iter().any(|health| !reported::has(health, Kind::NoLeader));
+    // Otherwise only the member that was asked lacks the leader.
+    if overview.leader != 0 || !has_leader {
+        quorum(overview, &mut found);
+    }
+    alarms(overview, health, &mut found);
+    let cut_off = reported::add_links(overview, health, &mut found);
+    for member in &overview.members {
+        let health = health.iter().find(|health| health.member == member.id);
+        match &member.status {
+            Some(status) => {
+                match health {
+                    Some(health) => reported::add(member, health, has_leader, &mut found),
+                    None => reported::add_text(member, &mut found),
+                }
+                check(member, status, health, &mut found);
+            }
+            None if member.runs_etcd || cut_off.contains(&member.id) => {}
+            None => missing(member, has_quorum(overview), &mut found),
+        }
+    }
+    backup(overview, &mut found);
+    certificates(overview, &mut found);
+    versions(overview, &mut found);
+    migration(overview, &mut found);
+    // Stable, so that the order above decides among equals.
+    found
+        .problems
+        .sort_by_key(|problem| problem.severity != Critical as i32);
+    found.problems
+}
+
+/// Returns the kinds of the problems that follow from the figures of one member.
+pub fn kinds_in_status(status: MemberStatus, time_ms: i64) -> Vec<Kind> {
+    let (mut member, mut found) = (MemberOverview::default(), Found::default());
+    check(&member, &status, None, &mut found);
+    member.status = Some(status);
+    certificates(
+        &OverviewResponse {
+            members: vec![member],
+            time_ms,
+            ..Default::default()
+        },
+        &mut found,
+    );
+    found.kinds
+}
+
+#[derive(Default)]
+struct Found {
+    problems: Vec<Problem>,
+    kinds: Vec<Kind>,
+}
+
+impl Found {
+    /// Adds a problem with the usual severity and advice of its kind.
+    fn add_kind(&mut self, kind: Kind, member: u64, description: String) -> &mut Problem {
+        let position = self.problems.len();
+        self.add(
+            remedies::severity(kind),
+            member,
+            description,
+            &remedies::advice(kind),
+        );
+        self.kinds.push(kind);
+        &mut self.problems[position]
+    }
+
+    /// Adds a problem that no single member can find.
+    fn add(&mut self, severity: Severity, member: u64, description: String, advice: &str) {
+        self.problems.push(Problem {
+            severity: severity as i32,
+            member,
+            description,
+            advice: advice.to_owned(),
+        });
+    }
+}
+
+fn name(member: &MemberOverview) -> String {
+    match member.name.is_empty() {
+        true => format!("Member {:x}", member.id),
+        false => format!("Member {}", member.name),
+    }
+}
+
+/// Returns the number of voters, and of those that may be alive.
+fn voters(overview: &OverviewResponse) -> (usize, usize) {
+    let voters = overview.members.iter().filter(|member| !member.is_learner);
+    // The state of a member that runs etcd is unknown, which `migration` reports.
+    let alive = voters
+        .clone()
+        .filter(|member| member.status.is_some() || member.runs_etcd);
+    (voters.count(), alive.count())
+}
+
+/// Returns whether the cluster can change its members. A member names its leader for a moment after the quorum is lost.
+fn has_quorum(overview: &OverviewResponse) -> bool {
+    let (total, alive) = voters(overview);
+    overview.leader != 0 && alive > total / 2
+}
+
+fn quorum(overview: &OverviewResponse, found: &mut Found) {
+    let (total, alive) = voters(overview);
+    let quorum = total / 2 + 1;
+    let has_etcd = overview.members.iter().any(|member| member.runs_etcd);
+    if overview.leader == 0 && alive >= quorum && !has_etcd {
+        found.add(
+            Critical,
+            0,
+            format!("There is no leader, although {alive} of {total} voting members respond."),
+            "An election takes a few seconds. If this lasts, look in `quoratectl events` for disks that hang, and check the \
+             network between the other members. Neither force nor restore.\nSee docs/emergency.md#no-quorum",
+        );
+    } else if !has_quorum(overview) {
+        found.add(
+            Critical,
+            0,
+            match (overview.leader, has_etcd) {
+                (0, true) => format!("There is no leader: {quorum} of {total} voting members are needed."),
+                (0, false) => format!("There is no leader: {alive} of {total} voting members respond, and {quorum} are needed."),
+                _ => format!("The quorum is in doubt: {alive} of {total} voting members respond, and {quorum} are needed."),
+            },
+            "This is the view of one member. If it is only cut off, the others still work: ask each of them first.\n\
+             Safe: start the missing members, and repair the network. No acknowledged write is lost.\n\
+             Not safe while they may return: forcing a new cluster, a restore, or deleting data.\n\
+             See docs/emergency.md#no-quorum. If the majority is lost for good: docs/emergency.md#continue-from-one-member",
+        );
+    } else if total > 1 && alive <= quorum && alive < total {
+        found.add(
+            Critical,
+            0,
+            format!(
+                "The cluster stops if it loses one more member: {alive} of {total} voting members respond."
+            ),
+            "Bring back the missing members before any maintenance.",
+        );
+    } else if total == 2 {
+        found.add(
+            Warning,
+            0,
+            "The cluster stops if it loses one of its 2 voting members.".to_owned(),
+            "Add a third member with `quoratectl member add`.",
+        );
+    }
+}
+
+fn missing(member: &MemberOverview, has_quorum: bool, found: &mut Found) {
+    let name = name(member);
+    // A member gets its name at its first start.
+    let (description, check) = match member.name.is_empty() {
+        true => (
+            format!("{name} was added, and has not started yet."),
+            "Start it with `initial-cluster-state: existing` and the peer URLs that it was added with.",
+        ),
+        false => (
+            format!("{name} does not respond: {}.", member.error),
+            "Check that its process runs, and that the other members can reach its peer URLs. If its log says that it \
+             repairs itself, wait: it returns by itself.",
+        ),
+    };
+    let if_lost = match has_quorum {
+        true => {
+            "If it is lost for good, replace it with `quoratectl member remove` and `member add`. See docs/emergency.md#replace-one-member"
+        }
+        false => "Members cannot be removed or added without a quorum.",
+    };
+    found.add(Warning, member.id, description, &format!("{check}\n{if_lost}"));
+}
+
+fn alarms(overview: &OverviewResponse, health: &[MemberHealth], found: &mut Found) {
+    let first = match has_quorum(overview) {
+        true => "",
+        false => "Restore the quorum first. ",
+    };
+    let mut is_full = false;
+    for alarm in &overview.alarms {
+        match alarm.alarm() {
+            // Each member can raise it, and it stops the writes of all.
+            AlarmType::Nospace if std::mem::replace(&mut is_full, true) => {}
+            AlarmType::Nospace => {
+                let members = overview.members.iter();
+                let fullest = members.max_by_key(|member| {
+                    member
+                        .status
+                        .as_ref()
+                        .map(|status| percent(status.db_in_use_bytes, status.db_quota_bytes))
+                });
+                let health = health.iter().max_by_key(|health| health.history_bytes);
+                let steps = space::advice(
+                    fullest.and_then(|member| member.status.as_ref()),
+                    health,
+                    " and `quoratectl alarm disarm`",
+                );
+                let description = "The store is full, and the cluster rejects writes.".to_owned();
+                let problem = found.add_kind(Kind::StoreFull, alarm.member_id, description);
+                problem
+                    .advice
+                    .insert_str(0, &format!("{first}Reads and deletions still work. {steps} "));
+            }
+            AlarmType::Corrupt => {
+                let description = "The data of this member differs from that of the others.".to_owned();
+                found
+                    .add_kind(Kind::DataDiffers, alarm.member_id, description)
+                    .advice
+                    .insert_str(0, first);
+            }
+            AlarmType::None => {}
+        }
+    }
+}
+
+fn check(member: &MemberOverview, status: &MemberStatus, health: Option<&MemberHealth>, found: &mut Found) {
+    let name = name(member);
+    if status.lag > LAG_MAX {
+        let problem = found.add_kind(
+            Kind::Lagging,
+            member.id,
+            format!("{name} is {} log entries behind the leader.", status.lag),
+        );
+        problem
+            .advice
+            .insert_str(0, "After a restart or a new member, this ends by itself. ");
+    }
+    let used = percent(status.db_in_use_bytes, status.db_quota_bytes);
+    if used >= USED_PERCENT {
+        let is_advised = found
+            .kinds
+            .iter()
+            .any(|kind| matches!(kind, Kind::StoreFull | Kind::StoreFillsUp));
+        let problem = found.add_kind(
+            Kind::StoreFillsUp,
+            member.id,
+            format!("The store of {name} has reached {used} % of its quota."),
+        );
+        problem.advice = match is_advised {
+            true => "Follow the steps above.".to_owned(),
+            false => format!("{} {}", space::advice(Some(status), health, ""), problem.advice),
+        };
+    }
+    let free = percent(status.disk_free_bytes, status.disk_total_bytes);
+    if status.disk_total_bytes > 0 && free < DISK_FREE_PERCENT {
+        let problem = found.add_kind(
+            Kind::DiskFillsUp,
+            member.id,
+            format!("The disk of {name} has only {free} % free space."),
+        );
+        problem.set_severity(if free < 2 { Critical } else { Warning });
+    }
+    let used = percent(status.memory_bytes, status.memory_limit_bytes);
+    if used >= USED_PERCENT {
+        found.add_kind(
+            Kind::MemoryNearLimit,
+            member.id,
+            format!("{name} uses {used} % of its memory limit."),
+        );
+    }
+}
+
+/// Reports the backup once, because all members watch the same destination. The uploader knows the cause best.
+fn backup(overview: &OverviewResponse, found: &mut Found) {
+    let members = overview.members.iter();
+    let backups = members.filter_map(|member| Some((member, member.status.as_ref()?.backup.as_ref()?)));
+    let failing = backups.filter(|(_, backup)| !backup.problem.is_empty());
+    if let Some((member, backup)) = failing.max_by_key(|(_, backup)| backup.uploading) {
+        found.add_kind(
+            Kind::BackupBehind,
+            member.id,
+            format!("{} reports: {}.", name(member), backup.problem),
+        );
+    }
+}
+
+/// Reports the certificate of each member that expires first, if it does so soon.
+fn certificates(overview: &OverviewResponse, found: &mut Found) {
+    for member in &overview.members {
+        let mut certificates = member.status.iter().flat_map(|status| &status.certificates);
+        let remaining = |certificate: &Certificate| certificate.not_after_ms.saturating_sub(overview.time_ms);
+        // Spares certificates that are renewed every few days.
+        let expiring = certificates.find(|certificate| {
+            let lifetime = certificate.not_after_ms.saturating_sub(certificate.not_before_ms);
+            remaining(certificate) < EXPIRY_MS.min(lifetime / 4)
+        });
+        let Some(certificate) = expiring else { continue };
+        let (severity, when) = match remaining(certificate) {
+            ..=0 => (Critical, "has expired".to_owned()),
+            ms if ms < 2 * DAY_MS => (Critical, format!("expires in {} h", ms / 3_600_000)),
+            ms => (Warning, format!("expires in {} days", ms / DAY_MS)),
+        };
+        let Certificate { subject, file, .. } = certificate;
+        let description = format!(
+            "{} uses a certificate that {when}: {subject} in {file}.",
+            name(member)
+        );
+        found
+            .add_kind(Kind::CertificateExpires, member.id, description)
+            .set_severity(severity);
+    }
+}
+
+fn migration(overview: &OverviewResponse, found: &mut Found) {
+    let total = overview.members.len();
+    let etcd = overview.members.iter().filter(|member| member.runs_etcd).count();
+    if etcd > 0 {
+        found.add(
+            Warning,
+            0,
+            format!("A migration is in progress: {etcd} of {total} members run etcd, and their health is not checked here."),
+            "`quoratectl migrate status` checks them, and names the next step.",
+        );
+    }
+}
+
+fn versions(overview: &OverviewResponse, found: &mut Found) {
+    let status = overview
+        .members
+        .iter()
+        .filter_map(|member| member.status.as_ref());
+    let version = |status: &MemberStatus| match &*status.quorate_version {
+        "" => status.version.clone(),
+        own => format!("Quorate {own}"),
+    };
+    let mut versions: Vec<String> = status.map(version).collect();
+    versions.sort();
+    versions.dedup();
+    if versions.len() > 1 {
+        found.add(
+            Warning,
+            0,
+            format!("The members have different versions: {}.", versions.join(", ")),
+            "Complete the upgrade of all members.",
+        );
+    }
+}
+
+/// Returns `part` in percent of `whole`; 0 if there is no limit.
+fn percent(part: i64, whole: i64) -> i64 {
+    match whole {
+        ..=0 => 0,
+        _ => (part as f64 / whole as f64 * 100.0) as i64,
+    }
+}

@@ -1,0 +1,99 @@
+//! Turns the findings of each member into problems of the cluster.
+
+use super::{Found, name};
+use crate::pb::finding::Kind;
+use crate::pb::{MemberHealth, MemberOverview, OverviewResponse};
+
+/// Time after its start in which the others may still report a member as unreachable.
+const STARTING_US: i64 = 20_000_000;
+
+pub(super) fn has(health: &MemberHealth, kind: Kind) -> bool {
+    health.findings.iter().any(|finding| finding.kind() == kind)
+}
+
+/// Adds those findings of a member that the overview does not report once for the whole cluster.
+pub(super) fn add(member: &MemberOverview, health: &MemberHealth, has_leader: bool, found: &mut Found) {
+    let name = name(member);
+    let causes = [
+        Kind::NoLeader,
+        Kind::StoreFull,
+        Kind::DataDiffers,
+        Kind::ClientsLimited,
+    ];
+    for finding in &health.findings {
+        match finding.kind() {
+            Kind::NoLeader if has_leader => {
+                found.add_kind(
+                    Kind::NoLeader,
+                    member.id,
+                    format!("{name} has no leader, although other members have one."),
+                );
+            }
+            Kind::NoLeader | Kind::StoreFull | Kind::DataDiffers | Kind::BackupBehind | Kind::BrokenLink => {}
+            Kind::FailedRequests if causes.iter().any(|cause| has(health, *cause)) => {}
+            // All members count the same keys.
+            Kind::QuotaNearLimit => {
+                let description = format!("The {}.", finding.detail);
+                if !found
+                    .problems
+                    .iter()
+                    .any(|problem| problem.description == description)
+                {
+                    found.add_kind(Kind::QuotaNearLimit, 0, description);
+                }
+            }
+            kind => {
+                found.add_kind(kind, member.id, format!("{name} reports: {}.", finding.detail));
+            }
+        }
+    }
+}
+
+/// Adds the fault of a member that runs version 0.2 or earlier, which reports only a text.
+pub(super) fn add_text(member: &MemberOverview, found: &mut Found) {
+    let kind = match &*member.error {
+        "" => return,
+        text if text.contains(" is corrupt: ") => Kind::CorruptFiles,
+        text if text.contains("another history") => Kind::DivergedPeer,
+        _ => Kind::Lagging,
+    };
+    found.add_kind(
+        kind,
+        member.id,
+        format!("{} reports: {}.", name(member), member.error),
+    );
+}
+
+/// Adds each broken link between two members that run. Returns the members at their ends.
+pub(super) fn add_links(overview: &OverviewResponse, health: &[MemberHealth], found: &mut Found) -> Vec<u64> {
+    let links = || {
+        health
+            .iter()
+            .flat_map(|health| health.links.iter().map(|link| (health.member, link)))
+    };
+    let runs = |member: &&MemberOverview| match &member.status {
+        Some(status) => status.uptime_us > STARTING_US,
+        None => links().any(|(_, link)| link.to == member.id && link.is_connected),
+    };
+    let is_broken =
+        |one: u64, other: u64| links().any(|(from, link)| from == one && link.to == other && link.is_broken);
+    let running: Vec<&MemberOverview> = overview.members.iter().filter(runs).collect();
+    let mut ends = Vec::new();
+    for (position, one) in running.iter().enumerate() {
+        for other in &running[position + 1..] {
+            if is_broken(one.id, other.id) || is_broken(other.id, one.id) {
+                let description = format!(
+                    "The link between {} and {} is broken, although both run.",
+                    one.name, other.name
+                );
+                found.add_kind(
+                    Kind::BrokenLink,
+                    if other.status.is_none() { other.id } else { one.id },
+                    description,
+                );
+                ends.extend([one.id, other.id]);
+            }
+        }
+    }
+    ends
+}

@@ -1,0 +1,67 @@
+//! The advice for a store near its quota, by what fills it.
+
+use crate::pb::{MemberHealth, MemberStatus};
+
+/// `then` follows the commands that free the space.
+pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth>, then: &str) -> String {
+    let defrag = format!("`quoratectl defrag --cluster`{then}");
+    let revision = status.map_or("REVISION".to_owned(), |status| status.revision.to_string());
+    let compact = format!("`quoratectl compaction --physical {revision}`, then {defrag}");
+    let (used, quota) = status.map_or((0, 0), |status| (status.db_in_use_bytes, status.db_quota_bytes));
+    let size = |bytes: i64| format!("{:.1} MB", bytes as f64 / 1e6);
+    match health.map(|health| health.history_bytes.min(used)) {
+        _ if used < quota / 4 * 3 => format!(
+            "Only {} of the quota of {} are in use. Run {defrag}.",
+            size(used),
+            size(quota)
+        ),
+        Some(history @ 0..) if history >= used / 4 => format!(
+            "Old revisions take {} of {}. Remove them with {compact}. Set `auto-compaction-retention` to keep them small.",
+            size(history),
+            size(used)
+        ),
+        Some(history @ 0..) => format!(
+            "Old revisions take only {} of {}. Delete keys that are not needed: `quoratectl tree` shows their sizes. Run \
+             `quoratectl compaction --physical` with the new revision, then {defrag}.",
+            size(history),
+            size(used)
+        ),
+        _ => {
+            format!("Remove old revisions with {compact}. If that is not enough, delete keys and repeat it.")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_begins_with_what_fills_the_store() {
+        for (used, history, expected) in [
+            (
+                8,
+                7,
+                "Old revisions take 7.0 MB of 8.0 MB. Remove them with `quoratectl compaction --physical 9`",
+            ),
+            (8, 1, "Old revisions take only 1.0 MB of 8.0 MB. Delete keys"),
+            (8, -1, "Remove old revisions"),
+            (
+                1,
+                0,
+                "Only 1.0 MB of the quota of 8.0 MB are in use. Run `quoratectl defrag",
+            ),
+        ] {
+            let status = MemberStatus {
+                revision: 9,
+                db_in_use_bytes: used * 1_000_000,
+                db_quota_bytes: 8_000_000,
+                ..Default::default()
+            };
+            let mut health = MemberHealth::default();
+            health.history_bytes = history * 1_000_000;
+            let advice = advice(Some(&status), Some(&health), "");
+            assert!(advice.starts_with(expected), "{advice}");
+        }
+    }
+}
