@@ -33,6 +33,7 @@ RUN --mount=type=cache,id=quorate,target=/cache,sharing=locked set -eu; \
     cc -O2 -Wall -Werror -o /out/usr/local/bin/quorate-chown config/image/quorate-chown.c; \
     install -m 644 -D config/node.yaml /out/etc/quorate/node.yaml; \
     install -m 644 -D LICENSE /out/usr/share/doc/quorate/LICENSE; \
+    rsync --recursive --chmod=D755,F644 docs /out/usr/share/doc/quorate/; \
     install -m 644 -D /etc/ssl/certs/ca-certificates.crt /out/etc/ssl/certs/ca-certificates.crt
 
 FROM debian:bookworm-slim AS replacement

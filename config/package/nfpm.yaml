@@ -25,6 +25,7 @@ contents:
   - { src: config/quorate.yaml, dst: /etc/quorate/quorate.yaml, type: config|noreplace }
   - { src: config/quorate.service, dst: /usr/lib/systemd/system/quorate.service }
   - { src: config/node.yaml, dst: /usr/share/doc/quorate/node.yaml }
+  - { src: docs/, dst: /usr/share/doc/quorate/docs, type: tree }
   - { src: man/man1/, dst: /usr/share/man/man1 }
   - { src: completions/bash/, dst: /usr/share/bash-completion/completions }
   - { src: completions/fish/, dst: /usr/share/fish/vendor_completions.d }

@@ -4,6 +4,8 @@
 //! `web/` contains plain ES modules, which browsers load without a build step. `main.js` is the entry point, and `dom.js`
 //! the rendering. All requests go through `api.js`. The pages use no other libraries.
 
+mod manual;
+
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -64,6 +66,7 @@ files! {
     "jsoncheck.js",
     "linediff.js",
     "lineends.js",
+    "links.js",
     "login.js",
     "main.js",
     "membercharts.js",
@@ -108,6 +111,9 @@ static HASH: LazyLock<String> = LazyLock::new(|| {
         hash.update(path);
         hash.update(content);
     }
+    for (_, body) in manual::PAGES {
+        hash.update(body);
+    }
     let digest = hash.finalize();
     digest[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 });
@@ -125,6 +131,9 @@ pub fn find(path: &str) -> Option<Page> {
             content: Cow::Owned(index().into_bytes()),
             is_immutable: false,
         });
+    }
+    if let Some(name) = path.strip_prefix("docs/") {
+        return manual::find(name);
     }
     let path = path.strip_prefix(version())?.strip_prefix('/')?;
     let (path, content) = FILES.iter().find(|(name, _)| *name == path)?;

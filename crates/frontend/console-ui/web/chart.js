@@ -57,11 +57,11 @@ export function chart(title, samples, lines, format, { spanMax, marks }) {
   const events = marks
     .filter((time) => time >= now - span && time <= now)
     .map((time) => h('line', { class: 'event', x1: x({ time }), x2: x({ time }), y1: TOP, y2: HEIGHT - BOTTOM }));
-  const times = [1, 2, 3, 4].map((number) => {
-    const seconds = number * step;
-    const at = width - ((1000 * seconds) / span) * (width - LEFT);
-    const text = isShort ? `−${seconds} s` : `−${seconds / 60} min`;
-    return at > LEFT + 16 && h('text', { x: at, y: HEIGHT - 3, 'text-anchor': 'middle' }, text);
+  const times = [0, 1, 2, 3, 4].map((number) => {
+    const time = (Math.floor(now / 1000 / step) - number) * step * 1000;
+    const at = x({ time });
+    const text = new Date(time).toLocaleTimeString('en-GB', { timeStyle: isShort ? 'medium' : 'short' });
+    return at > LEFT + 16 && at < width - 28 && h('text', { x: at, y: HEIGHT - 3, 'text-anchor': 'middle' }, text);
   });
   const paths = lines.map((line) => h('path', { class: `line ${line.kind}`, d: path(shown, line, x, y) }));
   const marker = marked && h('line', { class: 'marker', x1: x(marked), x2: x(marked), y1: TOP, y2: HEIGHT - BOTTOM });

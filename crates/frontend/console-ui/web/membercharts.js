@@ -97,8 +97,10 @@ function ofAll(members) {
     trips && trips.reduce((sum, trip) => sum + (trip.mean_ms ?? 0), 0) / trips.length;
   return [
     ['Mean fsync of the log, in milliseconds', milliseconds, each((sample) => sample.fsync_mean_ms)],
+    ['Time of 99 % of fsyncs, in milliseconds', milliseconds, each((sample) => sample.fsync_p99_ms)],
     ['Mean round trip to the others, in milliseconds', milliseconds, members.length > 1 ? each(roundTrip) : []],
     ['Reads and writes per second', measured, each(({ load }) => (load.reads ?? 0) + (load.writes ?? 0))],
+    ['Errors per second', measured, each(({ load }) => load.errors ?? 0)],
     ['Latency of 99 % of requests, in milliseconds', milliseconds, each(({ load }) => load.p99_ms)],
   ];
 }

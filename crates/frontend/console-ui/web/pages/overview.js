@@ -4,6 +4,7 @@ import { chart } from '../chart.js';
 import * as cluster from '../cluster.js';
 import { h, redraw } from '../dom.js';
 import { bytes, count, duration, measured, percent } from '../format.js';
+import { linksCard } from '../links.js';
 import { memberCharts } from '../membercharts.js';
 import { membersCard } from '../members.js';
 import * as session from '../session.js';
@@ -84,6 +85,7 @@ function overview(data) {
     ),
     session.state.isEditing && membersCard(members),
     hasService && [
+      linksCard(members, data.health ?? []),
       h('div', { class: 'columns' }, stateCard(members, Number(data.time_ms)), clientsCard(members, data.auth_enabled)),
       h(
         'section',
@@ -141,7 +143,13 @@ function problem({ severity, member, description, advice }, members) {
 
 /** Returns the text with the parts in backticks as code. */
 function withCode(text) {
-  return text.split('`').map((part, i) => (i % 2 ? h('code', {}, part) : part));
+  return text.split('`').map((part, i) => (i % 2 ? h('code', {}, part) : withLinks(part)));
+}
+
+/** Returns the text with links to the pages of the manual that it names. */
+function withLinks(text) {
+  const parts = text.split(/\b(docs\/[\w-]+\.md(?:#[\w-]+)?)/);
+  return parts.map((part, i) => (i % 2 ? h('a', { href: part, target: '_blank' }, part) : part));
 }
 
 function columns(data) {
@@ -149,6 +157,8 @@ function columns(data) {
     (view) =>
     ({ status }) =>
       status ? view(status) : '–';
+  const lacksLeader = ({ id }) =>
+    data.health?.find(({ member }) => member === id)?.findings?.some(({ kind }) => kind === 'NO_LEADER');
   const share = (part, whole, label) => [bytes(part), Number(whole) > 0 && meter(Number(part), Number(whole), label)];
   return [
     {
@@ -158,6 +168,7 @@ function columns(data) {
         ' ',
         member.id === data.leader && badge('Leader', 'accent'),
         member.is_learner && badge(cluster.replicaOf(member, data) ? 'Replica' : 'Learner'),
+        lacksLeader(member) && badge('No leader', 'critical'),
         member.status && member.error && badge('Fault', 'critical'),
         !member.status && (member.runs_etcd ? badge('Runs etcd') : badge('No response', 'critical')),
       ],
