@@ -3,6 +3,7 @@
 use super::txn::words;
 use super::watch_args::{Sources, WatchArgs, resolve};
 use crate::command::args::{key_range, to_bytes};
+use crate::command::child_input;
 use crate::context::{Context, revision};
 use crate::exit::{Failure, Result};
 use crate::go::quote;
@@ -70,6 +71,9 @@ pub struct Flags {
     /// Receive periodic progress notifications
     #[arg(long)]
     progress_notify: bool,
+    /// Pass standard input on to the command
+    #[arg(long)]
+    stdin: bool,
 }
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
@@ -93,7 +97,17 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         .client_without_timeout()
         .await
         .map_err(Failure::into_connection)?;
-    follow(client.watch(request), context.printer, target.command, None).await?;
+    if !flags.stdin && !target.command.is_empty() {
+        child_input::warn_of_loss();
+    }
+    follow(
+        client.watch(request),
+        context.printer,
+        target.command,
+        flags.stdin,
+        None,
+    )
+    .await?;
     Err(Failure::interrupted("watch is canceled by the server"))
 }
 
@@ -135,6 +149,7 @@ async fn follow(
     mut watcher: Watcher,
     printer: Printer,
     command: Vec<OsString>,
+    passes_input: bool,
     mut progress_requests: Option<mpsc::Receiver<()>>,
 ) -> Result {
     loop {
@@ -158,7 +173,7 @@ async fn follow(
                 }
                 write_out(&printer.render_for_stdout(&Report::Watch(&response))?)?;
                 if !command.is_empty() {
-                    run_for_events(&command, &response).await?;
+                    run_for_events(&command, passes_input, &response).await?;
                 }
             }
             Err(error) => {
@@ -172,12 +187,12 @@ async fn follow(
     }
 }
 
-async fn run_for_events(command: &[OsString], response: &WatchResponse) -> Result {
+async fn run_for_events(command: &[OsString], passes_input: bool, response: &WatchResponse) -> Result {
     for event in &response.events {
         let event = kv::event(event)?;
         let status = process::Command::new(&command[0])
             .args(&command[1..])
-            .stdin(std::process::Stdio::null())
+            .stdin(child_input::stdio(passes_input))
             .env("ETCD_WATCH_REVISION", revision(&response.header).to_string())
             .env(
                 "ETCD_WATCH_EVENT_TYPE",
@@ -239,7 +254,13 @@ async fn interactive(context: &Context, env: Environment) -> Result {
                 };
                 let (progress_sender, progress_requests) = mpsc::channel(16);
                 progress_senders.push(progress_sender);
-                watches.spawn(follow(watcher, context.printer, command, Some(progress_requests)));
+                watches.spawn(follow(
+                    watcher,
+                    context.printer,
+                    command,
+                    false,
+                    Some(progress_requests),
+                ));
             }
             Some(b"progress") => {
                 progress_senders.retain(|progress_sender| !progress_sender.is_closed());

@@ -3,8 +3,8 @@
 //! This is the one decision that can be wrong, because a cluster whose members are all unreachable looks like no cluster.
 //! The crate's module `history` resolves the conflict when they meet.
 
-use crate::Refusal;
 use super::{Entry, Facts, Step};
+use crate::Refusal;
 use crate::data_dir::NewMember;
 use crate::history::overlap;
 use crate::{Answer, Initial, Restored, Settings, StartBug};
@@ -47,14 +47,16 @@ pub(super) fn decide(
         return match (settings.target_voters, &initial.founders) {
             (Some(_), Ok(_)) => cannot_found("--initial-cluster-state is existing"),
             (Some(_), Err(reason)) => cannot_found(reason),
-            (None, _) if urls.is_empty() => Step::Stop(Refusal::NoCluster, 
+            (None, _) if urls.is_empty() => Step::Stop(
+                Refusal::NoCluster,
                 "cannot fetch cluster info from peer urls: --initial-cluster names no other member"
                     .to_owned(),
             ),
             (None, _) if facts.has_timed_out && facts.elapsed < JOIN_WAIT => Step::Listen,
-            (None, _) => Step::Stop(Refusal::NoCluster, format!(
-                "cannot fetch cluster info from peer urls: {urls}: no member with data responds"
-            )),
+            (None, _) => Step::Stop(
+                Refusal::NoCluster,
+                format!("cannot fetch cluster info from peer urls: {urls}: no member with data responds"),
+            ),
         };
     };
     if let Some(target) = settings.target_voters {
@@ -117,7 +119,8 @@ fn restore(settings: &Settings, facts: &Facts, listed: Option<NewMember>, own: &
         .disagrees_since
         .is_some_and(|since| facts.elapsed >= since + DISAGREEMENT_MAX)
     {
-        return Some(Step::Stop(Refusal::DifferentRestores, 
+        return Some(Step::Stop(
+            Refusal::DifferentRestores,
             "the members have restored different states; check that all have the same backup destination and initial \
              members, and that the old cluster has stopped, and start them again"
                 .to_owned(),
