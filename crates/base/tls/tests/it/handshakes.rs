@@ -238,6 +238,9 @@ fn every_list_of_a_file_counts_and_a_damaged_one_rejects_all() {
     for parts in intact {
         assert_eq!(admitted(parts), [false, true, false]);
     }
+    let foreign = crate::pki::TestCa::named("other", |_| {}).revocation_list(&[8]);
+    assert_eq!(admitted(&[&first_der, foreign.der()]), [false, true, true]);
+    assert_eq!(admitted(&[foreign.der()]), [true, false, true]);
     let lines: Vec<&str> = pem.split_inclusive('\n').collect();
     let without = |line: usize| {
         [&lines[..line], &lines[line + 1..]]

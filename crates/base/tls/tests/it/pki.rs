@@ -100,11 +100,15 @@ impl TestCa {
 
     /// Returns a CA whose own certificate is changed.
     pub fn with(change: fn(&mut CertificateParams)) -> TestCa {
+        TestCa::named("authority", change)
+    }
+
+    pub fn named(name: &str, change: fn(&mut CertificateParams)) -> TestCa {
         let dir = TempDir::new().unwrap();
         let leaf = Leaf {
             authority: true,
             hosts: Vec::new(),
-            ..Leaf::new("authority")
+            ..Leaf::new(name)
         };
         let (key, mut params) = (KeyPair::generate().unwrap(), leaf.params());
         change(&mut params);

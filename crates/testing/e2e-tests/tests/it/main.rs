@@ -18,6 +18,7 @@ mod crash_loop;
 mod ctl;
 mod ctl_outages;
 mod ctl_spellings;
+mod ctl_targets;
 mod damage;
 mod dev;
 mod discovery;
