@@ -28,6 +28,7 @@ pub enum Check {
     Healing,
     Memory,
     Disk,
+    Verdicts,
 }
 
 /// The clients that may notice a fault.

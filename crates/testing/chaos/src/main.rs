@@ -8,6 +8,7 @@
 mod checks;
 mod clients;
 mod history;
+mod json;
 mod namespaces;
 mod nemesis;
 mod options;
@@ -16,6 +17,7 @@ mod run;
 mod seeds;
 mod testbed;
 mod twin;
+mod verdicts;
 
 use anyhow::Context;
 use clap::Parser;

@@ -4,11 +4,12 @@ use crate::checks;
 use crate::clients::ledger::{self, Ledger};
 use crate::clients::watch::{self, Watched};
 use crate::clients::{Caller, leases, unusual};
-use crate::history::{Check, Scope};
+use crate::history::{Check, Request, Scope};
 use crate::nemesis::Nemesis;
 use crate::options::Options;
 use crate::plan::{Fault, Plan};
 use crate::testbed::{self, POLL, Testbed};
+use crate::verdicts::{self, Verdict, Verdicts};
 use e2e_tests::{Coverage, RegisterWorkload};
 use std::cell::Cell;
 use std::process::Command;
@@ -48,6 +49,7 @@ pub async fn run(options: Options, seed: u64) -> anyhow::Result<i32> {
         () = history.failed.notified() => None,
         () = testbed.supervise() => None,
         () = checks::observe_memory(testbed, &peak) => None,
+        () = observe_verdicts(testbed) => None,
         totals = &mut test => totals,
     };
     let _end = history.begin(Scope::Cluster, "end");
@@ -126,7 +128,35 @@ async fn test(testbed: &Testbed, nemesis: &Nemesis<'_>, seed: u64) -> Option<Str
     let totals = clients.finish_and_check(testbed).await?;
     eventually(testbed, Check::Hashes, async || checks::hashes(testbed).await).await;
     eventually(testbed, Check::Disk, async || checks::disk(testbed)).await;
+    for host in &testbed.hosts {
+        let healed = async || {
+            Verdict::ask(host.address)
+                .await
+                .map_or(Ok(()), |verdict| verdict.check_healed())
+        };
+        eventually(testbed, Check::Verdicts, healed).await?;
+    }
     Some(totals)
+}
+
+async fn observe_verdicts(testbed: &Testbed) {
+    let (history, mut verdicts, mut noted) = (&testbed.history, Verdicts::default(), 0);
+    loop {
+        sleep(verdicts::INTERVAL).await;
+        for call in history.record().calls.iter().skip(noted) {
+            noted += 1;
+            if call.request == Request::Put {
+                verdicts.note_write(testbed.hosts[call.member].address, call.is_ok, call.time.end);
+            }
+        }
+        let samples =
+            futures::future::join_all(testbed.hosts.iter().map(|host| Verdict::ask(host.address))).await;
+        for (host, verdict) in testbed.hosts.iter().zip(samples) {
+            if let Err(error) = verdicts.note_verdict(host.address, verdict, history.now()) {
+                history.violation(Check::Verdicts, error);
+            }
+        }
+    }
 }
 
 /// Repeats an attempt until it succeeds. Reports a violation if the time for healing passes first.

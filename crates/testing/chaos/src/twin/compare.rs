@@ -11,6 +11,7 @@ pub enum Kind {
     FailedRequests,
     EndedWatches,
     EndedLeases,
+    FalseVerdict,
 }
 
 /// The harm at a twin that allows this build to be worse. `docs/compatibility.md` lists the cases.
@@ -64,6 +65,11 @@ pub fn worse(own: &Outcome, twin: &Outcome) -> Vec<Difference> {
             comparison.data();
             comparison.commands();
             comparison.clients();
+            if let (Some(detail), None) = (&own.false_verdict, &twin.false_verdict) {
+                comparison
+                    .add(Kind::FalseVerdict, "the verdict", detail.clone())
+                    .exception = None;
+            }
         }
     }
     found

@@ -23,6 +23,8 @@ pub struct ClusterOutcome {
     pub has_lost_first_write: bool,
     /// The operator has started one of its members with `--force-new-cluster`.
     pub was_forced: bool,
+    /// A verdict of a member about this cluster that its clients contradict.
+    pub false_verdict: Option<String>,
     /// The error of each command of the operator, by the number of its step.
     pub commands: BTreeMap<usize, Option<String>>,
     pub clients: BTreeMap<String, ClientOutcome>,

@@ -2,9 +2,11 @@
 
 use super::clients::{WATCHED, WRITTEN, Write};
 use super::operator::PATIENCE_SECONDS;
+use super::protocol::address;
 use super::site::{POLL, Site};
 use crate::twin::outcome::{MemberOutcome, Remedy, Session};
 use crate::twin::schedule::step::ClusterName;
+use crate::verdicts::Verdict;
 use etcd_client::GetOptions;
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,6 +86,40 @@ pub async fn take(site: &mut Site, setup_steps: usize) {
         cluster.has_lost_first_write = own_writes()
             .filter(is_lost)
             .any(|write| write.key == first_key(*name));
+    }
+}
+
+/// Checks that a cluster whose members all serve ends up healthy. Call after [`take`].
+pub async fn check_verdicts(site: &mut Site) {
+    let mut found = site.acknowledged.false_verdicts.take();
+    for (name, cluster) in site
+        .outcome
+        .clusters
+        .iter()
+        .filter(|(_, cluster)| !cluster.is_forked)
+    {
+        let serving: Vec<_> = cluster
+            .serving()
+            .iter()
+            .map(|machine| Some(address(&site.host(*machine))))
+            .collect();
+        for machine in cluster.serving() {
+            let healed = async || match Verdict::ask(address(&site.host(machine))).await {
+                Some(verdict) if verdict.members().all(|member| serving.contains(&member)) => {
+                    verdict.check_healed()
+                }
+                _ => Ok(()),
+            };
+            if site.is_running(machine)
+                && let Err(error) = site.retry(machine, 2 * PATIENCE_SECONDS, healed).await
+            {
+                found.insert(*name, error.to_string());
+                break;
+            }
+        }
+    }
+    for (name, detail) in found {
+        site.outcome_of(name).false_verdict = Some(detail);
     }
 }
 

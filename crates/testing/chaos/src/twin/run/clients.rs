@@ -3,10 +3,12 @@
 //! One with a single address is patient, but never repeats a request and never resumes its watch. One with several
 //! addresses moves to the next after an error.
 
-use super::protocol::{Connection, Protocol, within};
+use super::protocol::{Connection, Protocol, address, within};
 use crate::twin::outcome::{ClientOutcome, Session};
 use crate::twin::schedule::step::ClusterName;
+use crate::verdicts::{self, Verdict, Verdicts};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -35,6 +37,8 @@ pub struct Write {
 pub struct Acknowledged {
     pub writes: RefCell<Vec<Write>>,
     pub waived: Cell<Option<ClusterName>>,
+    verdicts: RefCell<Verdicts>,
+    pub false_verdicts: RefCell<BTreeMap<ClusterName, String>>,
 }
 
 pub struct Application {
@@ -61,6 +65,7 @@ impl Application {
         tokio::join!(
             self.request(&acknowledged),
             self.watch(),
+            self.sample_verdicts(&acknowledged),
             self.hold_lease(&acknowledged)
         );
     }
@@ -118,6 +123,12 @@ impl Application {
             };
             let result = self.call(&mut turn, request).await;
             self.waits_since.set(None);
+            if is_write && let Some(member) = self.sampled_member() {
+                acknowledged
+                    .verdicts
+                    .borrow_mut()
+                    .note_write(member, result.is_ok(), uptime());
+            }
             if is_write && result.is_ok() {
                 acknowledged.writes.borrow_mut().push(Write {
                     cluster: self.cluster,
@@ -134,6 +145,35 @@ impl Application {
                 }
             }
             sleep(PAUSE).await;
+        }
+    }
+
+    /// Returns the only address of a JSON client. Each member has one such client.
+    fn sampled_member(&self) -> Option<std::net::SocketAddr> {
+        match (self.machine, self.connections.borrow().first()) {
+            (Some(_), Some(Connection::Json { host })) => Some(address(host)),
+            _ => None,
+        }
+    }
+
+    async fn sample_verdicts(&self, acknowledged: &Acknowledged) {
+        let Some(member) = self.sampled_member() else {
+            return;
+        };
+        acknowledged.verdicts.borrow_mut().forget(member);
+        loop {
+            let verdict = Verdict::ask(member).await;
+            if let Err(error) = acknowledged
+                .verdicts
+                .borrow_mut()
+                .note_verdict(member, verdict, uptime())
+            {
+                acknowledged
+                    .false_verdicts
+                    .borrow_mut()
+                    .insert(self.cluster, error.to_string());
+            }
+            sleep(verdicts::INTERVAL).await;
         }
     }
 
@@ -180,4 +220,8 @@ impl Application {
         }
         self.outcome.borrow_mut().lease = Session::Ended("the lease is gone".to_owned());
     }
+}
+
+fn uptime() -> Duration {
+    Duration::from_secs(rustix::time::clock_gettime(rustix::time::ClockId::Monotonic).tv_sec as u64)
 }

@@ -57,6 +57,7 @@ pub async fn run(programs: Programs, schedule: &Schedule) -> anyhow::Result<Outc
     site.await_stalls().await;
     sleep(SETTLING).await;
     census::take(site, setup_steps).await;
+    census::check_verdicts(site).await;
     println!("{}", site.outcome);
     remedies::apply(site).await;
     Ok(site.outcome.clone())

@@ -1,11 +1,13 @@
 //! The calls of clients, in gRPC and in JSON. None is retried here.
 
+use crate::json::{call, next_response, post};
 use anyhow::Context;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use etcd_client::{Client, ConnectOptions};
 use serde_json::{Value, json};
+use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 #[derive(Clone, Copy, Debug)]
@@ -49,14 +51,14 @@ impl Connection {
     pub async fn put(self, key: &str) -> anyhow::Result<()> {
         match self {
             Connection::Grpc(mut client) => Ok(client.put(key, "", None).await.map(drop)?),
-            Connection::Json { host } => call(&host, "kv/put", with_key(key)).await.map(drop),
+            Connection::Json { host } => call(address(&host), "kv/put", with_key(key)).await.map(drop),
         }
     }
 
     pub async fn get(self, key: &str) -> anyhow::Result<()> {
         match self {
             Connection::Grpc(mut client) => Ok(client.get(key, None).await.map(drop)?),
-            Connection::Json { host } => call(&host, "kv/range", with_key(key)).await.map(drop),
+            Connection::Json { host } => call(address(&host), "kv/range", with_key(key)).await.map(drop),
         }
     }
 
@@ -64,7 +66,7 @@ impl Connection {
         match self {
             Connection::Grpc(mut client) => Ok(client.lease_grant(seconds, None).await?.id()),
             Connection::Json { host } => {
-                let response = call(&host, "lease/grant", json!({"TTL": seconds})).await?;
+                let response = call(address(&host), "lease/grant", json!({"TTL": seconds})).await?;
                 Ok(response["ID"].as_str().context("no ID")?.parse()?)
             }
         }
@@ -80,7 +82,12 @@ impl Connection {
                 Err(error) => Err(error.into()),
             },
             Connection::Json { host } => {
-                let response = call(&host, "lease/keepalive", json!({"ID": lease.to_string()})).await?;
+                let response = call(
+                    address(&host),
+                    "lease/keepalive",
+                    json!({"ID": lease.to_string()}),
+                )
+                .await?;
                 Ok(response["TTL"].as_str().unwrap_or("0").parse::<i64>()? > 0)
             }
         }
@@ -98,7 +105,8 @@ impl Connection {
                 }
             }
             Connection::Json { host } => {
-                let mut lines = post(&host, "watch", json!({"create_request": with_key(key)})).await?;
+                let mut lines =
+                    post(address(&host), "watch", json!({"create_request": with_key(key)})).await?;
                 loop {
                     let response = next_response(&mut lines).await?;
                     anyhow::ensure!(
@@ -124,28 +132,6 @@ fn with_key(key: &str) -> Value {
     json!({"key": BASE64_STANDARD.encode(key)})
 }
 
-async fn call(host: &str, path: &str, body: Value) -> anyhow::Result<Value> {
-    next_response(&mut post(host, path, body).await?).await
-}
-
-async fn post(host: &str, path: &str, body: Value) -> anyhow::Result<Lines<BufReader<TcpStream>>> {
-    let (mut stream, body) = (TcpStream::connect((host, 2379)).await?, body.to_string());
-    let head = format!("POST /v3/{path} HTTP/1.1\r\nHost: {host}\r\nConnection: close");
-    stream
-        .write_all(format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).as_bytes())
-        .await?;
-    Ok(BufReader::new(stream).lines())
-}
-
-/// Skips headers and the sizes of chunks. The responses are small, so each is one line.
-async fn next_response(lines: &mut Lines<BufReader<TcpStream>>) -> anyhow::Result<Value> {
-    loop {
-        let line = lines.next_line().await?.context("end of the stream")?;
-        if line.starts_with('{') {
-            let message: Value = serde_json::from_str(&line)?;
-            let response = message.get("result").unwrap_or(&message);
-            anyhow::ensure!(response["header"].is_object(), "{line}");
-            return Ok(response.clone());
-        }
-    }
+pub fn address(host: &str) -> SocketAddr {
+    SocketAddr::new(host.parse().expect("hosts are IP addresses"), 2379)
 }
