@@ -44,6 +44,23 @@ jobs:
       # Network faults and full disks need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
 
+  semver:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+          fetch-depth: 0
+      - run: rustup update --no-self-update stable
+      # Not only lines with `pub`: variants, methods of traits and messages have none.
+      - name: Compare the libraries with the last release, if one has changed
+        env:
+          BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+        run: git diff --quiet "$BASE" -- proto crates ':!crates/testing' ':!*/tests/*' || scripts/semver
+
   # The server runs only on Linux, but its tools also run on the laptops of operators.
   macos:
     runs-on: macos-15
