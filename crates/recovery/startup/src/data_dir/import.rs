@@ -181,7 +181,7 @@ impl Import {
 pub(crate) fn explain(layout: &Layout, error: Error) -> Error {
     let cause = match error {
         Error::InUse(_) => "another process uses it: stop that etcd first".to_owned(),
-        Error::Failed(cause) => cause,
+        Error::Failed(cause) | Error::DiskFull(cause) => cause,
     };
     Error::Failed(format!(
         "cannot import etcd's database {}: {cause}. etcd can still start on this directory; if the error remains, take \

@@ -81,7 +81,7 @@ async fn all_calls_work_with_etcd() {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_calls_work_through_the_proxy_of_etcd() {
     let (cluster, port) = (start_etcd().await, reserve_port());
-    let addresses = [format!("127.0.0.1:{}", port.number())];
+    let addresses = [port.address().to_string()];
     let mut command = Command::new(etcd_binary());
     command.args([
         "grpc-proxy",
