@@ -5,6 +5,7 @@
 
 use crate::shared::quorum_loss::{Cause, QuorumLoss};
 use crate::shared::refused_calls::CallSignature;
+use api::methods::Method;
 use node::Patience;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -17,15 +18,18 @@ const BACKLOG_TIME: Duration = Duration::from_millis(500);
 /// Time after the first of these calls in which the others arrive.
 const BURST_TIME: Duration = Duration::from_millis(100);
 
-/// Time after which a Go client that has returned gets another chance. All its members may have been cut off at first.
-const STAY_TIME: Duration = Duration::from_secs(30);
+/// Returns the time after which a client that has returned gets another chance. All its members may have been cut off at
+/// first. A chance costs a client with one address a second, which matters only while this member still serves.
+fn stay_time(cause: Option<Cause>) -> Duration {
+    Duration::from_secs(if cause == Some(Cause::Lag) { 30 } else { 5 })
+}
 
 /// The library of a client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Library {
     /// etcd's own client.
     Go,
-    /// jetcd. It reports each end of a watch to its application, so a client that has returned stays for good.
+    /// jetcd. It reports each end of a watch to its application, so the streams of a client that has returned stay.
     Java,
     /// The crate `client`, which repeats refused requests and then reports that the member has no leader.
     Quorate {
@@ -87,8 +91,9 @@ impl Mobility {
     pub fn patience(&self, cause: Option<Cause>) -> Patience {
         let (can_help, returned) = (cause != Some(Cause::Outage), self.returned.get());
         let leaves = match self.library.get() {
-            Some(Library::Go) => can_help && returned.is_none_or(|time| time.elapsed() >= STAY_TIME),
-            Some(Library::Java) => can_help && returned.is_none(),
+            Some(Library::Go | Library::Java) => {
+                can_help && returned.is_none_or(|time| time.elapsed() >= stay_time(cause))
+            }
             Some(Library::Quorate { has_other_endpoints }) => {
                 *has_other_endpoints || cause != Some(Cause::Lag)
             }
@@ -98,19 +103,25 @@ impl Mobility {
     }
 
     /// Finds out whether the client has returned with a refused call. That need not be the first call of its connection.
-    pub async fn notice_return(&self, loss: &QuorumLoss, call: CallSignature) {
+    /// Returns whether this call must wait, whatever becomes of the others.
+    pub async fn notice_return(&self, loss: &QuorumLoss, call: CallSignature) -> bool {
         let now = Instant::now();
         if self.returned.get().is_some() || now - self.opened > BACKLOG_TIME {
-            return;
+            return false;
         }
         let has_returned = loss.refused.lock().has_returned(&call, self.opened, now);
+        // Without a deadline, a new request with the same contents looks like a repetition. Both libraries repeat reads
+        // as often as needed, and a write that has waited for this connection comes at once.
+        let is_certain = call.deadline.is_some() || call.method.kind().is_long_lived();
         match has_returned {
-            Some(true) => {
+            Some(true) if is_certain => {
                 self.returned.get_or_init(|| now);
             }
-            Some(false) => tokio::time::sleep_until(*self.burst_end.get_or_init(|| now + BURST_TIME)).await,
+            Some(true) if call.method != Method::Range && now - self.opened <= BURST_TIME => return true,
+            Some(_) => tokio::time::sleep_until(*self.burst_end.get_or_init(|| now + BURST_TIME)).await,
             None => {}
         }
+        false
     }
 
     /// Waits until a stream should move to another member, for a cause that `matters` to it.
@@ -120,8 +131,12 @@ impl Mobility {
         matters: impl Fn(Cause) -> bool,
     ) -> Cause {
         if let Some(returned) = self.returned.get() {
+            if self.library.get() == Some(&Library::Java) {
+                return std::future::pending().await;
+            }
+            let stay = stay_time(*causes.borrow());
             // Boxed, because the state of all streams would grow.
-            Box::pin(tokio::time::sleep_until(*returned + STAY_TIME)).await;
+            Box::pin(tokio::time::sleep_until(*returned + stay)).await;
         }
         let leaves =
             |cause: &Option<Cause>| cause.is_some_and(&matters) && self.patience(*cause) == Patience::Leaves;
@@ -153,6 +168,31 @@ mod tests {
             let leaves = [Cause::Lag, Cause::CutOff, Cause::Outage]
                 .map(|cause| client.patience(Some(cause)) == Patience::Leaves);
             assert_eq!(leaves, expected, "{user_agent}");
+        }
+    }
+
+    /// Catches: a client with several addresses is kept at a member that is cut off.
+    #[tokio::test(start_paused = true)]
+    async fn only_a_certain_return_keeps_a_connection_and_not_for_long() {
+        for (method, has_deadline, call_waits, patience) in [
+            (Method::Range, false, false, Patience::Leaves),
+            (Method::Put, false, true, Patience::Leaves),
+            (Method::Put, true, false, Patience::Waits),
+            (Method::Watch, false, false, Patience::Waits),
+        ] {
+            let call = CallSignature {
+                address: None,
+                method,
+                deadline: has_deadline.then(Instant::now),
+                digest: Some(1),
+            };
+            let (loss, client) = (QuorumLoss::new(), Mobility::new());
+            loss.refused.lock().add(call, Instant::now());
+            client.identify(|| Library::Java);
+            assert_eq!(client.notice_return(&loss, call).await, call_waits);
+            assert_eq!(client.patience(Some(Cause::CutOff)), patience);
+            tokio::time::advance(Duration::from_secs(5)).await;
+            assert_eq!(client.patience(Some(Cause::CutOff)), Patience::Leaves);
         }
     }
 }

@@ -58,10 +58,10 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
     let signature = mobility
         .may_return()
         .then(|| signature(connection, method, &request));
-    if let Some(signature) = signature.filter(|_| loss.is_lost()) {
-        mobility.notice_return(loss, signature).await;
-    }
-    let patience = mobility.patience(loss.cause());
+    let patience = match signature.filter(|_| loss.is_lost()) {
+        Some(signature) if mobility.notice_return(loss, signature).await => node::Patience::Waits,
+        _ => mobility.patience(loss.cause()),
+    };
     let response = patience.scope(call_method(connection, method, request)).await;
     if let Some(signature) = signature.filter(|_| response.extensions().get().is_some_and(is_refusal)) {
         loss.refused.lock().add(signature, Instant::now());
