@@ -69,6 +69,8 @@ seeded_bugs::declare! {
 seeded_bugs::declare! {
     /// Bugs that the simulator's scenarios with hanging disks, and with slow or narrow links, must find.
     pub enum DelayBug {
+        /// A leader hands over although too few logs can store a vote.
+        HandoverWithoutVotes,
         /// A leader counts entries towards a quorum that a follower has only in memory.
         ReceiptAcknowledges,
         /// A leader stops sending entries to a follower whose log hangs.

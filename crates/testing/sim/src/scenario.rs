@@ -38,6 +38,8 @@ pub enum Scenario {
     BusyFollowerWithoutLog,
     /// All logs hang for 30 seconds. The leader stays, and serves reads and renewals.
     AllLogsHang,
+    /// The same while the log of one follower works.
+    MostLogsHang,
     /// The followers' logs hang while they have a grant. Renewals continue.
     RenewalsWithoutCommits,
     /// Round trips take up to a second. Reads and renewals succeed, and leases expire.
@@ -94,6 +96,7 @@ impl Scenario {
                 ..self.nearby(seed)
             },
             Scenario::AllLogsHang
+            | Scenario::MostLogsHang
             | Scenario::RenewalsWithoutCommits
             | Scenario::NarrowLinks
             | Scenario::LeaderAfterFollower => SimConfig {

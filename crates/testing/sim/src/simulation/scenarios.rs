@@ -81,8 +81,9 @@ impl Simulation {
             }
             Scenario::BusyLeaderWithoutLog => self.play_hanging_log(leader),
             Scenario::BusyFollowerWithoutLog => self.play_hanging_log(follower),
-            Scenario::AllLogsHang => self.play_hanging_logs(leader, follower, true),
-            Scenario::RenewalsWithoutCommits => self.play_hanging_logs(leader, follower, false),
+            Scenario::AllLogsHang => self.play_hanging_logs(leader, follower, None),
+            Scenario::MostLogsHang => self.play_hanging_logs(leader, follower, Some(follower)),
+            Scenario::RenewalsWithoutCommits => self.play_hanging_logs(leader, follower, Some(leader)),
             Scenario::SlowLinks => self.play_slow_links(leader, follower),
             Scenario::NarrowLinks => self.play_narrow_links(leader, follower),
             Scenario::LeaderAfterFollower => self.play_leader_after_follower(leader, follower),

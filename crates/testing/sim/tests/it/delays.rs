@@ -25,6 +25,7 @@ fn a_member_serves_its_clients_while_its_log_hangs() {
 #[test]
 fn the_leader_and_its_leases_stay_while_nothing_can_be_committed() {
     play(Scenario::AllLogsHang);
+    play(Scenario::MostLogsHang);
     play(Scenario::RenewalsWithoutCommits);
 }
 
@@ -51,6 +52,7 @@ fn bugs_with_delays_are_found() {
     let config = |bug: DelayBug, seed| match bug {
         ReceiptAcknowledges | RenewalWaitsForCommit => Scenario::RenewalsWithoutCommits.config(seed),
         ReceiptIgnored | HeldWritesSkipped => Scenario::BusyLeaderWithoutLog.config(seed),
+        HandoverWithoutVotes => Scenario::MostLogsHang.config(seed),
         LateResponseIgnored => Scenario::SlowLinks.config(seed),
         GrantsOnFullLink | NothingOvertakes => Scenario::NarrowLinks.config(seed),
         LeaderStaysBehind => Scenario::LeaderAfterFollower.config(seed),

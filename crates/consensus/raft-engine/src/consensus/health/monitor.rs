@@ -401,12 +401,20 @@ impl HealthMonitor {
         observations.followers.iter().filter_map(candidate).collect()
     }
 
+    /// Returns whether enough others can vote. A vote must be synced, so a follower whose log hangs gives none.
+    #[seeded_bug(crate::DelayBug::HandoverWithoutVotes, has_synced => true)]
     fn others_are_quorum(&self, raft: &RaftNode) -> bool {
-        let responds = |id: &u64| {
-            let follower = self.observations.followers.get(id);
-            follower.is_some_and(|follower| raft.now() - follower.heard_tick <= REPORT_TICKS)
+        let can_vote = |id: &u64| {
+            let (Some(follower), Some(peer)) = (self.observations.followers.get(id), raft.peer(*id)) else {
+                return false;
+            };
+            // One that is behind for another reason reports fast syncs.
+            let is_fast = |delay_ms: u32| u64::from(delay_ms) < raft.election_ticks() * self.tick_ms;
+            let has_synced = self.observations.age_after(peer.matched, raft.now()) < raft.election_ticks()
+                || follower.report.is_some_and(|report| is_fast(report.delay_ms));
+            raft.now() - follower.heard_tick <= REPORT_TICKS && has_synced
         };
-        raft.holds_for_majority(responds)
+        raft.holds_for_majority(can_vote)
     }
 
     /// Returns whether an operator has chosen this leader. The choice holds while the previous leader keeps running, because

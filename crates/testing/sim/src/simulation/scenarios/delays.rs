@@ -111,12 +111,12 @@ impl Simulation {
         &mut self,
         leader: u64,
         follower: u64,
-        includes_leader: bool,
+        working: Option<u64>,
     ) -> Result<(), Violation> {
         let term = self.current_leader()?.1;
         self.grant_lease(leader, 3)?;
         self.run_until(self.now + 200 * MILLI)?;
-        for id in (1..=self.config.members).filter(|id| includes_leader || *id != leader) {
+        for id in (1..=self.config.members).filter(|id| Some(*id) != working) {
             self.stall(id, Part::Log);
         }
         self.shared.lock().faulty_member = None;
@@ -124,7 +124,7 @@ impl Simulation {
         for id in [leader, follower].repeat(15) {
             self.expect_leader(leader, term, SECOND)?;
             self.renew_within(100 * MILLI, id)?;
-            if includes_leader {
+            if working != Some(leader) {
                 self.read_within(100 * MILLI, id)?;
             }
         }
