@@ -40,6 +40,10 @@ pub fn run_with_old_stores(seed: u64) -> Result<RepairReport, Violation> {
     let config = SimConfig {
         // No segment is released meanwhile, and no follower needs a snapshot.
         segment_bytes: 4 << 20,
+        // The marker moves often.
+        snapshot_count: 20,
+        catch_up_entries: 5,
+        flush_age: SECOND,
         ..without_faults(seed, 1)
     };
     run(seed, config, Run::return_with_old_stores)
