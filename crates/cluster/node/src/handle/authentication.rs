@@ -142,6 +142,11 @@ impl Handle {
         Ok(self.tokens().identify(token, now, time_of_day, revision)?.into())
     }
 
+    /// Sets the number of passwords that are checked at the same time. Call before clients are served.
+    pub fn limit_password_checks(&self, max: usize) {
+        self.node.password_checks.set_limit(max);
+    }
+
     /// Hashes a password for a command (`hashed_password`), with the concurrency limit of password checks. Only for
     /// administrators: they do not take turns with logins from their address.
     pub async fn hash_password(&self, password: String) -> Result<String> {

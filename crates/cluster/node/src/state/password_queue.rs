@@ -35,14 +35,11 @@ pub(crate) struct Permit {
     queue: Option<Arc<PasswordQueue>>,
 }
 
-impl crate::Handle {
-    /// Sets the number of passwords that are checked at the same time. Call before clients are served.
-    pub fn limit_password_checks(&self, max: usize) {
-        self.node.password_checks.state.lock().running_max = max.max(1);
-    }
-}
-
 impl PasswordQueue {
+    pub fn set_limit(&self, max: usize) {
+        self.state.lock().running_max = max.max(1);
+    }
+
     pub fn new() -> Arc<PasswordQueue> {
         Arc::new(PasswordQueue {
             state: Mutex::new(State {

@@ -416,40 +416,11 @@ impl Run<'_> {
             member: model::MemberId(record.member),
             cluster: model::ClusterId(record.cluster),
         };
-        let Identity { member, cluster } = identity;
-        match &entry {
-            Entry::Restart if settings.force_new_cluster => {
-                warn!(
-                    "ignoring --force-new-cluster, because the cluster has grown since and has a quorum; remove the flag"
-                );
-            }
-            Entry::Restart | Entry::Force => {
-                info!(%member, %cluster, "data directory has a member; ignoring --initial-cluster and discovery flags");
-            }
-            Entry::Promote => {
-                warn!(%member, %cluster, "promoting this replica to the only voter of a new history")
-            }
-            Entry::Follow(_) => warn!(%member, %cluster, "following the promoted replica of this site"),
-            // etcd refuses to start here, but releases of Quorate have served.
-            Entry::Found(founder)
-                if settings.name == "default"
-                    && founder.cluster.members().len() == 1
-                    && !settings
-                        .peer_urls
-                        .iter()
-                        .any(|url| url.contains("//localhost") || url.contains("//127.")) =>
-            {
-                warn!(%member, %cluster, "starting as an initial member with an empty data directory, alone and without --name; if it belongs to a cluster, stop it, empty the directory, and set --name and --initial-cluster")
-            }
-            Entry::Found(_) => {
-                info!(%member, %cluster, "starting as an initial member with an empty data directory")
-            }
-            Entry::Join { url, .. } => {
-                self.environment.check_version(url).await.map_err(Error::Failed)?;
-                info!(%member, %cluster, "joining the running cluster");
-            }
+        if let Entry::Join { url, .. } = &entry {
+            self.environment.check_version(url).await.map_err(Error::Failed)?;
         }
-        warn_of_other_address(settings, &entry, member, &history.members);
+        log_entry(settings, &entry, identity);
+        warn_of_other_address(settings, &entry, identity.member, &history.members);
         self.lobby.close();
         self.discard_staging()?;
         self.environment.report(Activity::Reading);
@@ -533,5 +504,39 @@ fn warn_of_other_address(settings: &Settings, entry: &Entry, own: model::MemberI
             "the cluster lists this member at another address; if it has moved, correct that"
         ),
         _ => {}
+    }
+}
+
+fn log_entry(settings: &Settings, entry: &Entry, Identity { member, cluster }: Identity) {
+    match entry {
+        Entry::Restart if settings.force_new_cluster => {
+            warn!(
+                "ignoring --force-new-cluster, because the cluster has grown since and has a quorum; remove the flag"
+            );
+        }
+        Entry::Restart | Entry::Force => {
+            info!(%member, %cluster, "data directory has a member; ignoring --initial-cluster and discovery flags");
+        }
+        Entry::Promote => {
+            warn!(%member, %cluster, "promoting this replica to the only voter of a new history")
+        }
+        Entry::Follow(_) => warn!(%member, %cluster, "following the promoted replica of this site"),
+        // etcd refuses to start here, but releases of Quorate have served.
+        Entry::Found(founder)
+            if settings.name == "default"
+                && founder.cluster.members().len() == 1
+                && !settings
+                    .peer_urls
+                    .iter()
+                    .any(|url| url.contains("//localhost") || url.contains("//127.")) =>
+        {
+            warn!(%member, %cluster, "starting as an initial member with an empty data directory, alone and without --name; if it belongs to a cluster, stop it, empty the directory, and set --name and --initial-cluster")
+        }
+        Entry::Found(_) => {
+            info!(%member, %cluster, "starting as an initial member with an empty data directory")
+        }
+        Entry::Join { .. } => {
+            info!(%member, %cluster, "joining the running cluster");
+        }
     }
 }
