@@ -18,7 +18,6 @@ pub mod grammar;
 pub mod manual;
 pub mod print;
 pub mod progress;
-mod tls_probe;
 pub mod ui;
 mod web;
 

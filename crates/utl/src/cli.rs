@@ -60,7 +60,7 @@ pub enum Command {
     /// Convert the data directory of a stopped member to another storage engine
     Convert(Convert),
     /// Set a new password for root at the next start of a member
-    Passwd(crate::passwd::Passwd),
+    Passwd(Passwd),
     /// Compare the sides of a split brain, and keep one
     #[command(subcommand, infer_subcommands = true)]
     History(crate::history::History),
@@ -75,6 +75,13 @@ pub enum Command {
 #[derive(Args, Debug)]
 pub struct Defrag {
     /// Data directory of Quorate or etcd
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub data_dir: PathBuf,
+}
+
+#[derive(Args, Debug)]
+pub struct Passwd {
+    /// Data directory of one voting member
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: PathBuf,
 }
@@ -273,6 +280,14 @@ const PAGES: &[Page] = &[
         )],
     },
     Page {
+        path: "passwd",
+        args: &[],
+        examples: &[(
+            "Replace a lost password of root",
+            "quorateutl passwd --data-dir=/var/lib/quorate",
+        )],
+    },
+    Page {
         path: "downgrade",
         args: &[],
         examples: &[(
@@ -406,13 +421,7 @@ const PAGES: &[Page] = &[
 
 /// Returns the documentation pages of all commands.
 pub fn pages() -> Vec<Page> {
-    [
-        PAGES,
-        crate::history::PAGES,
-        crate::passwd::PAGES,
-        ctl::COMPLETION_PAGES,
-    ]
-    .concat()
+    [PAGES, crate::history::PAGES, ctl::COMPLETION_PAGES].concat()
 }
 
 /// Returns the documented form of the grammar, see [`manual`].

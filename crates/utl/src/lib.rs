@@ -10,7 +10,6 @@ mod directory;
 mod history;
 mod log;
 mod ownership;
-mod passwd;
 mod print;
 mod progress;
 mod shadow;

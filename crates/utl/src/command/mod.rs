@@ -8,6 +8,7 @@ mod downgrade;
 mod hash_kv;
 mod init;
 mod migrate;
+mod passwd;
 mod point_in_time;
 mod prune;
 mod request_snapshot;
@@ -50,7 +51,7 @@ fn dispatch(cli: &Cli) -> Result {
         Command::Downgrade(flags) => downgrade::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),
         Command::Convert(flags) => convert::run(flags, timeout),
-        Command::Passwd(flags) => crate::passwd::run(flags),
+        Command::Passwd(flags) => passwd::run(flags),
         Command::History(command) => crate::history::run(command, format()?),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));

@@ -1,4 +1,4 @@
-//! What to do about each kind of problem.
+//! The remedy for each kind of problem.
 
 use crate::pb::finding::Kind;
 use crate::pb::problem::Severity::{self, Critical, Warning};
@@ -124,7 +124,7 @@ mod tests {
         std::fs::read_to_string(format!("{}/../../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
     }
 
-    /// Fault: the console is silent about the cause of an alert, or a problem wakes nobody.
+    /// Fault: the console is silent about the cause of an alert, or a problem has no alert.
     #[test]
     fn problems_alerts_and_the_manual_agree() {
         let (rules, page) = (read("config/prometheus/alerts.yml"), read("docs/monitoring.md"));

@@ -4,7 +4,11 @@ use super::client_version::ClientVersion;
 use super::mobility::Mobility;
 use crate::services::Services;
 use crate::shared::rpc_thread::RpcThread;
+use crate::status::rejected;
 use crate::transport::client::Client;
+use crate::transport::refusal::refusal;
+use api::methods::Quorum;
+use model::Rejection;
 use std::sync::Arc;
 
 /// State shared by all requests of one connection. A WebSocket keeps a clone after the HTTP connection has ended.
@@ -18,9 +22,16 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Holds a request back until the member serves all of them.
+    /// Holds a request back until the member serves all of them. Refuses a client that can use another member.
     pub async fn wait_until_open(&self) -> Result<(), tonic::Status> {
         let _charge = self.client.memory.start_call()?;
-        self.rpc_thread.shared.opened().await
+        let shared = &self.rpc_thread.shared;
+        let mut phase = shared.phase.clone();
+        tokio::select! {
+            biased;
+            true = shared.opening.wait() => Ok(()),
+            () = shared.quorum_loss.wait_until_lost(Quorum::Always) => Err(refusal()),
+            _ = phase.changed() => Err(rejected(Rejection::Stopped)),
+        }
     }
 }

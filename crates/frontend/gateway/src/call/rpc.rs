@@ -13,7 +13,7 @@ use crate::messages::request_body::{RequestBody, RequestSource};
 use crate::messages::unary;
 use crate::services::SiteCall;
 use crate::shared::accounting::Accounting;
-use crate::shared::caller::Credentials;
+use crate::shared::caller::{Credentials, is_status_login};
 use crate::shared::refused_calls::CallSignature;
 use crate::status::status;
 use crate::transport::body::client_body::ClientBody;
@@ -84,6 +84,14 @@ fn signature(connection: &Connection, method: Method, request: &Request<RequestS
     }
 }
 
+/// Returns whether a member serves a call before its first quorum.
+fn precedes_quorum(method: Method, headers: &HeaderMap) -> bool {
+    match method {
+        Method::Authenticate => is_status_login(headers),
+        _ => method == Method::Snapshot || api::status_login::accepts_token(method),
+    }
+}
+
 async fn call_method(
     connection: &Connection,
     method: Method,
@@ -91,7 +99,8 @@ async fn call_method(
 ) -> Response<ResponseBody> {
     let rpc_thread = &connection.rpc_thread;
     let memory = &connection.client.memory;
-    if rpc_thread.shared.opening.holds_back(method, request.headers())
+    if !rpc_thread.shared.opening.is_open()
+        && !precedes_quorum(method, request.headers())
         && let Err(status) = Box::pin(connection.wait_until_open()).await
     {
         return error_response(status);

@@ -18,7 +18,6 @@ mod migration;
 mod network;
 mod procedure;
 mod site;
-mod stops;
 mod writes;
 
 use crate::run::{Failure, TRACE_LINES, panic_text};

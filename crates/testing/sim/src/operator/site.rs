@@ -255,7 +255,7 @@ impl Site {
     fn on_failure(&mut self, number: usize, error: &Error) -> Result<(), Violation> {
         let message = error.to_string();
         self.record(&format!("h{number} stops: {message:.150}"));
-        let Some(outcome) = super::stops::outcome(error) else {
+        let Some(outcome) = super::host::stops::outcome(error) else {
             return Err(format!("h{number} has stopped unexpectedly: {message}"));
         };
         self.count(outcome);

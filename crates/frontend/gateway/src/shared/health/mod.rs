@@ -38,7 +38,7 @@ impl Shared {
         health.member = self.node.member_id().0;
         health.findings = self.findings();
         health.links.clone_from(&self.health.symptoms.lock().links);
-        health.history_bytes = self.health.history.get(self).unwrap_or(-1);
+        health.history_bytes = self.health.history.get(&self.node, &self.phase).unwrap_or(-1);
         health
     }
 }

@@ -102,16 +102,7 @@ async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result
             let attempt = async || change_member(site, client.cluster_client(), *change, *address).await;
             site.retry(machine, PATIENCE_SECONDS, attempt).await?;
         }
-        Action::Stall { what, seconds } => {
-            // The harm of one broken link depends on who leads, and after a restart that differs between the twins.
-            let mut members = site.switched_on().into_iter();
-            if let Stall::LinkTo(_) = what
-                && let Some(first) = members.find(|other| site.cluster(*other) == site.cluster(machine))
-            {
-                let _ = within(2, lead(site, first)).await;
-            }
-            super::stalls::begin(site, machine, *what, Duration::from_secs(*seconds))
-        }
+        Action::Stall { what, seconds } => stall(site, machine, *what, *seconds).await,
         Action::Compact => {
             site.retry(machine, 3, async || guests::compact(site, machine).await)
                 .await?
@@ -137,6 +128,17 @@ async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result
         Action::RequireWrites => site.acknowledged.waived.set(None),
     }
     Ok(())
+}
+
+async fn stall(site: &mut Site, machine: usize, what: Stall, seconds: u64) {
+    // The harm of one broken link depends on who leads, and after a restart that differs between the twins.
+    let mut members = site.switched_on().into_iter();
+    if let Stall::LinkTo(_) = what
+        && let Some(first) = members.find(|other| site.cluster(*other) == site.cluster(machine))
+    {
+        let _ = within(2, lead(site, first)).await;
+    }
+    super::stalls::begin(site, machine, what, Duration::from_secs(seconds))
 }
 
 /// Runs the server's tool whose name ends with `suffix`, as root.

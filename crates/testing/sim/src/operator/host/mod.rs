@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod environment;
 mod flags;
+pub mod stops;
 pub mod volume;
 
 pub use flags::Flags;

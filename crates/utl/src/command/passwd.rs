@@ -1,28 +1,10 @@
 //! `passwd`: a new password for `root`, without the old one.
 
 use crate::Result;
+use crate::cli::Passwd;
 use crate::directory::Directory;
-use clap::{Args, ValueHint};
-use ctl::manual::Page;
 use ctl::{Failure, write_out};
 use std::io::IsTerminal;
-use std::path::PathBuf;
-
-pub const PAGES: &[Page] = &[Page {
-    path: "passwd",
-    args: &[],
-    examples: &[(
-        "Replace a lost password of root",
-        "quorateutl passwd --data-dir=/var/lib/quorate",
-    )],
-}];
-
-#[derive(Args, Debug)]
-pub struct Passwd {
-    /// Data directory of one voting member
-    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    pub data_dir: PathBuf,
-}
 
 pub fn run(flags: &Passwd) -> Result {
     if let Directory::Etcd { .. } = Directory::find(&flags.data_dir)? {

@@ -18,7 +18,7 @@ const FAILURES: [(&str, &str); 8] = [
 ];
 
 /// Returns the name under which an end is counted, or `None` if no step of an operator may cause it.
-pub(super) fn outcome(error: &Error) -> Option<&'static str> {
+pub fn outcome(error: &Error) -> Option<&'static str> {
     Some(match error {
         Error::Removed => "stops: removed",
         Error::Restart => "starts again for a promotion",

@@ -1,5 +1,7 @@
 //! Causes and remedies for common failures. The first line of an error keeps etcdctl's text, which scripts parse.
 
+mod tls_probe;
+
 use crate::context::Context;
 use crate::exit::Failure;
 use client::Outcome;
@@ -180,7 +182,7 @@ async fn lacks_tls(context: &Context) -> bool {
             Some((scheme, address)) => (scheme == "http").then_some(address.trim_end_matches('/')),
             None => (!has_tls).then_some(endpoint.as_str()),
         });
-    futures::future::join_all(plain.map(crate::tls_probe::requires_tls))
+    futures::future::join_all(plain.map(tls_probe::requires_tls))
         .await
         .contains(&true)
 }
