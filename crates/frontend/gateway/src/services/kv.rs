@@ -41,7 +41,7 @@ impl Kv {
                 .node
                 .range_wire(request, &caller)
                 .await
-                .map_err(single_proposal_status)
+                .map_err(|error| self.0.quorum_loss.read_status(error))
         };
         match response.await {
             Ok(response) => {
@@ -231,7 +231,7 @@ impl kv_server::Kv for Kv {
             .node
             .range(request.into_inner(), &caller)
             .await
-            .map_err(single_proposal_status)?;
+            .map_err(|error| self.0.quorum_loss.read_status(error))?;
         shared.fill(&mut response.header);
         Ok(Response::new(response))
     }
@@ -257,7 +257,7 @@ impl kv_server::Kv for Kv {
                 .node
                 .range(request, &caller)
                 .await
-                .map_err(single_proposal_status)?;
+                .map_err(|error| self.0.quorum_loss.read_status(error))?;
             shared.fill(&mut response.header);
             // The range stays charged until the stream ends.
             let chunks = range_stream::split(shared, response).inspect(move |_| {

@@ -111,6 +111,16 @@ impl QuorumLoss {
             && may_leave()
     }
 
+    /// Returns the status of a failed read. One that has waited for a leader in vain says so.
+    pub fn read_status(&self, error: node::Error) -> Status {
+        match (error, self.cause()) {
+            (node::Error::Rejected(Rejection::Timeout), Some(Cause::CutOff | Cause::Outage)) => {
+                status(Rejection::NoLeader.into())
+            }
+            (error, _) => single_proposal_status(error),
+        }
+    }
+
     pub fn subscribe(&self) -> watch::Receiver<Option<Cause>> {
         self.cause.subscribe()
     }
@@ -304,6 +314,19 @@ mod tests {
         assert!(is_refusal(&refusal()));
         assert!(!is_refusal(&rejected(Rejection::NoLeader)));
         assert!(!is_refusal(&Cause::CutOff.status()));
+    }
+
+    #[test]
+    fn a_read_that_times_out_names_a_missing_leader() {
+        let loss = QuorumLoss::new();
+        for (cause, expected) in [
+            (Cause::Lag, Rejection::Timeout),
+            (Cause::CutOff, Rejection::NoLeader),
+        ] {
+            loss.set(Some(cause));
+            let status = loss.read_status(Rejection::Timeout.into());
+            assert!(status.message() == expected.message() && !is_refusal(&status));
+        }
     }
 
     /// Catches: the slow writes of one client end the lease of another one at the same member.
