@@ -173,10 +173,10 @@ tests:
       - series: quorate_problem{instance="m1", kind="data_differs"}
         values: 0x10
     alert_rule_test:
-      - eval_time: 2m
+      - eval_time: 5m
         alertname: DataDiffers
         exp_alerts: []
-      - eval_time: 2m
+      - eval_time: 5m
         alertname: StoreFull
         exp_alerts:
           - exp_labels: {severity: critical, instance: m1, kind: store_full}

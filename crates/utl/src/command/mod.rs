@@ -1,7 +1,6 @@
 //! The commands.
 
 mod backup;
-mod completion;
 mod convert;
 mod defrag;
 mod downgrade;
@@ -58,7 +57,7 @@ fn dispatch(cli: &Cli) -> Result {
             let name = crate::cli::program_name();
             write_out(format!("{name} version: {ETCD_VERSION}\nAPI version: {major_minor}\n").as_bytes())
         }
-        Command::Completion(flags) => completion::run(flags),
+        Command::Completion(flags) => ctl::print_script(&flags.args, crate::cli::documented()),
     }
 }
 
