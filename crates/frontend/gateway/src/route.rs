@@ -86,6 +86,10 @@ impl Handler for Connection {
     }
 
     fn is_refusing(&self) -> bool {
-        self.rpc_thread.shared.quorum_loss.is_lost()
+        self.rpc_thread.shared.quorum_loss.is_lost() || self.is_starting()
+    }
+
+    fn is_starting(&self) -> bool {
+        !self.rpc_thread.shared.opening.is_open()
     }
 }

@@ -23,7 +23,14 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Holds a request back until the member serves all of them. Refuses a client that can use another member.
-    pub async fn wait_until_open(&self) -> Result<(), tonic::Status> {
+    ///
+    /// gRPC's own libraries would never have chosen an etcd in this state. They repeat a refused request unnoticed, and
+    /// their next connection [is held](crate::transport::refusal::hold).
+    pub async fn wait_until_open(&self, grpc_agent: Option<&str>) -> Result<(), tonic::Status> {
+        let libraries = ["grpc-go/", "grpc-java", "grpc-c/", "grpc-node-js/"];
+        if grpc_agent.is_some_and(|agent| libraries.iter().any(|library| agent.contains(library))) {
+            return Err(refusal());
+        }
         let _charge = self.client.memory.start_call()?;
         let shared = &self.rpc_thread.shared;
         let mut phase = shared.phase.clone();

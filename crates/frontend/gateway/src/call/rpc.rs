@@ -99,11 +99,17 @@ async fn call_method(
 ) -> Response<ResponseBody> {
     let rpc_thread = &connection.rpc_thread;
     let memory = &connection.client.memory;
-    if !rpc_thread.shared.opening.is_open()
-        && !precedes_quorum(method, request.headers())
-        && let Err(status) = Box::pin(connection.wait_until_open()).await
-    {
-        return error_response(status);
+    if !rpc_thread.shared.opening.is_open() && !precedes_quorum(method, request.headers()) {
+        let agent = request
+            .headers()
+            .get(http::header::USER_AGENT)
+            .and_then(|agent| agent.to_str().ok());
+        let agent = agent.filter(|_| matches!(request.body(), RequestSource::Wire(_)));
+        if let Err(status) = Box::pin(connection.wait_until_open(agent)).await {
+            let call = RpcMetricsGuard::start(Arc::clone(rpc_thread), method, || None);
+            return RpcBody::response(call, memory, None, unary::error_response(status), None, None)
+                .map(ResponseBody::Rpc);
+        }
     }
     let trace_parent = || request.headers().get("traceparent").map(HeaderValue::as_bytes);
     let mut call = RpcMetricsGuard::start(Arc::clone(rpc_thread), method, trace_parent);

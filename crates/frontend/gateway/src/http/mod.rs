@@ -71,7 +71,7 @@ async fn route(connection: &Connection, request: Request<ClientBody>) -> Respons
     let is_exempt = is_metrics_only || path.starts_with("/v3/") || console::is_console_path(path);
     if !is_exempt
         && !shared.opening.is_open()
-        && let Err(status) = Box::pin(connection.wait_until_open()).await
+        && let Err(status) = Box::pin(connection.wait_until_open(None)).await
     {
         return text(StatusCode::SERVICE_UNAVAILABLE, status.message().to_owned());
     }

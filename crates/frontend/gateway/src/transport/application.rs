@@ -36,4 +36,9 @@ pub(crate) trait Handler: Send + Sync + 'static {
     fn is_refusing(&self) -> bool {
         false
     }
+
+    /// Returns whether the server has not begun to serve most calls.
+    fn is_starting(&self) -> bool {
+        false
+    }
 }

@@ -74,8 +74,10 @@ pub(super) async fn connection<A: Application>(
     };
     match detected {
         Ok(Ok((Protocol::Http2, mut received))) => {
-            if !(handler.is_refusing()
-                && refusal::rejects_connection(&client, &mut socket, &mut received).await)
+            let is_rejected = handler.is_refusing()
+                && refusal::rejects_connection(&client, &mut socket, &mut received).await;
+            let is_starting = || handler.is_starting() && *phase.borrow() == Phase::Serving;
+            if !is_rejected || (is_starting() && refusal::hold(is_starting, &mut socket, &mut received).await)
             {
                 http2::serve::serve(client, handler, socket, received).await;
             }

@@ -50,6 +50,21 @@ pub(crate) async fn rejects_connection(
     was_sent_away && times_out_reading(has_request, deadline, socket, received).await
 }
 
+/// Leaves a connection without a response while `holds`, as etcd does before its first quorum. Its client then uses other
+/// members, or waits. Returns false if the client has given up.
+pub(crate) async fn hold(
+    holds: impl Fn() -> bool,
+    socket: &mut (impl AsyncRead + Unpin),
+    received: &mut Vec<u8>,
+) -> bool {
+    while holds() {
+        if !times_out_reading(has_request, Instant::now() + EARLY_REQUEST_TIME, socket, received).await {
+            return has_request(received);
+        }
+    }
+    true
+}
+
 /// Reads until `is_complete` holds, or the connection ends. Returns true if the deadline has come first.
 async fn times_out_reading(
     is_complete: impl Fn(&[u8]) -> bool,
@@ -125,6 +140,14 @@ pub(super) fn is_malformed(status: &Status) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_held_connection_is_served_later_unless_its_client_leaves() {
+        let ((client, mut socket), open) = (tokio::io::duplex(64), Instant::now() + Duration::from_secs(60));
+        assert!(hold(|| Instant::now() < open, &mut socket, &mut Vec::new()).await && Instant::now() >= open);
+        drop(client);
+        assert!(!hold(|| true, &mut socket, &mut Vec::new()).await);
+    }
 
     /// Catches: a client that does not wait for settings loses its write together with the connection.
     #[test]
