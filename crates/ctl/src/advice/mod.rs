@@ -19,7 +19,7 @@ const NO_RESPONSE: &str = "No endpoint responds in time. A member that accepts c
      overloaded, or waits for its first quorum since its start. See docs/emergency.md#no-member-responds";
 const NO_LOGIN: &str = "No endpoint completes the login in time. The members are frozen or overloaded, or lack a quorum: check \
      that a majority runs, or raise --dial-timeout. See docs/emergency.md#no-member-responds";
-const EXPECTS_TLS: &str = "The server expects TLS, or this is its peer port: use https:// with --cacert, and a client URL in --endpoints.";
+pub const EXPECTS_TLS: &str = "The server expects TLS, or this is its peer port: use https:// with --cacert, and a client URL in --endpoints.";
 const PEER_PORT: &str =
     "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";
 
@@ -173,7 +173,7 @@ pub fn outcome(context: &Context, failure: &Failure) -> Option<&'static str> {
 }
 
 /// Returns whether an endpoint that is used without TLS requires it.
-async fn lacks_tls(context: &Context) -> bool {
+pub async fn lacks_tls(context: &Context) -> bool {
     let has_tls = context.options().tls.is_some();
     let plain = context
         .endpoints

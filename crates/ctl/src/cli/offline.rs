@@ -45,7 +45,7 @@ pub fn arguments(args: &[OsString]) -> Option<Vec<OsString>> {
         };
         if !name.starts_with('-') {
             words.push(arg);
-        } else if global.is_none() || name == "--write-out" {
+        } else if (global.is_none() && name != "--cluster") || name == "--write-out" {
             flags.extend([arg].into_iter().chain(value));
         }
     }

@@ -47,7 +47,18 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
             let mut members = overview.members.iter();
             members.find(|found| found.id == member.id)?.status.clone()
         };
-        rows.push(row(member, now.leader, before.and_then(find)));
+        // A leader that only the asked member lacks is not a problem of the whole cluster.
+        let is_critical = |id| {
+            now.problems
+                .iter()
+                .any(|problem| problem.member == id && problem.severity() == Severity::Critical)
+        };
+        let lacks_leader = now.leader == 0 && (is_critical(0) || is_critical(member.id) || !is_critical(own));
+        rows.push(row(
+            member,
+            (!lacks_leader).then_some(now.leader),
+            before.and_then(find),
+        ));
     }
     let width = |column: usize| {
         let cells = rows.iter().filter_map(|row| row.get(column));
@@ -117,7 +128,7 @@ pub(crate) fn name(member: &MemberOverview) -> String {
     }
 }
 
-fn row(member: &MemberOverview, leader: u64, before: Option<MemberStatus>) -> Vec<String> {
+fn row(member: &MemberOverview, leader: Option<u64>, before: Option<MemberStatus>) -> Vec<String> {
     let Some(status) = &member.status else {
         let state = if member.runs_etcd {
             "runs etcd"
@@ -126,10 +137,10 @@ fn row(member: &MemberOverview, leader: u64, before: Option<MemberStatus>) -> Ve
         };
         return vec![name(member), state.into()];
     };
-    let state = match member.id == leader {
+    let state = match Some(member.id) == leader {
         true => "leader",
         false if member.is_learner => "learner",
-        false if leader == 0 => "no leader",
+        false if leader.is_none() => "no leader",
         false => "follower",
     };
     let store = match status.db_quota_bytes {

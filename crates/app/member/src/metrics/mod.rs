@@ -58,6 +58,22 @@ fn dropped_log_lines() -> prometheus::Result<Readings> {
 pub fn registry(config: &Config) -> prometheus::Result<Registry> {
     let registry = process_registry()?;
 
+    let sides = [&config.security.client.tls, &config.security.peer.tls];
+    let lists = sides.map(|side| side.crl.clone().filter(|_| side.certificate.is_some()));
+    let unusable = move || {
+        lists
+            .iter()
+            .flatten()
+            .filter(|list| tls::check_crl(list).is_err())
+            .count() as f64
+    };
+    let help = "Files of revoked certificates that cannot be read. All certificates are rejected meanwhile.";
+    registry.register(Box::new(prometheus::PullingGauge::new(
+        "quorate_tls_unusable_revocation_lists",
+        help,
+        Box::new(unusable),
+    )?))?;
+
     let opts = Opts::new("etcd_server_feature_enabled", "1 if the feature gate is enabled.");
     let features = IntGaugeVec::new(opts, &["name", "stage"])?;
     for (name, _, stage) in GATES {

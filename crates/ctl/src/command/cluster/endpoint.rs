@@ -218,6 +218,8 @@ async fn status(context: &Context, endpoints: Vec<String>) -> Result {
                 );
                 if let Some(advice) = advice::of_endpoint(&error) {
                     print_error!("{advice}");
+                } else if !failed && advice::lacks_tls(context).await {
+                    print_error!("{}", advice::EXPECTS_TLS);
                 }
                 failed = true;
             }

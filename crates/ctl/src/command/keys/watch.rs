@@ -100,14 +100,19 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     if !flags.stdin && !target.command.is_empty() {
         child_input::warn_of_loss();
     }
-    follow(
-        client.watch(request),
-        context.printer,
-        target.command,
-        flags.stdin,
-        None,
-    )
-    .await?;
+    let watcher = client.watch(request);
+    let check = async {
+        // A watch tries again for ever, so no error would tell this.
+        tokio::time::sleep(context.timeout).await;
+        if crate::advice::lacks_tls(context).await {
+            print_error!("Warning: {}", crate::advice::EXPECTS_TLS);
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        ended = follow(watcher, context.printer, target.command, flags.stdin, None) => ended?,
+        () = check => {}
+    }
     Err(Failure::interrupted("watch is canceled by the server"))
 }
 

@@ -33,6 +33,7 @@ pub fn problems_with_health(overview: &OverviewResponse, health: &[MemberHealth]
     let mut found = Found::default();
     let has_leader =
         overview.leader != 0 || health.iter().any(|health| !reported::has(health, Kind::NoLeader));
+    reported::add_outages(overview, health, &mut found);
     // Otherwise only the member that was asked lacks the leader.
     if overview.leader != 0 || !has_leader {
         quorum(overview, &mut found);
@@ -57,6 +58,7 @@ pub fn problems_with_health(overview: &OverviewResponse, health: &[MemberHealth]
     certificates(overview, &mut found);
     versions(overview, &mut found);
     migration(overview, &mut found);
+    unchecked(overview, health, &mut found);
     // Stable, so that the order above decides among equals.
     found
         .problems
@@ -187,6 +189,15 @@ fn missing(member: &MemberOverview, has_quorum: bool, found: &mut Found) {
             format!("{name} was added, and has not started yet."),
             "Start it with `initial-cluster-state: existing` and the peer URLs that it was added with.",
         ),
+        false if found.kinds.contains(&Kind::SplitBrain) => {
+            let description = format!("{name} does not respond: {}.", member.error);
+            return found.add(
+                Warning,
+                member.id,
+                description,
+                "It may be the other side of the split brain. Resolve that first.",
+            );
+        }
         false => (
             format!("{name} does not respond: {}.", member.error),
             "Check that its process runs, and that the other members can reach its peer URLs. If its log says that it \
@@ -341,6 +352,29 @@ fn migration(overview: &OverviewResponse, found: &mut Found) {
             0,
             format!("A migration is in progress: {etcd} of {total} members run etcd, and their health is not checked here."),
             "`quoratectl migrate status` checks them, and names the next step.",
+        );
+    }
+}
+
+fn unchecked(overview: &OverviewResponse, health: &[MemberHealth], found: &mut Found) {
+    let is_silent = |member: &&MemberOverview| {
+        member.status.is_some() && health.iter().all(|health| health.member != member.id)
+    };
+    let names: Vec<&str> = overview
+        .members
+        .iter()
+        .filter(is_silent)
+        .map(|member| &*member.name)
+        .collect();
+    if !health.is_empty() && !names.is_empty() {
+        found.add(
+            Warning,
+            0,
+            format!(
+                "These members do not report whether they serve their clients: {}.",
+                names.join(", ")
+            ),
+            "Check them with `quoratectl endpoint health --cluster`, and complete their upgrade.",
         );
     }
 }

@@ -20,8 +20,8 @@ pub(super) fn severity(kind: Kind) -> Severity {
 pub(super) fn advice(kind: Kind) -> String {
     let (steps, section) = match kind {
         Kind::NoLeader => (
-            "Its clients wait or fail, while the others serve. Repair the link between it and the leader, or give \
-                 the leadership to a member that reaches all with `quoratectl move-leader`.",
+            "Its clients wait or fail, while the others serve. Repair the link between it and the leader. Or let a member \
+             lead that reaches all: run `quoratectl move-leader ID` at the leader, with its ID from `quoratectl member list`.",
             "troubleshooting.md#no-leader-or-requests-time-out",
         ),
         Kind::LeaderChanges => (
@@ -39,7 +39,7 @@ pub(super) fn advice(kind: Kind) -> String {
         ),
         Kind::Lagging | Kind::StalledLog => (
             "Check its disk and its log. Writes stop if this affects a majority.",
-            "troubleshooting.md#slow-requests",
+            "monitoring.md#memberlags",
         ),
         Kind::SlowLog => (
             "See what else uses its disk, or give the log its own with `wal-dir`.",
@@ -50,11 +50,12 @@ pub(super) fn advice(kind: Kind) -> String {
             "monitoring.md#storewritesstalled",
         ),
         Kind::SlowRequests => (
-            "The page Requests of the console lists them.",
+            "The page Slow requests of the console lists them.",
             "troubleshooting.md#slow-requests",
         ),
         Kind::FailedRequests => (
-            "Look in `quoratectl events` for elections and slow disks, and at the errors that its clients get.",
+            "ResourceExhausted means that requests exceed a quota or a limit, which their error names. For other codes, look \
+             in `quoratectl events` for elections and slow disks.",
             "monitoring.md#etcdhighnumberoffailedgrpcrequests",
         ),
         Kind::ClientsLimited => (
@@ -62,8 +63,7 @@ pub(super) fn advice(kind: Kind) -> String {
             "limits.md#limits-per-client",
         ),
         Kind::QuotaNearLimit => (
-            "Compact to free old revisions, delete keys to free the rest, or raise `quota-prefixes` or \
-                 `quota-users` on all members.",
+            "Or raise `quota-prefixes` or `quota-users` on all members.",
             "limits.md#quotas-for-prefixes-and-users",
         ),
         Kind::StoreFillsUp | Kind::StoreFull => (
@@ -99,17 +99,14 @@ pub(super) fn advice(kind: Kind) -> String {
             "emergency.md#replace-one-member",
         ),
         Kind::SplitBrain | Kind::DivergedPeer => (
-            "Keep all data directories. `quorateutl history show` on its machine compares both sides.",
+            "Keep all data directories. `quorateutl history show --data-dir DIR` on its machine compares both sides.",
             "emergency.md#two-histories-have-met",
         ),
         Kind::Settings => (
             "It is not ready. Give it the settings of the other members, and restart it.",
             "monitoring.md#settingsdonotfit",
         ),
-        Kind::FailingWork => (
-            "It still serves. Its log names the cause.",
-            "monitoring.md#workkeepsfailing",
-        ),
+        Kind::FailingWork => ("Its log names the cause.", "monitoring.md#workkeepsfailing"),
         _ => ("Check its log.", "troubleshooting.md"),
     };
     format!("{steps}\nSee docs/{section}")

@@ -1,7 +1,8 @@
 //! Turns the findings of each member into problems of the cluster.
 
-use super::{Found, name};
+use super::{Found, name, voters};
 use crate::pb::finding::Kind;
+use crate::pb::problem::Severity::Critical;
 use crate::pb::{MemberHealth, MemberOverview, OverviewResponse};
 
 /// Time after its start in which the others may still report a member as unreachable.
@@ -31,6 +32,7 @@ pub(super) fn add(member: &MemberOverview, health: &MemberHealth, has_leader: bo
             }
             Kind::NoLeader | Kind::StoreFull | Kind::DataDiffers | Kind::BackupBehind | Kind::BrokenLink => {}
             Kind::FailedRequests if causes.iter().any(|cause| has(health, *cause)) => {}
+            Kind::SplitBrain => {}
             // All members count the same keys.
             Kind::QuotaNearLimit => {
                 let description = format!("The {}.", finding.detail);
@@ -46,6 +48,40 @@ pub(super) fn add(member: &MemberOverview, health: &MemberHealth, has_leader: bo
                 found.add_kind(kind, member.id, format!("{name} reports: {}.", finding.detail));
             }
         }
+    }
+}
+
+/// Adds the problems that concern all clients, and explain those of single members.
+pub(super) fn add_outages(overview: &OverviewResponse, health: &[MemberHealth], found: &mut Found) {
+    let find = |member: &MemberOverview, kind: Kind| {
+        let health = health.iter().find(|health| health.member == member.id)?;
+        health.findings.iter().find(|finding| finding.kind() == kind)
+    };
+    if let Some((member, finding)) = overview
+        .members
+        .iter()
+        .find_map(|member| Some((member, find(member, Kind::SplitBrain)?)))
+    {
+        found.add_kind(
+            Kind::SplitBrain,
+            member.id,
+            format!("{} reports: {}.", name(member), finding.detail),
+        );
+    }
+    let (total, alive) = voters(overview);
+    let stalled = overview.members.iter().filter(|member| {
+        !member.is_learner && member.status.is_some() && find(member, Kind::StalledLog).is_some()
+    });
+    let working = alive - stalled.count();
+    if alive > total / 2 && working <= total / 2 {
+        let description =
+            format!("Writes have stopped: only {working} of {total} voting members can write their log.");
+        found.add(
+            Critical,
+            0,
+            description,
+            "Repair the disks named below. Neither force nor restore.\nSee docs/monitoring.md#memberlags",
+        );
     }
 }
 

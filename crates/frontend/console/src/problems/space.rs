@@ -8,7 +8,7 @@ pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth
     let revision = status.map_or("REVISION".to_owned(), |status| status.revision.to_string());
     let compact = format!("`quoratectl compaction --physical {revision}`, then {defrag}");
     let (used, quota) = status.map_or((0, 0), |status| (status.db_in_use_bytes, status.db_quota_bytes));
-    let size = |bytes: i64| format!("{:.1} MB", bytes as f64 / 1e6);
+    let size = |bytes: i64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
     match health.map(|health| health.history_bytes.min(used)) {
         _ if used < quota / 4 * 3 => format!(
             "Only {} of the quota of {} are in use. Run {defrag}.",
@@ -42,24 +42,24 @@ mod tests {
             (
                 8,
                 7,
-                "Old revisions take 7.0 MB of 8.0 MB. Remove them with `quoratectl compaction --physical 9`",
+                "Old revisions take 7.0 MiB of 8.0 MiB. Remove them with `quoratectl compaction --physical 9`",
             ),
-            (8, 1, "Old revisions take only 1.0 MB of 8.0 MB. Delete keys"),
+            (8, 1, "Old revisions take only 1.0 MiB of 8.0 MiB. Delete keys"),
             (8, -1, "Remove old revisions"),
             (
                 1,
                 0,
-                "Only 1.0 MB of the quota of 8.0 MB are in use. Run `quoratectl defrag",
+                "Only 1.0 MiB of the quota of 8.0 MiB are in use. Run `quoratectl defrag",
             ),
         ] {
             let status = MemberStatus {
                 revision: 9,
-                db_in_use_bytes: used * 1_000_000,
-                db_quota_bytes: 8_000_000,
+                db_in_use_bytes: used << 20,
+                db_quota_bytes: 8 << 20,
                 ..Default::default()
             };
             let mut health = MemberHealth::default();
-            health.history_bytes = history * 1_000_000;
+            health.history_bytes = history << 20;
             let advice = advice(Some(&status), Some(&health), "");
             assert!(advice.starts_with(expected), "{advice}");
         }

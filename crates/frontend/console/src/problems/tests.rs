@@ -205,3 +205,29 @@ fn every_member_names_a_broken_link() {
         );
     }
 }
+
+#[test]
+fn outages_come_first_and_members_without_a_report_are_not_healthy() {
+    for (kind, expected) in [
+        (
+            Some(Kind::StalledLog),
+            "Writes have stopped: only 1 of 3 voting members can write their log.",
+        ),
+        (Some(Kind::SplitBrain), "Member m1 reports: it."),
+        (
+            None,
+            "These members do not report whether they serve their clients: m3.",
+        ),
+    ] {
+        let health = [1, 2].map(|member| {
+            let mut health = MemberHealth::default();
+            health.member = member;
+            health.findings.extend(kind.map(|kind| kind.found("it")));
+            health
+        });
+        assert_eq!(
+            problems_with_health(&cluster(3), &health)[0].description,
+            expected
+        );
+    }
+}

@@ -29,7 +29,11 @@ const fn rule(kind: Kind, readings: u32, find: fn(&Interval<'_>) -> Option<Strin
     Rule { kind, readings, find }
 }
 
-const RULES: [Rule; 10] = [
+const RULES: [Rule; 11] = [
+    rule(Kind::FailingWork, 1, |metrics| {
+        (metrics.gauge("quorate_tls_unusable_revocation_lists") > 0.0)
+            .then(|| "it cannot read a revocation list, and rejects all certificates".into())
+    }),
     rule(Kind::FailedRequests, 1, failed_calls),
     rule(Kind::QuotaNearLimit, 1, used_quotas),
     rule(Kind::ClientsLimited, 1, |metrics| {
@@ -169,9 +173,11 @@ fn link(metrics: &Interval<'_>, to: u64, before: &[Link]) -> Link {
     link
 }
 
-/// Streams and waits for a lock often end with the deadline of their client.
+/// Streams and waits for a lock often end with the deadline of their client, and installers repeat a change of members
+/// until the cluster allows it.
 fn is_short_call(series: &Series<'_>) -> bool {
     series.label("grpc_type") == "unary"
+        && series.label("grpc_service") != "etcdserverpb.Cluster"
         && !["Lock", "Campaign", "Defragment"].contains(&series.label("grpc_method"))
 }
 
@@ -186,23 +192,44 @@ fn failed_calls(metrics: &Interval<'_>) -> Option<String> {
     }
     methods.iter().find_map(|(method, codes)| {
         let all: f64 = codes.iter().map(|series| series.increase()).sum();
-        let failures = codes
-            .iter()
-            .filter(|series| FAILURES.contains(&series.label("grpc_code")));
-        let failed: f64 = failures.map(|series| series.increase()).sum();
-        (failed > all / 20.0).then(|| format!("{failed} of its last {all} calls of {method} have failed"))
+        let is_failure = |series: &&Series<'_>| match series.label("grpc_code") {
+            // A client that gives up waiting looks like one that has lost interest.
+            "Canceled" => series.increase() >= (all / 2.0).max(3.0),
+            code => FAILURES.contains(&code) && series.increase() > 0.0,
+        };
+        let failures = || codes.iter().filter(is_failure);
+        let failed: f64 = failures().map(|series| series.increase()).sum();
+        let codes = Vec::from_iter(failures().map(|series| series.label("grpc_code"))).join(" or ");
+        (failed > all / 20.0)
+            .then(|| format!("{failed} of its last {all} calls of {method} have ended with {codes}"))
     })
 }
 
 fn used_quotas(metrics: &Interval<'_>) -> Option<String> {
+    // A large write is rejected long before the quota is used up.
+    let rejects = metrics
+        .series("grpc_server_handled_total")
+        .any(|series| series.label("grpc_code") == "ResourceExhausted" && series.increase() > 0.0);
+    let percent_max = if rejects { 50.0 } else { 90.0 };
     let mut found = Vec::new();
-    for (used, limit, unit) in [
-        ("quorate_quota_keys", "quorate_quota_keys_limit", "keys"),
-        ("quorate_quota_bytes", "quorate_quota_bytes_limit", "bytes"),
+    for (used, limit, unit, remedy) in [
+        (
+            "quorate_quota_keys",
+            "quorate_quota_keys_limit",
+            "keys",
+            "Delete keys",
+        ),
+        (
+            "quorate_quota_bytes",
+            "quorate_quota_bytes_limit",
+            "bytes",
+            "Delete keys",
+        ),
         (
             "quorate_quota_history_bytes",
             "quorate_quota_history_bytes_limit",
             "old revisions",
+            "Compact the history",
         ),
     ] {
         for limit in metrics.series(limit) {
@@ -210,16 +237,13 @@ fn used_quotas(metrics: &Interval<'_>) -> Option<String> {
                 .series(used)
                 .find(|used| used.has_labels_of(limit))
                 .map_or(0.0, Series::gauge);
+            let share = match 100.0 * used / limit.gauge() {
+                100.0.. => "all",
+                percent if percent > percent_max => "most",
+                _ => continue,
+            };
             let (kind, name) = (limit.label("kind"), limit.label("name"));
-            if used > 0.0 && used >= limit.gauge() {
-                found.push(format!(
-                    "{kind} {name} has used up its quota for {unit}, and further writes are rejected"
-                ));
-            } else if used > 0.9 * limit.gauge() {
-                found.push(format!(
-                    "{kind} {name} has used more than 90 % of its quota for {unit}"
-                ));
-            }
+            found.push(format!("{kind} {name} has used {share} of its quota for {unit}, and writes beyond it are rejected. {remedy}"));
         }
     }
     (!found.is_empty()).then(|| found.join(". The "))
@@ -254,5 +278,7 @@ mod tests {
         assert_eq!(read("Put", "OK", 0.3, &[7]), [Kind::BrokenLink]);
         assert_eq!(read("Put", "OK", 0.3, &[]), [Kind::SlowLog]);
         assert_eq!(read("Put", "OK", 0.001, &[]), []);
+        assert_eq!(read("Range", "Canceled", 0.001, &[]), []);
+        assert_eq!(read("Put", "Canceled", 0.001, &[]), [Kind::FailedRequests]);
     }
 }
