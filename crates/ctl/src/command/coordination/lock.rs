@@ -68,12 +68,14 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     };
     if let Some((program, arguments)) = command.split_first() {
         let grace = GRACE_MAX.min(Duration::from_secs(ttl.unsigned_abs()) / 10);
-        if !flags.stdin {
-            child_input::warn_of_loss();
-        }
+
         let mut command = Command::new(program);
         command.args(arguments).stdin(child_input::stdio(flags.stdin));
-        return run_locked(&session, mutex, program, command, grace).await;
+        let result = run_locked(&session, mutex, program, command, grace).await;
+        if !flags.stdin {
+            child_input::warn_of_loss().await;
+        }
+        return result;
     }
     tokio::select! {
         held = hold(context, &session, mutex.key()) => held?,

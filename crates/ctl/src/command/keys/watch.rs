@@ -98,7 +98,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         .await
         .map_err(Failure::into_connection)?;
     if !flags.stdin && !target.command.is_empty() {
-        child_input::warn_of_loss();
+        child_input::warn_of_loss().await;
     }
     let watcher = client.watch(request);
     let check = async {
