@@ -77,8 +77,13 @@ pub(super) async fn connection<A: Application>(
             let is_rejected = handler.is_refusing()
                 && refusal::rejects_connection(&client, &mut socket, &mut received).await;
             let is_starting = || handler.is_starting() && *phase.borrow() == Phase::Serving;
-            if !is_rejected || (is_starting() && refusal::hold(is_starting, &mut socket, &mut received).await)
+            let is_served = match is_starting()
+                && (is_rejected || refusal::is_grpc_core(&mut socket, &mut received).await)
             {
+                true => refusal::hold(is_starting, &mut socket, &mut received).await,
+                false => !is_rejected,
+            };
+            if is_served {
                 http2::serve::serve(client, handler, socket, received).await;
             }
         }

@@ -19,6 +19,8 @@ const EARLY_REQUEST_TIME: Duration = Duration::from_millis(100);
 /// Maximum length of the frames before the first request. Clients send some settings.
 const EARLY_BYTES_MAX: usize = 16 << 10;
 
+const FRAME_HEADER: usize = 9;
+
 /// Refuses a request that was not processed, and sends its client to another member.
 pub(crate) fn refuse(stream: StreamId, http2: &mut http2::Connection, client: &Client) {
     if http2.refuse(stream) {
@@ -42,12 +44,39 @@ pub(crate) async fn rejects_connection(
         return false;
     }
     let deadline = arrival + EARLY_REQUEST_TIME;
-    let has_settings = |received: &[u8]| Fingerprint::parse(received).is_some() || has_request(received);
     times_out_reading(has_settings, deadline, socket, received).await;
     let was_sent_away = departures
         .lock()
         .take(address, Fingerprint::parse(received), arrival);
     was_sent_away && times_out_reading(has_request, deadline, socket, received).await
+}
+
+/// Returns whether the client uses gRPC's library in C, as those in Python, Ruby and C++ do. It reports a refused request
+/// as an error, so it must not choose a member that is still starting.
+pub(crate) async fn is_grpc_core(socket: &mut (impl AsyncRead + Unpin), received: &mut Vec<u8>) -> bool {
+    /// `GRPC_ALLOW_TRUE_BINARY_METADATA`, which only that library sends.
+    const OWN_SETTING: [u8; 2] = [0xfe, 0x03];
+    const SETTING_BYTES: usize = 6;
+    times_out_reading(
+        has_settings,
+        Instant::now() + EARLY_REQUEST_TIME,
+        socket,
+        received,
+    )
+    .await;
+    let frame = received.get(http2::PREFACE.len()..).unwrap_or_default();
+    let Some(([a, b, c, ..], payload)) = frame.split_first_chunk::<FRAME_HEADER>() else {
+        return false;
+    };
+    let count = u32::from_be_bytes([0, *a, *b, *c]) as usize / SETTING_BYTES;
+    payload
+        .chunks(SETTING_BYTES)
+        .take(count)
+        .any(|setting| setting.starts_with(&OWN_SETTING))
+}
+
+fn has_settings(received: &[u8]) -> bool {
+    Fingerprint::parse(received).is_some() || has_request(received)
 }
 
 /// Leaves a connection without a response while `holds`, as etcd does before its first quorum. Its client then uses other
@@ -84,7 +113,6 @@ async fn times_out_reading(
 
 /// Returns whether the first bytes of a connection contain a request, or more than a client sends before one.
 fn has_request(received: &[u8]) -> bool {
-    const FRAME_HEADER: usize = 9;
     const HEADERS: u8 = 1;
     let mut frames = received.get(http2::PREFACE.len()..).unwrap_or_default();
     while let [a, b, c, kind, ..] = *frames {
@@ -147,6 +175,17 @@ mod tests {
         assert!(hold(|| Instant::now() < open, &mut socket, &mut Vec::new()).await && Instant::now() >= open);
         drop(client);
         assert!(!hold(|| true, &mut socket, &mut Vec::new()).await);
+    }
+
+    #[tokio::test]
+    async fn the_library_in_c_is_known_by_its_own_setting() {
+        for (second, expected) in [([0xfe, 3, 0, 0, 0, 1], true), ([0, 4, 0xfe, 3, 0, 0], false)] {
+            let sent = [&[0, 0, 12, 4, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0][..], &second].concat();
+            assert_eq!(
+                is_grpc_core(&mut &sent[..], &mut http2::PREFACE.to_vec()).await,
+                expected
+            );
+        }
     }
 
     /// Catches: a client that does not wait for settings loses its write together with the connection.
