@@ -9,6 +9,8 @@ use storage::Result;
 
 /// Turns between two removals: five minutes in a member.
 const TURNS_MAX: u32 = 60;
+/// Between these, as many bytes are kept as the store has.
+const BYTES_MIN: u64 = 16 << 20;
 const BYTES_MAX: u64 = 256 << 20;
 /// Far more than compactions write between two turns.
 const FREE_BYTES_MIN: u64 = 4 << 30;
@@ -25,8 +27,9 @@ impl ReplacedFiles {
         };
         let disk = rustix::fs::statvfs(db.rocks().path());
         let has_room = disk.is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= FREE_BYTES_MIN);
-        let bytes = db.rocks().property_int_value("rocksdb.obsolete-sst-files-size");
-        let is_small = matches!(bytes, Ok(Some(..BYTES_MAX)));
+        let size = |name: &str| db.rocks().property_int_value(name).ok().flatten();
+        let sizes = size("rocksdb.obsolete-sst-files-size").zip(size("rocksdb.live-sst-files-size"));
+        let is_small = sizes.is_some_and(|(replaced, live)| may_keep(replaced, live));
         if !has_room || !is_small || *turns >= Some(TURNS_MAX) {
             return release(&mut turns, db);
         }
@@ -45,10 +48,22 @@ impl ReplacedFiles {
     }
 }
 
+fn may_keep(replaced: u64, live: u64) -> bool {
+    replaced < live.clamp(BYTES_MIN, BYTES_MAX)
+}
+
 /// RocksDB counts the calls, so a checkpoint that is being made keeps its files.
 fn release(turns: &mut Option<u32>, db: &Db) -> Result<()> {
     match turns.take() {
         Some(_) => db.rocks().enable_file_deletions().map_err(runtime_error),
         None => Ok(()),
     }
+}
+
+/// Fault: a store of 3 MB keeps 200 MB of compacted history on its disk.
+#[cfg(test)]
+#[test]
+fn a_small_store_keeps_little() {
+    assert!(may_keep(10 << 20, 3 << 20) && !may_keep(20 << 20, 3 << 20));
+    assert!(may_keep(200 << 20, 1 << 30) && !may_keep(300 << 20, 1 << 30));
 }
