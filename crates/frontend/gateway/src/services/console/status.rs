@@ -22,8 +22,6 @@ use tonic::Status;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Entries that a member can be behind while the times at which it applies them still count as those of the writes.
 const CURRENT_LAG_MAX: u64 = 1000;
-/// Ends the error for the status of a member that runs etcd.
-const RUNS_ETCD: &str = "members that run etcd do not report their state";
 
 /// Returns the state of the cluster, with the fields that its struct does not have.
 pub(super) async fn overview(
@@ -124,7 +122,8 @@ pub(super) async fn members(shared: &Shared, local: bool) -> Vec<MemberOverview>
             true => Ok(member_status(shared)),
             false => fetch(exchange, member.id).await,
         };
-        describe(member.to_pb(), status)
+        let runs_etcd = exchange.is_some_and(|exchange| exchange.runs_etcd(member.id));
+        describe(member.to_pb(), status, runs_etcd)
     });
     let mut members = join_all(members).await;
     set_lags(&mut members);
@@ -145,7 +144,7 @@ async fn fetch(exchange: Option<&dyn StatusExchange>, member: MemberId) -> Resul
     fetched.unwrap_or_else(|_| Err(format!("no response within {FETCH_TIMEOUT:?}")))
 }
 
-fn describe(member: Member, status: Result<MemberStatus, String>) -> MemberOverview {
+fn describe(member: Member, status: Result<MemberStatus, String>, runs_etcd: bool) -> MemberOverview {
     let (status, error) = match status {
         Ok(mut status) => {
             let error = faults::take(&mut status);
@@ -159,7 +158,7 @@ fn describe(member: Member, status: Result<MemberStatus, String>) -> MemberOverv
         peer_urls: member.peer_urls,
         client_urls: member.client_urls,
         is_learner: member.is_learner,
-        runs_etcd: status.is_none() && error.ends_with(RUNS_ETCD),
+        runs_etcd: status.is_none() && runs_etcd,
         error,
         status,
     }
