@@ -2,7 +2,7 @@
 
 use crate::data_dir::{Disk, KnownMembers, NewMember, Staging, StoreOpener};
 use crate::founding::Stage;
-use crate::repair::{Request, Site};
+use crate::repair::{MemberFiles, Request};
 use crate::{Caller, Initial, Lobby, Profile};
 use async_trait::async_trait;
 use lineage::Lineage;
@@ -115,8 +115,8 @@ pub trait Environment {
     }
 
     /// Returns the files that a repair changes.
-    fn repair_site(&self, data_dir: &Path, log: wal::Disk) -> Site {
-        Site::new(data_dir, Arc::new(log), self.open_store())
+    fn repair_site(&self, data_dir: &Path, log: wal::Disk) -> MemberFiles {
+        MemberFiles::new(data_dir, Arc::new(log), self.open_store())
     }
 
     /// Returns a number that no other process gets.

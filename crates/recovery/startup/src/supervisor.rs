@@ -75,7 +75,8 @@ struct State {
 impl Supervisor {
     pub(crate) fn new(
         settings: &Settings,
-        (disk, network): (Disk, Arc<dyn Network>),
+        disk: Disk,
+        network: Arc<dyn Network>,
         mut initial: Recorded,
         random: u128,
         listened: Duration,
@@ -127,7 +128,11 @@ impl Supervisor {
 
     /// Returns the number with which this process identifies its requests.
     pub fn process(&self) -> u64 {
-        self.initial.profile.details.as_ref().map_or(0, |it| it.process)
+        self.initial
+            .profile
+            .details
+            .as_ref()
+            .map_or(0, |details| details.process)
     }
 
     /// Returns whether the requests of a process may pass, if its stage fits too.
@@ -171,7 +176,7 @@ impl Supervisor {
             .wait_for(Option::is_some)
             .await
             .ok()
-            .and_then(|it| it.clone());
+            .and_then(|failure| failure.clone());
         found.unwrap_or(Error::Removed)
     }
 

@@ -13,8 +13,14 @@ use std::time::Duration;
 /// Time for which this member waits for a proof about a timeline that keeps a restore from returning its writes.
 const PROOF_WAIT: Duration = Duration::from_secs(30);
 
-/// A timeline without a proof, its last index when it was noticed, and that time.
-type Unproven = (Timeline, u64, Duration);
+/// A timeline about which this member has no proof.
+#[derive(Clone, Copy)]
+struct Unproven {
+    timeline: Timeline,
+    /// Its last index when it was noticed.
+    end: u64,
+    noticed_at: Duration,
+}
 
 #[derive(Default)]
 pub(super) struct Conflicts {
@@ -66,8 +72,13 @@ impl Conflicts {
         };
         let (usage, waiting) = (&facts.inventory.usage, self.unproven.take());
         let mark = match facts.inventory.top() {
-            Some(top) if usage.rank(top.0) > usage.rank(position.timeline) => {
-                self.answer_higher(facts, history, (position, is_uploading), top, waiting)
+            Some((timeline, end)) if usage.rank(timeline) > usage.rank(position.timeline) => {
+                let higher = Unproven {
+                    timeline,
+                    end,
+                    noticed_at: facts.now,
+                };
+                self.answer_higher(facts, history, position, is_uploading, higher, waiting)
             }
             _ => self.answer_lower(facts, history, position, waiting),
         };
@@ -82,16 +93,10 @@ impl Conflicts {
     }
 
     /// Waits for a proof about a timeline. Returns the index that it had at first, once the wait is over.
-    fn wait_for_proof(
-        &mut self,
-        facts: &Facts,
-        other: Timeline,
-        end: u64,
-        waiting: Option<Unproven>,
-    ) -> Option<u64> {
-        let waiting = waiting.filter(|(timeline, ..)| *timeline == other);
-        let (_, end, since) = *self.unproven.insert(waiting.unwrap_or((other, end, facts.now)));
-        (facts.listed() >= since + PROOF_WAIT).then_some(end)
+    fn wait_for_proof(&mut self, facts: &Facts, other: Unproven, waiting: Option<Unproven>) -> Option<u64> {
+        let waiting = waiting.filter(|waiting| waiting.timeline == other.timeline);
+        let first = self.unproven.insert(waiting.unwrap_or(other));
+        (facts.listed() >= first.noticed_at + PROOF_WAIT).then_some(first.end)
     }
 
     /// Reacts to a timeline that a restore prefers, and that this member has not moved to.
@@ -99,30 +104,37 @@ impl Conflicts {
         &mut self,
         facts: &Facts,
         history: &History,
-        (position, is_uploading): (Position, bool),
-        (top, end): (Timeline, u64),
+        position: Position,
+        is_uploading: bool,
+        higher: Unproven,
         waiting: Option<Unproven>,
     ) -> Result<Option<Kind>, Exit> {
-        let (usage, own) = (&facts.inventory.usage, position.timeline);
+        let (usage, own, top) = (&facts.inventory.usage, position.timeline, higher.timeline);
         // The rest of a cluster that was replaced has no quorum, and takes no writes.
         let is_running = facts.view.leader != 0 || (is_uploading && facts.pending_since().is_some());
         let mark = (is_running && !usage.outlives(own, top)).then_some(Kind::Outlives(usage.rank(top).0));
         let is_fork = usage.marks(top).forks.contains(&own) || usage.marks(own).forks.contains(&top);
+        // Proven to be another history: the mark makes a restore ask for a choice.
         if is_fork || history.standing(facts, top) == Standing::Diverged {
             return Ok(mark);
         }
         // The timeline can be from a member of this cluster that had no entries to prove it with.
         let applied = facts.view.applied.max(facts.state.buffer.lock().last());
-        let lacks_writes = end < position.next - 1;
-        if facts.view.leader == 0 || usage.outlives(own, top) || (!lacks_writes && end <= applied) {
+        let lacks_writes = higher.end < position.next - 1;
+        let is_harmless = usage.outlives(own, top) || (!lacks_writes && higher.end <= applied);
+        // Without a leader, this member may only be behind.
+        if is_harmless || facts.view.leader == 0 {
             return Ok(None);
         }
-        match self.wait_for_proof(facts, top, end, waiting) {
+        match self.wait_for_proof(facts, higher, waiting) {
             None => Ok(None),
+            // This cluster has not reached its entries in all that time, so another one has written them.
             Some(first_end) if first_end > applied => Ok(mark),
+            // A new timeline will rank above it.
             Some(_) if lacks_writes => Err(Exit::Final(
                 "a restore would prefer another timeline that lacks writes",
             )),
+            // It has only grown during the wait.
             Some(_) => {
                 self.unproven = None;
                 Ok(None)
@@ -160,9 +172,13 @@ impl Conflicts {
                 && other.end.revision <= newest.end.revision
                 && history.standing(facts, other.timeline) != Standing::Diverged
         });
-        if let Some((other, _)) = overlapping
-            && facts.view.leader != 0
-            && self.wait_for_proof(facts, other.timeline, 0, waiting).is_some()
+        let lower = overlapping.map(|(other, _)| Unproven {
+            timeline: other.timeline,
+            end: 0,
+            noticed_at: facts.now,
+        });
+        if facts.view.leader != 0
+            && lower.is_some_and(|lower| self.wait_for_proof(facts, lower, waiting).is_some())
         {
             return Err(Exit::Final("an earlier timeline overlaps it"));
         }

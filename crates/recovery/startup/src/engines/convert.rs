@@ -82,7 +82,11 @@ impl DataDir {
         // An earlier conversion may have died before it has synced the link.
         disk.sync_dir(&layout.member)?;
         let unfinished = layout.unfinished_store();
-        for leftover in stores.iter().chain([&unfinished]).filter(|it| **it != current) {
+        for leftover in stores
+            .iter()
+            .chain([&unfinished])
+            .filter(|store| **store != current)
+        {
             disk.remove_tree(leftover)?;
         }
         if old.backend.name() == Some(engine) {

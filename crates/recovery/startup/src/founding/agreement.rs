@@ -26,7 +26,10 @@ impl Agreement<'_> {
     /// Takes all steps that the records allow.
     pub fn advance(&self, own: &mut Record) {
         own.promised = self.highest_ballot(own);
-        let has_accepted = own.accepted.as_ref().is_some_and(|it| it.ballot == own.promised);
+        let has_accepted = own
+            .accepted
+            .as_ref()
+            .is_some_and(|accepted| accepted.ballot == own.promised);
         if !has_accepted && let Some(proposal) = self.proposal(own) {
             own.accepted = Some(proposal);
         }
@@ -43,8 +46,13 @@ impl Agreement<'_> {
     fn proposal(&self, own: &Record) -> Option<Proposal> {
         let ballot = own.promised;
         if ballot.directory != own.directory {
-            let mut accepted = self.partners.iter().filter_map(|it| it.accepted.as_ref());
-            return accepted.find(|it| it.ballot == ballot && fits(it, own)).cloned();
+            let mut accepted = self
+                .partners
+                .iter()
+                .filter_map(|partner| partner.accepted.as_ref());
+            return accepted
+                .find(|proposal| proposal.ballot == ballot && fits(proposal, own))
+                .cloned();
         }
         let mut promisers = self.partners.clone();
         promisers.retain(|partner| partner.promised == ballot);
@@ -66,7 +74,11 @@ impl Agreement<'_> {
                 (FoundingId(id), BTreeMap::new())
             }
         };
-        founders.extend(promisers.iter().map(|it| (it.member, it.directory)));
+        founders.extend(
+            promisers
+                .iter()
+                .map(|promiser| (promiser.member, promiser.directory)),
+        );
         Some(Proposal { ballot, id, founders })
     }
 
@@ -76,10 +88,11 @@ impl Agreement<'_> {
             return;
         };
         let mut acceptors = self.partners.clone();
-        acceptors.retain(|it| {
-            it.accepted
+        acceptors.retain(|acceptor| {
+            acceptor
+                .accepted
                 .as_ref()
-                .is_some_and(|it| it.ballot == proposal.ballot)
+                .is_some_and(|accepted| accepted.ballot == proposal.ballot)
         });
         if acceptors.len() + 1 >= self.quorum {
             own.stage = Stage::Identified(proposal.id);
@@ -95,5 +108,5 @@ impl Agreement<'_> {
 #[seeded_bug(FoundingBug::IdOutlivesFounder, return true)]
 fn fits(proposal: &Proposal, record: &Record) -> bool {
     let directory = proposal.founders.get(&record.member);
-    directory.is_none_or(|it| *it == record.directory)
+    directory.is_none_or(|recorded| *recorded == record.directory)
 }

@@ -253,7 +253,11 @@ impl Founder {
         let record = &mut self.own.record;
         let before = record.promised;
         // The lowest member begins, so that ballots seldom compete.
-        let is_first = before.round == 0 && agreement.partners.iter().all(|it| it.member > record.member);
+        let is_first = before.round == 0
+            && agreement
+                .partners
+                .iter()
+                .all(|partner| partner.member > record.member);
         let is_due = is_first || now >= self.promised_at + BALLOT_TIMEOUT;
         if may_begin && has_listened && is_due && agreement.partners.len() + 1 >= agreement.quorum {
             agreement.begin_ballot(record);

@@ -49,7 +49,8 @@ impl Seeds<'_> {
         others.members.remove(self.own);
         let is_initial = |members: &InitialCluster| {
             members.members.len() > 1
-                && Cluster::bootstrap(members, self.token).is_ok_and(|it| it.id() == candidate.cluster.id())
+                && Cluster::bootstrap(members, self.token)
+                    .is_ok_and(|cluster| cluster.id() == candidate.cluster.id())
         };
         let entries = self.members.members.iter();
         let fitting = entries.filter(|(name, urls)| self.fits(name, urls, candidate));
@@ -61,7 +62,11 @@ impl Seeds<'_> {
     #[seeded_bug(SeedBug::NameNotCompared, member.name == name => true)]
     fn fits(&self, name: &str, urls: &[String], candidate: &Candidate<'_>) -> bool {
         let overlaps = |others: &[String]| others.iter().any(|url| urls.contains(url));
-        if let Some(member) = candidate.cluster.members().find(|it| overlaps(&it.peer_urls)) {
+        if let Some(member) = candidate
+            .cluster
+            .members()
+            .find(|member| overlaps(&member.peer_urls))
+        {
             let is_named = self.has_names && member.is_started();
             return !is_named || member.name == name;
         }
@@ -69,6 +74,6 @@ impl Seeds<'_> {
         overlaps(candidate.urls)
             || candidate
                 .record
-                .is_some_and(|it| it.directories.contains_key(&id.0))
+                .is_some_and(|record| record.directories.contains_key(&id.0))
     }
 }

@@ -52,7 +52,7 @@ impl Gate {
         let was_admitted = process.is_some() && self.admits(member, process);
         self.admitted
             .write()
-            .retain(|known| Some(*known) != process.map(|it| (member, it)));
+            .retain(|known| Some(*known) != process.map(|process| (member, process)));
         if was_admitted || is_at_its_address {
             self.set_denied(member, true);
         }

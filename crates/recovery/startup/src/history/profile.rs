@@ -3,7 +3,7 @@
 use super::absences::Finding;
 use super::choice::{Choices, HistoryId};
 use super::file::{Descent, History};
-use crate::founding::{Record, Relation, Stage, Status};
+use crate::founding::{self, Record, Stage, Status};
 use crate::{Caller, StartBug};
 use lineage::Lineage;
 use membership::Member;
@@ -149,10 +149,15 @@ impl Profile {
     pub fn of_earlier_program(url: &str, cluster: u64, members: Vec<Member>) -> Profile {
         let own = members
             .iter()
-            .find(|it| it.peer_urls.iter().any(|own| own == url));
-        let published = members.iter().map(|it| (it.id.0, !it.client_urls.is_empty()));
+            .find(|member| member.peer_urls.iter().any(|own| own == url));
+        let published = members
+            .iter()
+            .map(|member| (member.id.0, !member.client_urls.is_empty()));
         Profile {
-            status: Status::of_earlier_program((cluster, own.map_or(0, |it| it.id.0)), published.collect()),
+            status: Status::of_earlier_program(
+                (cluster, own.map_or(0, |member| member.id.0)),
+                published.collect(),
+            ),
             members,
             has_founding: false,
             details: None,
@@ -180,7 +185,11 @@ impl Profile {
         (!record.is_empty()).then(|| Caller {
             cluster: record.cluster,
             member: record.member,
-            peer_urls: self.details.iter().flat_map(|it| it.peer_urls.clone()).collect(),
+            peer_urls: self
+                .details
+                .iter()
+                .flat_map(|details| details.peer_urls.clone())
+                .collect(),
         })
     }
 
@@ -215,25 +224,27 @@ impl Profile {
     }
 
     pub(crate) fn origin(&self) -> Origin {
-        self.details.as_ref().map_or(Origin::Unknown, |it| it.origin)
+        self.details
+            .as_ref()
+            .map_or(Origin::Unknown, |details| details.origin)
     }
 
     pub(crate) fn has_served(&self) -> bool {
-        self.details.as_ref().is_none_or(|it| it.has_served)
+        self.details.as_ref().is_none_or(|details| details.has_served)
     }
 
     pub(crate) fn has_leader(&self) -> bool {
-        self.details.as_ref().is_some_and(|it| it.has_leader)
+        self.details.as_ref().is_some_and(|details| details.has_leader)
     }
 
     pub(crate) fn lineage(&self) -> Option<&Lineage> {
-        self.details.as_ref().map(|it| &it.lineage)
+        self.details.as_ref().map(|details| &details.lineage)
     }
 
     pub(crate) fn has_removed(&self, member: u64) -> bool {
         self.details
             .as_ref()
-            .is_some_and(|it| it.removed.contains(&member))
+            .is_some_and(|details| details.removed.contains(&member))
     }
 
     pub(crate) fn promoted(&self) -> Option<&BTreeSet<u64>> {
@@ -241,7 +252,7 @@ impl Profile {
     }
 
     pub(crate) fn former(&self) -> &[Member] {
-        self.details.as_ref().map_or(&[], |it| &it.former)
+        self.details.as_ref().map_or(&[], |details| &details.former)
     }
 
     pub(crate) fn process(&self) -> Option<u64> {
@@ -341,16 +352,20 @@ impl Profile {
 
     /// Returns its own entry in its list of members.
     pub(crate) fn own_entry(&self) -> Option<&Member> {
-        self.members.iter().find(|it| it.id.0 == self.record().member)
+        self.members
+            .iter()
+            .find(|member| member.id.0 == self.record().member)
     }
 
     /// Returns the member that it lists at one of these addresses.
     pub(crate) fn member_at(&self, urls: &[String]) -> Option<&Member> {
-        self.members.iter().find(|it| overlap(&it.peer_urls, urls))
+        self.members
+            .iter()
+            .find(|member| overlap(&member.peer_urls, urls))
     }
 
     pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|it| !it.is_learner)
+        self.members.iter().filter(|member| !member.is_learner)
     }
 
     /// Returns whether both have one founding ID, or both run without one.
@@ -373,7 +388,7 @@ impl Profile {
         // Earlier versions let such members in. Those that have run since have caught up long ago.
         (other.origin() == Origin::Joined && !other.has_served())
             && self.shares_founding(other)
-            && recorded.is_some_and(|it| *it != other.record().directory)
+            && recorded.is_some_and(|directory| *directory != other.record().directory)
     }
 
     /// Returns whether two members must exchange no data. The opposite does not prove one history: without lineages, only
@@ -385,7 +400,7 @@ impl Profile {
             || self.has_diverged_from(other)
             || self.knows_lost_disk_of(other)
             || other.knows_lost_disk_of(self)
-            || (has_statuses && self.status.relation(&other.status) == Relation::Foreign)
+            || (has_statuses && self.status.relation(&other.status) == founding::Relation::Foreign)
     }
 }
 

@@ -76,9 +76,9 @@ pub(crate) fn was_promoted_from(child: &Profile, parent: &Profile) -> bool {
 /// Returns whether the promoted history of `child` expects the member `parent` to follow it.
 pub(crate) fn awaits(child: &Profile, parent: &Profile) -> bool {
     let (id, founding) = (parent.record().member, parent.record().stage.id());
-    let branch = child.lineage().and_then(|it| it.ancestors.last());
+    let branch = child.lineage().and_then(|lineage| lineage.ancestors.last());
     was_promoted_from(child, parent)
-        && branch.is_some_and(|it| it.founding == founding.map(|id| id.0))
+        && branch.is_some_and(|branch| branch.founding == founding.map(|id| id.0))
         && child.promoted().is_some_and(|replicas| replicas.contains(&id))
         && !child.has_removed(id)
 }
@@ -123,7 +123,7 @@ pub(crate) fn can_follow(own: &Profile, last: (u64, u64), promoted: &Profile) ->
 /// whether it knows a leader.
 #[seeded_bug(PromotionBug::QuorumIgnored, return false)]
 pub(crate) fn has_quorum(own: &Profile, responding: &[(MemberId, bool)]) -> bool {
-    let is_voter = own.own_entry().is_some_and(|it| !it.is_learner);
+    let is_voter = own.own_entry().is_some_and(|entry| !entry.is_learner);
     own.has_leader()
         || responding.iter().any(|(_, has_leader)| *has_leader)
         || responding.len() + usize::from(is_voter) > own.voters().count() / 2

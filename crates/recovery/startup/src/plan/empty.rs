@@ -21,7 +21,7 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, empty: &Empty) -> Step 
         return Step::Stop(Refusal::Settings, reason.clone());
     }
     let own = own_urls(settings, initial, facts);
-    let callers = facts.callers.values().flat_map(|it| it.peer_urls.iter());
+    let callers = facts.callers.values().flat_map(|caller| caller.peer_urls.iter());
     let running = facts.running().flat_map(|(_, other)| &other.members);
     let backed_up = facts.backup_members.iter().flatten().flatten();
     let listed = running.chain(backed_up).flat_map(|member| &member.peer_urls);

@@ -303,7 +303,7 @@ impl Facts {
             .filter(|member| member.id != founder.own);
         let mut answers = others.flat_map(|member| self.answers_of(member));
         answers
-            .any(|it| matches!(it, Answer::Empty { nonce: Some(nonce), .. } if *nonce != restored.digest()))
+            .any(|answer| matches!(answer, Answer::Empty { nonce: Some(digest), .. } if *digest != restored.digest()))
     }
 }
 

@@ -108,7 +108,7 @@ fn restore(settings: &Settings, facts: &Facts, listed: Option<NewMember>, own: &
         return Some(Step::Restore(founder));
     };
     let agrees = |answer: &Answer| match answer {
-        Answer::Empty { nonce, .. } => *nonce == Some(restored.digest()),
+        Answer::Empty { nonce: digest, .. } => *digest == Some(restored.digest()),
         Answer::Running(_) => *restored == Restored::Nothing,
         Answer::Silent | Answer::Starting => false,
     };
@@ -143,7 +143,7 @@ fn restore(settings: &Settings, facts: &Facts, listed: Option<NewMember>, own: &
 fn former_voters(members: &[Member], own: &[String]) -> Option<NewMember> {
     let voters = members
         .iter()
-        .filter(|it| !it.is_learner && !it.client_urls.is_empty());
+        .filter(|member| !member.is_learner && !member.client_urls.is_empty());
     let voters = voters.map(|member| Member {
         id: member_id(&member.peer_urls, "restored", None),
         client_urls: Vec::new(),
@@ -162,12 +162,12 @@ fn is_stale(facts: &Facts, listed: &NewMember, backed_up: &NewMember) -> bool {
     let is_in = |cluster: &Cluster, member: &Member| {
         cluster
             .members()
-            .any(|it| overlap(&it.peer_urls, &member.peer_urls))
+            .any(|listed| overlap(&listed.peer_urls, &member.peer_urls))
     };
     let further: Vec<&Member> = others(listed)
         .filter(|member| !is_in(&backed_up.cluster, member))
         .collect();
-    let may_come =
-        facts.elapsed < FURTHER_MACHINES_WAIT && others(backed_up).all(|it| is_in(&listed.cluster, it));
+    let may_come = facts.elapsed < FURTHER_MACHINES_WAIT
+        && others(backed_up).all(|member| is_in(&listed.cluster, member));
     further.is_empty() || !(may_come || further.iter().all(|member| facts.is_empty(member)))
 }

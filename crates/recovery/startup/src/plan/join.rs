@@ -12,8 +12,18 @@ use model::{ClusterId, MemberId};
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 
-/// The members of one cluster that have responded, with their URLs. The most current one is the first.
-struct Responders<'a>(Vec<(&'a String, &'a Profile)>);
+/// A member that has responded.
+#[derive(Clone, Copy)]
+struct Responder<'a> {
+    url: &'a String,
+    profile: &'a Profile,
+}
+
+/// The members of one cluster that have responded.
+struct Responders<'a> {
+    /// Never empty. The most current one is the first.
+    all: Vec<Responder<'a>>,
+}
 
 #[seeded_bug(StartBug::UsedIdReused, is_unused(member.id) => true)]
 pub(super) fn decide(
@@ -25,44 +35,46 @@ pub(super) fn decide(
 ) -> Step {
     let clusters = group(facts);
     if let Some((own, leader)) = &facts.admitted {
-        let mut all = clusters.iter().flat_map(|cluster| &cluster.0);
-        return match all.find(|(url, _)| *url == leader) {
+        let mut all = clusters.iter().flat_map(|cluster| &cluster.all);
+        return match all.find(|responder| responder.url == leader) {
             Some(responder) => join(*own, Origin::Admitted, *responder),
             None => Step::Wait(format!("the leader at {leader} does not respond")),
         };
     }
-    let cluster = match choose(settings, (initial, empty), own, &clusters) {
+    let cluster = match choose(settings, initial, empty, own, &clusters) {
         Ok(cluster) => cluster,
         Err(_) if settings.is_existing && facts.aliases.is_none() && settings.target_voters.is_none() => {
-            return Step::Resolve(Box::new(clusters[0].0[0].1.clone()));
+            return Step::Resolve(Box::new(clusters[0].newest().profile.clone()));
         }
         Err(step) => return step,
     };
     let listed = cluster
-        .0
+        .all
         .iter()
-        .filter_map(|responder| Some((responder.1.member_at(own)?, *responder)));
-    let listed: Vec<(&Member, (&String, &Profile))> = listed.collect();
+        .filter_map(|responder| Some((responder.profile.member_at(own)?, *responder)));
+    let listed: Vec<(&Member, Responder<'_>)> = listed.collect();
     let is_resumed = |id: MemberId| empty.joined.as_ref().is_some_and(|record| record.member == id.0);
     let is_unused = |id: MemberId| {
-        let mut profiles = cluster.0.iter().map(|(_, other)| *other);
-        profiles.all(|other| !other.has_removed(id.0) && (is_resumed(id) || !has_met(other, id)))
+        cluster
+            .profiles()
+            .all(|other| !other.has_removed(id.0) && (is_resumed(id) || !has_met(other, id)))
     };
     let unused = listed.iter().find(|(member, _)| is_unused(member.id));
     if settings.is_replica {
+        let Responder { url, profile } = cluster.newest();
         let step = match (unused, listed.first()) {
-            (Some((member, (_, running))), _) if member.is_learner => {
-                replica::check_limit(settings, Some(member), running)
+            (Some((member, responder)), _) if member.is_learner => {
+                replica::check_limit(settings, Some(member), responder.profile)
             }
             (None, Some((member, _))) if member.is_learner => {
-                Some(replica::add(settings, Some(member), cluster.0[0]))
+                Some(replica::add(settings, Some(member), url, profile))
             }
             (None, Some((voter, _))) => replica::check_address(settings, voter),
             // The operator may have added it under another spelling of its address.
             (_, None) if settings.is_existing && facts.aliases.is_none() => {
-                Some(Step::Resolve(Box::new(cluster.0[0].1.clone())))
+                Some(Step::Resolve(Box::new(profile.clone())))
             }
-            (_, None) => Some(replica::add(settings, None, cluster.0[0])),
+            (_, None) => Some(replica::add(settings, None, url, profile)),
             _ => None,
         };
         if let Some(step) = step {
@@ -70,14 +82,14 @@ pub(super) fn decide(
         }
     }
     // A learner of etcd or an earlier version keeps naming a leader that is gone.
-    let is_led = |other: &Profile| other.has_leader() && other.own_entry().is_none_or(|it| !it.is_learner);
+    let is_led =
+        |other: &Profile| other.has_leader() && other.own_entry().is_none_or(|entry| !entry.is_learner);
     let has_no_quorum = cluster
-        .0
-        .iter()
-        .all(|(_, other)| other.details.is_some() && !is_led(other));
-    let refuse = |reason: String| refuse_used_id(settings, initial, cluster.0[0].1, reason);
+        .profiles()
+        .all(|other| other.details.is_some() && !is_led(other));
+    let refuse = |reason: String| refuse_used_id(settings, initial, cluster.newest().profile, reason);
     let refusal = match (unused, listed.first()) {
-        (Some((member, responder)), _) => match cluster.missing_witnesses(member.id, responder.1) {
+        (Some((member, responder)), _) => match cluster.missing_witnesses(member.id, responder.profile) {
             Some(silent) if !is_resumed(member.id) && settings.unused_member_id != Some(member.id) => {
                 Step::Wait(unconfirmed(member.id, &silent))
             }
@@ -103,7 +115,7 @@ pub(super) fn decide(
         Some(_) if has_no_quorum => Step::Wait(format!(
             "no leader that runs Quorate is reachable, and {HELD_BACK}"
         )),
-        Some(_) => Step::Admit(cluster.0.iter().map(|(url, _)| (*url).clone()).collect()),
+        Some(_) => Step::Admit(cluster.urls().cloned().collect()),
         None => refusal,
     }
 }
@@ -137,7 +149,7 @@ pub(super) fn has_met(other: &Profile, id: MemberId) -> bool {
 }
 
 fn group(facts: &Facts) -> Vec<Responders<'_>> {
-    let mut clusters = BTreeMap::<_, Vec<(&String, &Profile)>>::new();
+    let mut clusters = BTreeMap::<_, Vec<Responder<'_>>>::new();
     let settled = || {
         facts
             .running()
@@ -146,22 +158,22 @@ fn group(facts: &Facts) -> Vec<Responders<'_>> {
     for (url, other) in settled() {
         let record = other.record();
         // A member that runs an earlier program, or is about to get the ID, belongs to the founding of the others.
-        let same = settled().filter(|(_, it)| it.record().cluster == record.cluster);
+        let same = settled().filter(|(_, peer)| peer.record().cluster == record.cluster);
         let founding = record
             .stage
             .id()
-            .or_else(|| same.filter_map(|(_, it)| it.record().stage.id()).next());
+            .or_else(|| same.filter_map(|(_, peer)| peer.record().stage.id()).next());
         clusters
             .entry((record.cluster, founding))
             .or_default()
-            .push((url, other));
+            .push(Responder { url, profile: other });
     }
-    let sorted = clusters.into_values().map(|mut responders| {
-        responders.sort_by_key(|(_, it)| {
-            let head = it.lineage().map(|lineage| lineage.head);
-            std::cmp::Reverse((it.has_leader(), it.record().stage.id().is_some(), head))
+    let sorted = clusters.into_values().map(|mut all| {
+        all.sort_by_key(|Responder { profile, .. }| {
+            let head = profile.lineage().map(|lineage| lineage.head);
+            std::cmp::Reverse((profile.has_leader(), profile.record().stage.id().is_some(), head))
         });
-        Responders(responders)
+        Responders { all }
     });
     sorted.collect()
 }
@@ -169,16 +181,18 @@ fn group(facts: &Facts) -> Vec<Responders<'_>> {
 /// Returns the cluster that this member belongs to.
 fn choose<'a, 'b>(
     settings: &Settings,
-    (initial, empty): (&Initial, &Empty),
+    initial: &Initial,
+    empty: &Empty,
     own: &[String],
     clusters: &'b [Responders<'a>],
 ) -> Result<&'b Responders<'a>, Step> {
     let is_seeded = |cluster: &Responders<'_>| !cluster.seeded_urls(initial).is_empty();
-    let entry = |cluster: &Responders<'a>| cluster.0.iter().find_map(|(_, other)| other.member_at(own));
-    let has_listed = |(url, other): &(&String, &Profile)| {
-        let is_own =
-            |it: &Member| overlap(&it.peer_urls, own) && (it.name == settings.name || it.name.is_empty());
-        empty.hints.contains(*url) || other.former().iter().any(is_own)
+    let entry = |cluster: &Responders<'a>| cluster.profiles().find_map(|other| other.member_at(own));
+    let has_listed = |Responder { url, profile }: &Responder<'_>| {
+        let is_own = |member: &Member| {
+            overlap(&member.peer_urls, own) && (member.name == settings.name || member.name.is_empty())
+        };
+        empty.hints.contains(*url) || profile.former().iter().any(is_own)
     };
     let is_meant = |cluster: &&Responders<'a>| match settings.joins_by_itself() {
         false => entry(cluster).is_some(),
@@ -186,13 +200,17 @@ fn choose<'a, 'b>(
         // Any cluster would take this member, so one wrong URL or one inherited address must not suffice.
         true => {
             entry(cluster).is_some_and(|member| member.name == settings.name || member.name.is_empty())
-                || cluster.0.iter().any(has_listed)
+                || cluster.all.iter().any(has_listed)
                 || (is_seeded(cluster) && cluster.is_confirmed(settings, initial))
         }
     };
     let rank = |cluster: &Responders<'a>| {
         let is_awaited = entry(cluster).is_some_and(|member| member.client_urls.is_empty());
-        (is_seeded(cluster), cluster.0[0].1.has_leader(), is_awaited)
+        (
+            is_seeded(cluster),
+            cluster.newest().profile.has_leader(),
+            is_awaited,
+        )
     };
     let best = clusters.iter().filter(is_meant).map(rank).max();
     let mut meant = clusters
@@ -203,14 +221,18 @@ fn choose<'a, 'b>(
         (Some(cluster), None) => Ok(cluster),
         (Some(one), Some(other)) => Err(Step::Wait(format!(
             "the members at {} and {} have different histories, and both could be meant; stop one of them",
-            one.0[0].0, other.0[0].0
+            one.newest().url,
+            other.newest().url
         ))),
         (None, _) => Err(not_listed(settings, clusters)),
     }
 }
 
 fn not_listed(settings: &Settings, clusters: &[Responders<'_>]) -> Step {
-    let urls: Vec<&str> = clusters.iter().map(|cluster| cluster.0[0].0.as_str()).collect();
+    let urls: Vec<&str> = clusters
+        .iter()
+        .map(|cluster| cluster.newest().url.as_str())
+        .collect();
     let (urls, name, own) = (urls.join(", "), &settings.name, settings.peer_urls.join(","));
     let add = format!("add it with `quoratectl member add {name} --learner --peer-urls {own}`");
     match (settings.joins_by_itself(), settings.is_existing) {
@@ -233,8 +255,8 @@ fn not_listed(settings: &Settings, clusters: &[Responders<'_>]) -> Step {
 }
 
 /// Returns the start of a member under an unused ID.
-fn enter(settings: &Settings, initial: &Initial, id: MemberId, responder: (&String, &Profile)) -> Step {
-    let record = responder.1.record();
+fn enter(settings: &Settings, initial: &Initial, id: MemberId, responder: Responder<'_>) -> Step {
+    let record = responder.profile.record();
     match &initial.founders {
         // A late founder writes the first entries of the log itself, as all founders do.
         Ok((cluster, own))
@@ -249,8 +271,8 @@ fn enter(settings: &Settings, initial: &Initial, id: MemberId, responder: (&Stri
     }
 }
 
-fn join(own: MemberId, origin: Origin, (url, running): (&String, &Profile)) -> Step {
-    let (url, running) = (url.clone(), Box::new(running.clone()));
+fn join(own: MemberId, origin: Origin, responder: Responder<'_>) -> Step {
+    let (url, running) = (responder.url.clone(), Box::new(responder.profile.clone()));
     Step::Run(Entry::Join {
         own,
         origin,
@@ -259,16 +281,23 @@ fn join(own: MemberId, origin: Origin, (url, running): (&String, &Profile)) -> S
     })
 }
 
-impl Responders<'_> {
+impl<'a> Responders<'a> {
+    fn newest(&self) -> Responder<'a> {
+        self.all[0]
+    }
+
+    fn urls(&self) -> impl Iterator<Item = &'a String> {
+        self.all.iter().map(|responder| responder.url)
+    }
+
+    fn profiles(&self) -> impl Iterator<Item = &'a Profile> {
+        self.all.iter().map(|responder| responder.profile)
+    }
+
     /// Returns the URLs of the settings at which this cluster has responded.
     fn seeded_urls(&self, initial: &Initial) -> Vec<String> {
         let is_seed = |url: &&String| initial.members.members.values().any(|urls| urls.contains(url));
-        self.0
-            .iter()
-            .map(|(url, _)| *url)
-            .filter(is_seed)
-            .cloned()
-            .collect()
+        self.urls().filter(is_seed).cloned().collect()
     }
 
     fn is_confirmed(&self, settings: &Settings, initial: &Initial) -> bool {
@@ -278,7 +307,7 @@ impl Responders<'_> {
             own: &settings.name,
             has_names: !initial.is_from_dns,
         };
-        self.0.iter().any(|(_, other)| {
+        self.profiles().any(|other| {
             seeds.confirm(&Candidate {
                 cluster: &Cluster::from_members(ClusterId(other.record().cluster), other.members.clone()),
                 urls: &self.seeded_urls(initial),
@@ -293,29 +322,27 @@ impl Responders<'_> {
     #[seeded_bug(StartBug::OneWitnessSuffices, return None)]
     fn missing_witnesses(&self, id: MemberId, listing: &Profile) -> Option<String> {
         let responds = |voter: &&Member| {
-            let mut responders = self.0.iter();
-            responders.any(|(url, it)| {
-                it.record().member == voter.id.0 || overlap(&voter.peer_urls, &[(*url).clone()])
+            self.all.iter().any(|Responder { url, profile }| {
+                profile.record().member == voter.id.0 || overlap(&voter.peer_urls, &[(*url).clone()])
             })
         };
         let others: Vec<&Member> = listing.voters().filter(|voter| voter.id != id).collect();
         let silent: Vec<&&Member> = others.iter().filter(|voter| !responds(voter)).collect();
         let quorum = others.len().div_ceil(2) + 1;
         // etcd and earlier versions respond while their cluster waits for its first quorum.
-        let is_unborn =
-            |other: &Profile| !other.has_founding && other.members.iter().all(|it| it.client_urls.is_empty());
+        let is_unborn = |other: &Profile| {
+            !other.has_founding && other.members.iter().all(|member| member.client_urls.is_empty())
+        };
         let is_confirmed = silent.len() + 1 < quorum
             || silent.is_empty()
             || self
-                .0
-                .iter()
-                .filter_map(|(_, other)| other.details.as_ref())
+                .profiles()
+                .filter_map(|other| other.details.as_ref())
                 .any(|details| details.unused.contains(&id.0))
             || self
-                .0
-                .iter()
-                .any(|(_, other)| other.has_leader() && other.status.is_ready)
-            || self.0.iter().all(|(_, other)| is_unborn(other));
+                .profiles()
+                .any(|other| other.has_leader() && other.status.is_ready)
+            || self.profiles().all(|other| is_unborn(other));
         let urls: Vec<String> = silent.iter().map(|voter| voter.peer_urls.join(",")).collect();
         (!is_confirmed).then(|| urls.join(" or "))
     }

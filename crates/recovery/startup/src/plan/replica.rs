@@ -10,28 +10,27 @@ use membership::Member;
 pub(super) const NO_CLUSTER: &str = "a replica founds no cluster, and no member of --initial-cluster responds; start the voters, or correct their URLs. With TLS, `quorate check` tries the certificates";
 
 /// Returns the step that adds this member. `predecessor` is the learner that has run at its address.
-pub(super) fn add(
-    settings: &Settings,
-    predecessor: Option<&Member>,
-    (url, running): (&String, &Profile),
-) -> Step {
+pub(super) fn add(settings: &Settings, predecessor: Option<&Member>, url: &str, running: &Profile) -> Step {
     if let Some(stop) = check_limit(settings, predecessor, running) {
         return stop;
     }
-    let client_urls: Vec<String> = running.voters().flat_map(|it| it.client_urls.clone()).collect();
+    let client_urls: Vec<String> = running
+        .voters()
+        .flat_map(|voter| voter.client_urls.clone())
+        .collect();
     match client_urls.is_empty() {
         true => Step::Wait(format!("no voter of the cluster at {url} serves clients yet")),
         false => Step::AddReplica(NewReplica {
-            url: url.clone(),
+            url: url.to_owned(),
             client_urls,
-            predecessor: predecessor.map(|it| it.id),
+            predecessor: predecessor.map(|member| member.id),
         }),
     }
 }
 
 /// Stops a replica whose own limit leaves no room for it: it would reject its own addition when it applies the log.
 pub(super) fn check_limit(settings: &Settings, own: Option<&Member>, running: &Profile) -> Option<Step> {
-    let is_other = |it: &&Member| it.is_learner && own.is_none_or(|own| own.id != it.id);
+    let is_other = |member: &&Member| member.is_learner && own.is_none_or(|own| own.id != member.id);
     let needed = running.members.iter().filter(is_other).count() + 1;
     (needed > settings.learners_max).then(|| {
         Step::Stop(

@@ -10,19 +10,19 @@ use membership::Member;
 pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Step {
     let own = &stored.profile;
     // A promotion has just asked the old site, and must not wait for it again.
-    let is_asked = |it: &&Member| {
+    let is_asked = |member: &&Member| {
         stored
             .promotion
             .as_ref()
-            .is_none_or(|promotion| promotion.replicas.contains(&it.id.0))
+            .is_none_or(|promotion| promotion.replicas.contains(&member.id.0))
     };
     // Without entries, a comparison needs the restored data. The running member makes it before it takes part in Raft.
     let known = own
         .members
         .iter()
         .chain(own.former())
-        .filter(|it| stored.has_entries && is_asked(it));
-    let issuers = stored.superseded.iter().flat_map(|it| &it.urls);
+        .filter(|member| stored.has_entries && is_asked(member));
+    let issuers = stored.superseded.iter().flat_map(|superseded| &superseded.urls);
     let urls = known.flat_map(|member| &member.peer_urls).chain(issuers);
     if let Some(step) = facts.ask(urls.filter(|url| !settings.peer_urls.contains(url))) {
         return step;
@@ -48,7 +48,7 @@ pub(super) fn decide(settings: &Settings, facts: &Facts, stored: &Stored) -> Ste
         };
     }
     let superseded = stored.superseded.as_ref();
-    match superseded.and_then(|it| after_yielding(settings, own, &it.urls, &responses)) {
+    match superseded.and_then(|superseded| after_yielding(settings, own, &superseded.urls, &responses)) {
         Some(step) => step,
         None if stored.promotion.is_some() => Step::Run(Entry::Promote),
         None if is_flag_old && !has_quorum(own, &responses) => Step::Run(Entry::Force),
@@ -65,7 +65,7 @@ impl Stored {
             .lineage
             .ancestors
             .iter()
-            .all(|it| it.founding != founding);
+            .all(|ancestor| ancestor.founding != founding);
         self.history.has_old_force_flag(settings) && has_founding && self.profile.members.len() == 1
     }
 }
@@ -85,7 +85,7 @@ fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) 
     // A copy at another address, such as on a test machine, gets no clients of the cluster.
     let is_in_place = own
         .own_entry()
-        .is_some_and(|it| overlap(&it.peer_urls, &settings.peer_urls));
+        .is_some_and(|entry| overlap(&entry.peer_urls, &settings.peer_urls));
     let has_successor = |other: &Profile| {
         (own.shares_founding(other) && other.has_leader() && other.has_removed(own.record().member))
             && other.member_at(&settings.peer_urls).is_some()

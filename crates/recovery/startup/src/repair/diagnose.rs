@@ -3,7 +3,7 @@
 use crate::StartBug;
 use crate::history::History;
 use crate::repair::error::At;
-use crate::repair::{Damage, Error, Part, Result, Site};
+use crate::repair::{Damage, Error, MemberFiles, Part, Result};
 use apply::ConsistentIndex;
 use raft_engine::consensus::HardState;
 use seeded_bugs::seeded_bug;
@@ -16,22 +16,22 @@ const SCRATCH: &str = "repair.verify";
 
 /// Reads the log and the whole store in the directory `store`. Returns `None` if a repair would not help: both are
 /// intact, or one is missing, which a wrong mount can cause as well.
-pub fn diagnose(site: &Site, store: &Path) -> Result<Option<Damage>> {
+pub fn diagnose(files: &MemberFiles, store: &Path) -> Result<Option<Damage>> {
     let damage = |part, reason| Ok(Some(Damage { part, reason }));
-    if !store.is_dir() || !Wal::exists_in(&*site.log).at(site.log.path())? {
+    if !store.is_dir() || !Wal::exists_in(&*files.log).at(files.log.path())? {
         return Ok(None);
     }
-    let log = match read_log(site)? {
+    let log = match read_log(files)? {
         Ok(log) => log,
         Err(reason) => return damage(Part::Log, reason),
     };
-    let history = History::load(&site.layout).ok().flatten().unwrap_or_default();
-    if let Some(reason) = lost_history(&*site.log, &log, history.alone_until).at(site.log.path())? {
+    let history = History::load(&files.layout).ok().flatten().unwrap_or_default();
+    if let Some(reason) = lost_history(&*files.log, &log, history.alone_until).at(files.log.path())? {
         return damage(Part::Log, reason);
     }
     let (first, last) = (log.marker.index, log.marker.index + log.entries.len() as u64);
     let commit = HardState::decode(log.hard_state.clone()).map_or(0, |state| state.commit);
-    match read_store(site, store, true) {
+    match read_store(files, store, true) {
         Ok(applied) if commit > last || is_ahead(&applied, &log) => damage(
             Part::Log,
             format!(
@@ -91,27 +91,28 @@ pub(crate) fn lost_history(
 }
 
 /// Returns the contents of the log, or a description of its damage.
-pub(crate) fn read_log(site: &Site) -> Result<Result<Recovered, String>> {
-    match Wal::inspect(&*site.log) {
+pub(crate) fn read_log(files: &MemberFiles) -> Result<Result<Recovered, String>> {
+    match Wal::inspect(&*files.log) {
         Ok(Some(inspection)) => Ok(Ok(inspection.recovered)),
         Ok(None) => Err(Error::Local(format!(
             "there is no raft log in {}; check --wal-dir and its mount",
-            site.log.path()
+            files.log.path()
         ))),
         Err(wal::Error::Corrupt { file, offset, reason }) => {
             Ok(Err(format!("{file} at offset {offset}: {reason}")))
         }
-        Err(error) => Err(error).at(site.log.path()),
+        Err(error) => Err(error).at(files.log.path()),
     }
 }
 
 /// Returns the position of a store. With `verify`, compares all its checksums first.
-pub(crate) fn read_store(site: &Site, dir: &Path, verify: bool) -> storage::Result<ConsistentIndex> {
-    let store = (site.open_store)(dir)?;
+pub(crate) fn read_store(files: &MemberFiles, dir: &Path, verify: bool) -> storage::Result<ConsistentIndex> {
+    let store = (files.open_store)(dir)?;
     if verify {
-        site.remove(SCRATCH)
+        files
+            .remove(SCRATCH)
             .map_err(|error| storage::Error::Engine(error.to_string()))?;
-        if store.verify(&site.path(SCRATCH), Pace::UNLIMITED)? == Verified::Interrupted {
+        if store.verify(&files.path(SCRATCH), Pace::UNLIMITED)? == Verified::Interrupted {
             return Err(storage::Error::Engine(
                 "the verification was interrupted".to_owned(),
             ));

@@ -25,17 +25,20 @@ mod bugs;
 pub mod decide;
 mod diagnose;
 mod error;
+mod member_files;
 mod procedure;
 mod record;
 mod short_log;
-mod site;
 
 pub use bugs::{RepairBug, ShortLogBug};
 pub use decide::{Damage, Part, Phase};
 pub use diagnose::diagnose;
 pub(crate) use diagnose::lost_history;
 pub use error::{Error, Result};
+pub use member_files::{Change, MemberFiles, StoreOpener};
 pub use procedure::{Repair, Request};
 pub use record::Record;
 pub use short_log::ShortLog;
-pub use site::{Change, Site, StoreOpener};
+
+/// The released name of [`MemberFiles`].
+pub use member_files::MemberFiles as Site;

@@ -6,7 +6,7 @@ use crate::repair::decide::{Alignment, align, state_after_loss};
 use crate::repair::diagnose::{read_log, read_store};
 use crate::repair::error::At;
 use crate::repair::record::repair_of;
-use crate::repair::{Damage, Error, Part, Phase, Record, RepairBug, Result, Site};
+use crate::repair::{Damage, Error, MemberFiles, Part, Phase, Record, RepairBug, Result};
 use apply::ConsistentIndex;
 use raft_engine::consensus::HardState;
 use seeded_bugs::seeded_bug;
@@ -27,7 +27,7 @@ pub struct Request {
 
 /// A repair in progress. The member must not run until [`Repair::advance`] has returned `None`.
 pub struct Repair {
-    site: Site,
+    files: MemberFiles,
     record: Record,
     /// Index after which the log begins, once it was read.
     log_start: Option<u64>,
@@ -35,8 +35,13 @@ pub struct Repair {
 
 impl Repair {
     /// Records durably that `member` of `cluster` needs a repair. `now` is in seconds since 1970.
-    pub fn begin(site: Site, (member, cluster): (u64, u64), damage: Damage, now: u64) -> Result<Repair> {
-        let last = Record::load(&site.data_dir)?;
+    pub fn begin(
+        files: MemberFiles,
+        (member, cluster): (u64, u64),
+        damage: Damage,
+        now: u64,
+    ) -> Result<Repair> {
+        let last = Record::load(&files.data_dir)?;
         let record = match last {
             Some(pending) if pending.is_pending() => pending,
             last => Record {
@@ -50,23 +55,23 @@ impl Repair {
                 completed: last.map_or(0, |last| last.completed),
             },
         };
-        site.save(&record)?;
+        files.save(&record)?;
         Ok(Repair {
-            site,
+            files,
             record,
             log_start: None,
         })
     }
 
     /// Returns the repair that was interrupted, if there is one.
-    pub fn resume(site: Site) -> Result<Option<Repair>> {
-        let Some(record) = Record::load(&site.data_dir)?.filter(Record::is_pending) else {
+    pub fn resume(files: MemberFiles) -> Result<Option<Repair>> {
+        let Some(record) = Record::load(&files.data_dir)?.filter(Record::is_pending) else {
             return Ok(None);
         };
         // The process that wrote the record may have died before the sync.
-        site.save(&record)?;
+        files.save(&record)?;
         Ok(Some(Repair {
-            site,
+            files,
             record,
             log_start: None,
         }))
@@ -108,8 +113,8 @@ impl Repair {
         if self.record.damage.part == Part::Store {
             self.alignment(&applied)?;
         }
-        let log_names = self.site.log.list().at(self.site.log.path())?;
-        let names = self.site.names()?;
+        let log_names = self.files.log.list().at(self.files.log.path())?;
+        let names = self.files.names()?;
         let next = |highest: Option<u64>| highest.unwrap_or(0).saturating_add(1);
         self.record.number = next(
             names
@@ -126,7 +131,7 @@ impl Repair {
     /// Gives the repair up if it has changed nothing yet. Returns whether the member may start.
     pub fn cancel(&mut self) -> Result<bool> {
         if self.record.phase == Phase::Fetch {
-            self.site.remove(FETCHED)?;
+            self.files.remove(FETCHED)?;
             self.enter(Phase::Idle)?;
         }
         Ok(!self.record.is_pending())
@@ -139,31 +144,31 @@ impl Repair {
             completed,
             ..self.record.clone()
         };
-        self.site.save(&record)?;
+        self.files.save(&record)?;
         self.record = record;
         Ok(())
     }
 
-    #[seeded_bug(RepairBug::LastCopyDiscarded, self.site.remove(FETCHED)? => {
+    #[seeded_bug(RepairBug::LastCopyDiscarded, self.files.remove(FETCHED)? => {
         _;
-        self.stores()?.iter().try_for_each(|name| self.site.remove(name))?
+        self.stores()?.iter().try_for_each(|name| self.files.remove(name))?
     })]
     #[seeded_bug(RepairBug::NoNewEntry, self.record.damage.part == Part::Log => false)]
     fn request(&mut self) -> Result<Request> {
-        self.site.remove(FETCHED)?;
+        self.files.remove(FETCHED)?;
         if self.log_start.is_none() {
             self.log_start = Some(self.intact_log()?.map_or(0, |(log, _)| log.marker.index));
         }
         Ok(Request {
             index_min: self.log_start.unwrap_or(0).max(1),
             needs_new_entry: self.record.damage.part == Part::Log,
-            dir: self.site.path(FETCHED),
+            dir: self.files.path(FETCHED),
         })
     }
 
     /// Reads the log. If it is corrupt, makes it a part of the repair, which then needs another store.
     fn intact_log(&mut self) -> Result<Option<(Recovered, HardState)>> {
-        let log = match read_log(&self.site)? {
+        let log = match read_log(&self.files)? {
             Ok(log) => log,
             Err(reason) => {
                 self.record.damage = Damage {
@@ -180,16 +185,16 @@ impl Repair {
             Some(state) => Ok(Some((log, state))),
             None => Err(Error::Local(format!(
                 "the raft log in {} does not belong to member {:x}; check --data-dir and --wal-dir",
-                self.site.log.path(),
+                self.files.log.path(),
                 self.record.member
             ))),
         }
     }
 
     fn read_fetched(&self, verify: bool) -> Result<ConsistentIndex> {
-        let dir = self.site.path(FETCHED);
+        let dir = self.files.path(FETCHED);
         // The engine would create an empty store.
-        let applied = match dir.is_dir().then(|| read_store(&self.site, &dir, verify)) {
+        let applied = match dir.is_dir().then(|| read_store(&self.files, &dir, verify)) {
             None => return Err(Error::Unusable("no files were received".to_owned())),
             Some(Err(storage::Error::Corrupt(reason))) => {
                 return Err(Error::Unusable(format!(
@@ -206,11 +211,11 @@ impl Repair {
 
     /// Rejects a fetched store of another history. It would replace the only copy of this member's writes.
     fn check_lineage(&self) -> Result<()> {
-        let Some(own) = History::load(&self.site.layout)? else {
+        let Some(own) = History::load(&self.files.layout)? else {
             return Ok(());
         };
         let unusable = |error: &dyn std::fmt::Display| Error::Unusable(error.to_string());
-        let store = (self.site.open_store)(&self.site.path(FETCHED)).map_err(|error| unusable(&error))?;
+        let store = (self.files.open_store)(&self.files.path(FETCHED)).map_err(|error| unusable(&error))?;
         let rows = store.snapshot().map_err(|error| unusable(&error))?;
         let fetched = apply::load_lineage(&*rows).map_err(|error| unusable(&error))?;
         match lineage::compare(&fetched, &own.lineage) {
@@ -235,8 +240,8 @@ impl Repair {
 
     /// Returns the names of the stores that may be the member's current one. Its next start removes all others.
     fn stores(&self) -> Result<Vec<String>> {
-        let mut names = self.site.names()?;
-        match support::links::read_pointer(&self.site.path("store")) {
+        let mut names = self.files.names()?;
+        match support::links::read_pointer(&self.files.path("store")) {
             Ok(Some(target)) => {
                 names.retain(|name| store_number(name).is_some() && target.as_os_str() == name.as_str())
             }
@@ -249,12 +254,12 @@ impl Repair {
     fn set_aside(&self) -> Result<()> {
         let prefix = self.record.prefix();
         for name in self.stores()? {
-            self.site.rename(&name, &format!("{prefix}{name}"))?;
+            self.files.rename(&name, &format!("{prefix}{name}"))?;
         }
         if self.record.damage.part == Part::Store {
             return Ok(());
         }
-        let log = &*self.site.log;
+        let log = &*self.files.log;
         let mut segments = log.list().at(log.path())?;
         segments.retain(|name| wal::is_segment_name(name));
         segments.sort();
@@ -267,8 +272,8 @@ impl Repair {
 
     fn align_log(&mut self) -> Result<()> {
         let applied = self.read_fetched(false)?;
-        let (log, path) = (self.site.log.clone(), self.site.log.path());
-        let options = self.site.log_options.clone();
+        let (log, path) = (self.files.log.clone(), self.files.log.path());
+        let options = self.files.log_options.clone();
         let Record { member, cluster, .. } = self.record;
         let is_lost = self.record.damage.part == Part::Log;
         if is_lost && !Wal::exists_in(&*log).at(&path)? {
@@ -293,19 +298,19 @@ impl Repair {
 
     fn activate(&self) -> Result<()> {
         let name = format!("store.{}", self.record.store);
-        if self.site.path(FETCHED).exists() {
-            self.site.rename(FETCHED, &name)?;
+        if self.files.path(FETCHED).exists() {
+            self.files.rename(FETCHED, &name)?;
         }
-        if !self.site.path(&name).is_dir() {
+        if !self.files.path(&name).is_dir() {
             return Err(Error::Unusable("the fetched store is gone".to_owned()));
         }
-        self.site.link_store(&name)
+        self.files.link_store(&name)
     }
 
     #[seeded_bug(RepairBug::CopiesAccumulate, number != self.record.number => false)]
     fn clean(&self) -> Result<()> {
         let is_older = |name: &&String| repair_of(name).is_some_and(|number| number != self.record.number);
-        let log = &*self.site.log;
+        let log = &*self.files.log;
         for name in log.list().at(log.path())?.iter().filter(is_older) {
             // The log may share its directory with the stores.
             if name.ends_with(".broken") {
@@ -313,10 +318,10 @@ impl Repair {
             }
         }
         log.sync().at(log.path())?;
-        let names = self.site.names()?;
+        let names = self.files.names()?;
         names
             .iter()
             .filter(is_older)
-            .try_for_each(|name| self.site.remove(name))
+            .try_for_each(|name| self.files.remove(name))
     }
 }

@@ -7,14 +7,14 @@ use crate::history::History;
 use crate::repair::decide::{Alignment, align};
 use crate::repair::diagnose::{is_ahead, last_entry, read_log, read_store};
 use crate::repair::error::At;
-use crate::repair::{Result, ShortLogBug, Site};
+use crate::repair::{MemberFiles, Result, ShortLogBug};
 use raft_engine::consensus::HardState;
 use seeded_bugs::seeded_bug;
 use wal::{Metadata, SnapshotMarker, Wal};
 
 /// A readable log that ends before the intact store of the same history.
 pub struct ShortLog {
-    site: Site,
+    files: MemberFiles,
     member: u64,
     /// Position of the store.
     marker: SnapshotMarker,
@@ -23,14 +23,14 @@ pub struct ShortLog {
 
 impl ShortLog {
     /// Reads the files of a stopped member. Returns `None` if they are intact, or have any other damage.
-    pub fn find(site: &Site) -> Result<Option<ShortLog>> {
-        let store = site.layout.current_store()?.filter(|store| store.is_dir());
+    pub fn find(files: &MemberFiles) -> Result<Option<ShortLog>> {
+        let store = files.layout.current_store()?.filter(|store| store.is_dir());
         let Some(store) = store else { return Ok(None) };
-        let (Ok(log), Ok(applied)) = (read_log(site)?, read_store(site, &store, false)) else {
+        let (Ok(log), Ok(applied)) = (read_log(files)?, read_store(files, &store, false)) else {
             return Ok(None);
         };
         let (index, term) = (applied.index.0, applied.term.0);
-        let history = History::load(&site.layout)?.unwrap_or_default();
+        let history = History::load(&files.layout)?.unwrap_or_default();
         // A log without an election may be that of a restore, and a former only voter would wait for no other member.
         if !is_ahead(&applied, &log) || last_entry(&log).0 <= 1 || index < history.alone_until {
             return Ok(None);
@@ -41,17 +41,17 @@ impl ShortLog {
         else {
             return Ok(None);
         };
-        if read_store(site, &store, true).is_err() {
+        if read_store(files, &store, true).is_err() {
             return Ok(None);
         }
-        let opened = (site.open_store)(&store).at(&store)?;
+        let opened = (files.open_store)(&store).at(&store)?;
         let stored = apply::load_lineage(&*opened.snapshot().at(&store)?).at(&store)?;
         let is_foreign = matches!(
             lineage::compare(&stored, &history.lineage),
             lineage::Relation::Diverged
         );
         Ok((!is_foreign).then(|| ShortLog {
-            site: site.clone(),
+            files: files.clone(),
             member: owner.member,
             marker: SnapshotMarker {
                 index,
@@ -66,13 +66,13 @@ impl ShortLog {
     #[seeded_bug(ShortLogBug::LossForgotten, !is_end_known => false)]
     pub fn continue_from_store(self) -> Result<()> {
         let ShortLog {
-            site,
+            files,
             member,
             marker,
             mut state,
         } = self;
-        let path = site.log.path();
-        let (mut wal, _) = Wal::open_in(site.log, site.log_options).at(&path)?;
+        let path = files.log.path();
+        let (mut wal, _) = Wal::open_in(files.log, files.log_options).at(&path)?;
         tracing::error!(
             last_index = wal.last_index(),
             store_index = marker.index,

@@ -59,18 +59,20 @@ fn read_log_since(dir: &Path, alone_until: u64) -> Result<Option<Logged>> {
     let Some(Metadata { member, cluster }) = Metadata::decode(&log.metadata) else {
         fail!("cannot decode the member ID in the raft log in {}", dir.display());
     };
-    let last = log
+    let (last_index, last_term) = log
         .entries
         .last()
-        .map_or((log.marker.index, log.marker.term), |it| (it.index, it.term));
+        .map_or((log.marker.index, log.marker.term), |entry| {
+            (entry.index, entry.term)
+        });
     Ok(Some(Logged {
         identity: Identity {
             member: MemberId(member),
             cluster: ClusterId(cluster),
         },
-        has_entries: last.1 > 1,
-        last_index: last.0,
-        last_term: last.1,
+        has_entries: last_term > 1,
+        last_index,
+        last_term,
     }))
 }
 
@@ -89,29 +91,32 @@ pub(crate) fn is_damaged(settings: &Settings) -> repair::Result<bool> {
     Ok(repair::Record::load(&settings.data_dir)?.is_some_and(|record| record.is_pending()))
 }
 
-/// Reads a directory that is not damaged, after completing an interrupted restore. `random` has the numbers of this
-/// process, and of the directory if it has none.
+/// Reads a directory that is not damaged, after completing an interrupted restore. `random` becomes the number of the
+/// directory if it has none.
 pub(crate) fn inspect(
     settings: &Settings,
     disk: &Disk,
     open_store: StoreOpener,
-    (process, random): (u64, u64),
+    process: u64,
+    random: u64,
 ) -> Result<(Directory, DataDir)> {
     let layout = settings.layout();
     let is_blank = Staging::recover(&settings.data_dir, &layout.wal, disk.clone())?;
     let locked = open(settings, disk, open_store)?;
     let (record, history) = (founding::file::load(&settings.data_dir), History::load(&layout)?);
     // An operator who forces this member wants it to be the only voter.
-    let is_forced = |it: &History| settings.force_new_cluster && !it.has_old_force_flag(settings);
+    let is_forced = |history: &History| settings.force_new_cluster && !history.has_old_force_flag(settings);
     let alone_until = history
         .as_ref()
-        .filter(|it| !is_forced(it))
-        .map_or(0, |it| it.alone_until);
+        .filter(|history| !is_forced(history))
+        .map_or(0, |history| history.alone_until);
     let Some(log) = read_log_since(&layout.wal, alone_until)? else {
         let empty = inspect_empty(settings, is_blank, record.ok().flatten(), history)?;
         return Ok((Directory::Empty(empty), locked));
     };
-    let rebuilt = history.as_ref().and_then(|it| rebuild_record(it, log.identity));
+    let rebuilt = history
+        .as_ref()
+        .and_then(|history| rebuild_record(history, log.identity));
     let stored = match record {
         Err(error) if rebuilt.is_some() => {
             tracing::warn!(%error, path = %layout.founding().display(), "rebuilding a damaged file; check the disk");
@@ -134,7 +139,7 @@ pub(crate) fn inspect(
     if is_restored
         && log.has_entries
         && default_log != layout.wal
-        && read_log(&default_log)?.is_some_and(|it| !it.has_entries)
+        && read_log(&default_log)?.is_some_and(|log| !log.has_entries)
     {
         fail!(
             "{} has the raft log of another member than the one restored in {}; move it aside, and restore again with --wal-dir",
@@ -145,11 +150,13 @@ pub(crate) fn inspect(
     let (ids, has_history) = ((log.identity.cluster.0, log.identity.member.0), log.has_entries);
     let record = Record::at_start(stored.clone(), ids, Start::Restart { has_history }, random);
     let mut history = history
-        .filter(|it| it.directory == record.directory)
+        .filter(|history| history.directory == record.directory)
         .unwrap_or_else(|| History {
             directory: record.directory,
             origin: match record.stage {
-                Stage::New if stored.is_some_and(|it| it == record && it.is_empty()) => Origin::Empty,
+                Stage::New if stored.is_some_and(|stored| stored == record && stored.is_empty()) => {
+                    Origin::Empty
+                }
                 Stage::New => Origin::Restored,
                 Stage::Unidentified | Stage::Identified(_) => Origin::Unknown,
             },
@@ -164,8 +171,12 @@ pub(crate) fn inspect(
     let kept = Kept::load(&layout, &record)?;
     let mut stored = Stored {
         absences: load(&layout.absences())?.flatten().unwrap_or_default(),
-        promotion: Promotion::read(&layout)?.filter(|it| it.belongs_to(&record)),
-        superseded: superseded.filter(|it| it.directory.is_none_or(|number| number == record.directory)),
+        promotion: Promotion::read(&layout)?.filter(|promotion| promotion.belongs_to(&record)),
+        superseded: superseded.filter(|superseded| {
+            superseded
+                .directory
+                .is_none_or(|number| number == record.directory)
+        }),
         profile: with_listed_peers(
             settings,
             Profile::of_files(record, &history, process, &settings.peer_urls),
@@ -267,7 +278,10 @@ pub(crate) fn identity(
             Directory::Empty(empty),
         ) => {
             let ids = (running.record().cluster, own.0);
-            let resumed = empty.joined.as_ref().filter(|it| (it.cluster, it.member) == ids);
+            let resumed = empty
+                .joined
+                .as_ref()
+                .filter(|joined| (joined.cluster, joined.member) == ids);
             let number = resumed.map_or(number, |record| record.directory);
             let mut history = History {
                 origin: *origin,
@@ -276,7 +290,7 @@ pub(crate) fn identity(
             };
             history.lineage.ancestors = running
                 .lineage()
-                .map(|it| it.ancestors.clone())
+                .map(|lineage| lineage.ancestors.clone())
                 .unwrap_or_default();
             history.promoted = running.promoted().cloned();
             history.descent = running.descent().cloned().unwrap_or_default();
@@ -321,7 +335,7 @@ fn forced(settings: &Settings, stored: &Stored, random: u128) -> (Record, Histor
     // A copy at another address, such as on a test machine, has nothing to do with the other machines.
     let is_in_place = own
         .own_entry()
-        .is_some_and(|it| overlap(&it.peer_urls, &settings.peer_urls));
+        .is_some_and(|entry| overlap(&entry.peer_urls, &settings.peer_urls));
     let others = own.members.iter().filter(|member| member.id.0 != before.member);
     let former = others.chain(&stored.history.former).filter(|_| is_in_place);
     let replaced = [&before.stage]
@@ -360,7 +374,7 @@ fn promoted(settings: &Settings, stored: &Stored, promotion: &Promotion) -> (Rec
         return (before.clone(), stored.history.clone());
     }
     let (record, mut history) = forced(settings, stored, promotion.founding.0);
-    let branch = |history: &History| history.lineage.ancestors.last().map(|it| it.founding);
+    let branch = |history: &History| history.lineage.ancestors.last().map(|branch| branch.founding);
     if stored.history.origin == Origin::Forced
         && stored.history.promoted.is_some()
         && branch(&stored.history) == branch(&history)
@@ -369,7 +383,7 @@ fn promoted(settings: &Settings, stored: &Stored, promotion: &Promotion) -> (Rec
     }
     let kept = history
         .former
-        .extract_if(.., |it| promotion.replicas.contains(&it.id.0));
+        .extract_if(.., |member| promotion.replicas.contains(&member.id.0));
     history.members.extend(kept);
     history.promoted = Some(promotion.replicas.clone());
     (record, history)
@@ -395,7 +409,7 @@ fn following(stored: &Stored, promoted: &Profile) -> (Record, History) {
     };
     history.lineage.ancestors = promoted
         .lineage()
-        .map(|it| it.ancestors.clone())
+        .map(|lineage| lineage.ancestors.clone())
         .unwrap_or_default();
     (record, history)
 }
@@ -410,7 +424,7 @@ pub(crate) fn remove_empty_log(settings: &Settings, disk: &Disk, identity: Ident
     let Some(log) = Wal::inspect(&locked).at(&dir)? else {
         return Ok(());
     };
-    let owner = Metadata::decode(&log.recovered.metadata).map(|it| (it.member, it.cluster));
+    let owner = Metadata::decode(&log.recovered.metadata).map(|metadata| (metadata.member, metadata.cluster));
     if raft_engine::is_uninitialized(&log.recovered) && owner != Some((identity.member.0, identity.cluster.0))
     {
         // The placeholder names the owner of the log, and a later start would then miss that log.
@@ -432,6 +446,10 @@ pub(crate) fn remove_empty_log(settings: &Settings, disk: &Disk, identity: Ident
 /// Makes the record and the history durable, and removes the files that no longer apply. The history goes first: it counts
 /// only beside the record with its number.
 pub(crate) fn store(settings: &Settings, disk: &Disk, record: &Record, history: &History) -> Result<()> {
+    assert_eq!(
+        history.directory, record.directory,
+        "the next start would discard this history"
+    );
     let layout = settings.layout();
     if History::load(&layout)?.as_ref() != Some(history) {
         history.store(disk, &layout)?;

@@ -157,12 +157,9 @@ impl Run<'_> {
             self.opened = Some(Instant::now());
         }
         self.environment.report(Activity::Reading);
-        let (open_store, random) = (
-            self.environment.open_store(),
-            (self.process, self.environment.random() as u64),
-        );
+        let (open_store, random) = (self.environment.open_store(), self.environment.random() as u64);
         let (directory, locked) =
-            blocking(|| directory::inspect(self.settings, &self.disk, open_store, random))?;
+            blocking(|| directory::inspect(self.settings, &self.disk, open_store, self.process, random))?;
         if let Some(known) = locked.etcd_members()? {
             self.environment
                 .check_import(known)
@@ -193,7 +190,7 @@ impl Run<'_> {
         let seeds = facts
             .initial
             .iter()
-            .flat_map(|it| it.members.members.values().flatten());
+            .flat_map(|initial| initial.members.members.values().flatten());
         let is_seeded = facts
             .running()
             .any(|(url, _)| seeds.clone().any(|seed| seed == url));
@@ -208,12 +205,13 @@ impl Run<'_> {
             self.lobby.close();
             return Ok(());
         };
-        let nonce = match &facts.restored {
+        // The response has one number: the nonce for a leader, or the digest of a restore for the other founders.
+        let number = match &facts.restored {
             _ if has_cluster || !(self.settings.restore_on_start && empty.is_blank) => Some(self.nonce),
             restored => restored.as_ref().map(|(_, restored)| restored.digest()),
         };
         self.lobby
-            .publish(nonce, facts.callers.keys().map(|(cluster, _)| *cluster));
+            .publish(number, facts.callers.keys().map(|(cluster, _)| *cluster));
         // Once the operator has removed this member, its cluster no longer calls, and the flags would not lead there.
         if !is_seeded && !met.is_subset(&empty.hints) {
             empty.hints.extend(met);
@@ -245,7 +243,7 @@ impl Run<'_> {
             .facts
             .initial
             .as_ref()
-            .and_then(|it| it.founders.as_ref().ok());
+            .and_then(|initial| initial.founders.as_ref().ok());
         let found = match founders {
             Some((listed, own)) => self.environment.resolve(listed, *own, &running.members).await,
             None => None,
@@ -428,6 +426,11 @@ impl Run<'_> {
             matches!(entry, Entry::Force | Entry::Promote),
             self.profile().is_none(),
         );
+        let takes_new_identity = matches!(entry, Entry::Found(_) | Entry::Join { .. });
+        assert_eq!(
+            takes_new_identity, is_new,
+            "only an empty directory gets a new identity"
+        );
         let (locked, open_store) = (self.locked.take(), self.environment.open_store());
         // Everything that can refuse the start comes before this, so that such a start leaves the data as it was.
         let directory = blocking(|| {
@@ -462,7 +465,8 @@ impl Run<'_> {
         };
         let supervisor = Supervisor::new(
             settings,
-            (self.disk, self.network),
+            self.disk,
+            self.network,
             Recorded {
                 profile: own,
                 history,

@@ -5,7 +5,7 @@ use crate::data_dir::{Identity, StoreOpener};
 use crate::files::blocking::blocking;
 use crate::founding::{self, Record};
 use crate::history::History;
-use crate::repair::{self, Damage, Part, Repair, ShortLog, Site};
+use crate::repair::{self, Damage, MemberFiles, Part, Repair, ShortLog};
 use crate::{Activity, Answer, Environment, Error, Fetched, Network, Settings, StartBug};
 use futures::future::join_all;
 use model::{ClusterId, MemberId};
@@ -48,7 +48,7 @@ pub fn begin_repair(
     let recorded = founding.as_ref().map(|record| (record.member, record.cluster));
     let identity = logged
         .or(recorded)
-        .filter(|own| recorded.is_none_or(|it| it == *own));
+        .filter(|own| recorded.is_none_or(|recorded| recorded == *own));
     let Some(identity) = identity else {
         return Ok(false);
     };
@@ -56,18 +56,18 @@ pub fn begin_repair(
     if is_alone && !failure.contains(MISMATCH) {
         return Ok(false);
     }
-    let site = Site::new(
+    let files = MemberFiles::new(
         &settings.data_dir,
         Arc::new(lock_log(settings)?),
         open_store.clone(),
     );
-    if is_alone && ShortLog::find(&site)?.is_none() {
+    if is_alone && ShortLog::find(&files)?.is_none() {
         return Ok(false);
     }
     let damage = match known {
         Some(damage) => damage,
         None => {
-            let Some(damage) = repair::diagnose(&site, &store)? else {
+            let Some(damage) = repair::diagnose(&files, &store)? else {
                 return Ok(false);
             };
             error!(
@@ -78,7 +78,7 @@ pub fn begin_repair(
             damage
         }
     };
-    Repair::begin(site, identity, damage, now)?;
+    Repair::begin(files, identity, damage, now)?;
     Ok(true)
 }
 
@@ -152,9 +152,9 @@ async fn try_complete(
     network: &dyn Network,
     delay: Duration,
 ) -> Result<(), Error> {
-    let mut site = environment.repair_site(&settings.data_dir, lock_log(settings)?);
-    site.disk = environment.disk();
-    let Some(mut repair) = Repair::resume(site.clone())? else {
+    let mut files = environment.repair_site(&settings.data_dir, lock_log(settings)?);
+    files.disk = environment.disk();
+    let Some(mut repair) = Repair::resume(files.clone())? else {
         return Ok(());
     };
     if !(may_repair(settings) && is_quorates(settings)) && repair.cancel()? {
@@ -175,7 +175,7 @@ async fn try_complete(
     let mut sources = known_sources(settings, founding.as_ref());
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     let mut short_log = match (part, repair.record().number) {
-        (Part::Log, 0) => blocking(|| ShortLog::find(&site))?,
+        (Part::Log, 0) => blocking(|| ShortLog::find(&files))?,
         _ => None,
     };
     // Each source without a leader would let the request time out.
@@ -215,7 +215,7 @@ async fn fetch(
     let own = (
         ClusterId(record.cluster),
         MemberId(record.member),
-        founding.map(|it| it.stage),
+        founding.map(|record| record.stage),
     );
     for url in sources {
         let Some(request) = blocking(|| repair.advance())? else {

@@ -51,7 +51,9 @@ impl Supervisor {
     /// Asks all voters. Returns `None` if this member is starting or stopping.
     pub async fn survey_voters(&self) -> Option<VoterSurvey> {
         let before = self.exchange(None).await?;
-        let others = before.voters().filter(|it| it.id.0 != before.record().member);
+        let others = before
+            .voters()
+            .filter(|voter| voter.id.0 != before.record().member);
         let responding = join_all(others.map(|voter| self.ask_voter(&before, voter))).await;
         let responding: Vec<(MemberId, bool)> = responding.into_iter().flatten().collect();
         Some(VoterSurvey {
@@ -91,10 +93,10 @@ impl Supervisor {
             .ok_or("this member is starting or stopping")?
             .guard
             .profile();
-        let advertised = own.details.as_ref().map_or(&[][..], |it| &it.peer_urls);
+        let advertised = own.details.as_ref().map_or(&[][..], |details| &details.peer_urls);
         if !own
             .own_entry()
-            .is_some_and(|it| overlap(&it.peer_urls, advertised))
+            .is_some_and(|entry| overlap(&entry.peer_urls, advertised))
         {
             return Err(
                 "the cluster does not list this member at its peer URLs, so the others could not follow it"
@@ -182,10 +184,13 @@ impl Supervisor {
             .last()
             .filter(|_| self.is_promoted());
         let own = self.stage().borrow().id().map(|id| id.0);
-        let Some(replaced) = branch.and_then(|it| it.founding).filter(|it| Some(*it) != own) else {
+        let Some(replaced) = branch
+            .and_then(|branch| branch.founding)
+            .filter(|founding| Some(*founding) != own)
+        else {
             return Ok(true);
         };
-        let Some(profile) = self.exchange(None).await.filter(|it| it.has_served()) else {
+        let Some(profile) = self.exchange(None).await.filter(|profile| profile.has_served()) else {
             return Ok(false);
         };
         if matches!(marks.read(replaced).await, Ok(Some(_))) {

@@ -125,14 +125,14 @@ impl Guard {
             // The last response from the address of an added member is from a process before it.
             for added in members
                 .iter()
-                .filter(|it| self.own.members.iter().all(|known| known.id != it.id))
+                .filter(|member| self.own.members.iter().all(|known| known.id != member.id))
             {
                 self.contacts.forget(&added.peer_urls);
             }
             self.own.members = members;
         }
         let history = &mut self.history;
-        let voters = |members: &[Member]| members.iter().filter(|it| !it.is_learner).count();
+        let voters = |members: &[Member]| members.iter().filter(|member| !member.is_learner).count();
         history.alone_until = match (voters(&history.members), voters(&self.own.members)) {
             (_, ..=1) => 0,
             (1, _) => view.lineage.head,
@@ -142,9 +142,11 @@ impl Guard {
         let peers = &history.members;
         if view.is_ready {
             history.token = self.token;
-            history
-                .former
-                .retain(|it| !peers.iter().any(|peer| overlap(&peer.peer_urls, &it.peer_urls)));
+            history.former.retain(|former| {
+                !peers
+                    .iter()
+                    .any(|peer| overlap(&peer.peer_urls, &former.peer_urls))
+            });
         }
         history.auth_revision = view.auth_revision;
         if history.origin == Origin::Forced && history.promoted.is_some() && !history.has_served {
@@ -291,7 +293,7 @@ impl Guard {
             .own
             .members
             .iter()
-            .find(|it| it.id.0 == other.record().member);
+            .find(|member| member.id.0 == other.record().member);
         if let Some((listed, details)) = listed.zip(other.details.as_ref())
             && !overlap(&listed.peer_urls, &details.peer_urls)
         {
@@ -315,7 +317,7 @@ impl Guard {
 
     fn learn(&mut self, other: &Profile, is_at_its_address: bool, now: Duration) {
         let record = other.record();
-        let process = other.details.as_ref().map(|it| it.process);
+        let process = other.details.as_ref().map(|details| details.process);
         if record.cluster != self.own.record().cluster {
             let founders = Founders {
                 cluster: self.own.record().cluster,
@@ -442,8 +444,12 @@ impl Guard {
 fn founder_view(view: &NodeView) -> View {
     let (members, voters) = (view.cluster.members(), view.cluster.voters());
     View {
-        members: members.map(|it| (it.id.0, !it.client_urls.is_empty())).collect(),
-        voters: voters.map(|it| (it.id.0, it.peer_urls.clone())).collect(),
+        members: members
+            .map(|member| (member.id.0, !member.client_urls.is_empty()))
+            .collect(),
+        voters: voters
+            .map(|voter| (voter.id.0, voter.peer_urls.clone()))
+            .collect(),
         revision: view.revision,
         is_ready: view.is_ready,
     }
@@ -501,7 +507,7 @@ mod tests {
     fn a_call_from_another_address_is_noted() {
         let ((own, history), (mut other, _)) = (member(1, 3, 7), member(2, 3, 7));
         let (mut guard, _) = start(own, history);
-        let moved = |guard: &Guard| Vec::from_iter(guard.targets().iter().map(|it| it.has_moved));
+        let moved = |guard: &Guard| Vec::from_iter(guard.targets().iter().map(|target| target.has_moved));
         guard.on_call(other.clone(), Duration::ZERO);
         assert_eq!(moved(&guard), [false, false]);
         other.details.as_mut().unwrap().peer_urls = vec!["http://copy:1".to_owned()];

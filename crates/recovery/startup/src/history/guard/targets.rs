@@ -42,17 +42,18 @@ impl Guard {
             has_moved: self.moved.contains(&member.id),
         };
         let members = &self.own.members;
-        let peers = members.iter().filter(|it| it.id.0 != id);
+        let peers = members.iter().filter(|member| member.id.0 != id);
         let has_moved = |own: &&Member| members.len() > 1 && !overlap(&own.peer_urls, self.own.advertised());
         let observed = self
             .history
             .former
             .iter()
             .chain(self.own.own_entry().filter(has_moved));
-        let observed = observed.filter(|it| it.id.0 == id || !members.iter().any(|peer| peer.id == it.id));
+        let observed =
+            observed.filter(|member| member.id.0 == id || !members.iter().any(|peer| peer.id == member.id));
         let mut targets: Vec<Target> = peers
-            .map(|it| target(it, true))
-            .chain(observed.map(|it| target(it, false)))
+            .map(|member| target(member, true))
+            .chain(observed.map(|member| target(member, false)))
             .collect();
         let kept = self
             .kept

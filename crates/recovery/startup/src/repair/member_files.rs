@@ -23,7 +23,7 @@ pub enum Change {
 
 /// The files of a stopped member.
 #[derive(Clone)]
-pub struct Site {
+pub struct MemberFiles {
     pub(crate) data_dir: PathBuf,
     pub(crate) log: Arc<dyn wal::Dir>,
     pub(crate) log_options: wal::Options,
@@ -32,10 +32,10 @@ pub struct Site {
     pub(crate) disk: Disk,
 }
 
-impl Site {
+impl MemberFiles {
     /// Describes a data directory. On disk, the lock of `log` keeps other processes out.
-    pub fn new(data_dir: &Path, log: Arc<dyn wal::Dir>, open_store: StoreOpener) -> Site {
-        Site {
+    pub fn new(data_dir: &Path, log: Arc<dyn wal::Dir>, open_store: StoreOpener) -> MemberFiles {
+        MemberFiles {
             data_dir: data_dir.to_owned(),
             log,
             log_options: wal::Options {
@@ -49,13 +49,13 @@ impl Site {
     }
 
     /// Sets the length of new segments of the log.
-    pub fn with_segment_bytes(mut self, bytes: u64) -> Site {
+    pub fn with_segment_bytes(mut self, bytes: u64) -> MemberFiles {
         self.log_options.segment_bytes = bytes;
         self
     }
 
     /// Calls `observer` after each operation, so that tests can crash there. Its error counts as that of the operation.
-    pub fn observed(mut self, observer: impl Fn(Change) -> io::Result<()> + Send + Sync + 'static) -> Site {
+    pub fn observed(mut self, observer: impl Fn(Change) -> io::Result<()> + Send + Sync + 'static) -> MemberFiles {
         let member = self.layout.member.clone();
         self.disk = Disk::observed(move |step| match step {
             Step::Synced(path) if path == member => observer(Change::Synced),
