@@ -14,6 +14,7 @@
 //! | `upload` | runs the operations of that machine |
 //! | `destination` | requests to a directory or to cloud storage |
 //! | `reader` | reads objects for a restore |
+//! | `legacy` | released items that no member uses |
 //!
 //! Does not know the meaning of an entry, nor how a snapshot is made. Docs: docs/development/design.md.
 
@@ -23,11 +24,11 @@ mod catalog;
 mod destination;
 mod error;
 mod format;
+mod legacy;
 mod machine;
 mod member;
 mod options;
 mod reader;
-mod schedule;
 #[cfg(test)]
 #[allow(deprecated, reason = "it also runs members of older versions")]
 mod sim;
@@ -51,10 +52,10 @@ pub use format::key::Key;
 pub use format::names::{SegmentName, SnapshotName, Timeline};
 pub use format::seal::{Opener, Sealer};
 pub use format::snapshot::{KvHash, Snapshot, WriteDatabase};
+#[allow(deprecated, reason = "released paths")]
+pub use legacy::{Schedule, Step, Tail};
 pub use member::{Member, Role};
 pub use options::Options;
 pub use reader::{Linked, Reader};
-#[allow(deprecated, reason = "released paths")]
-pub use schedule::{Schedule, Step, Tail};
 pub use upload::request::request_snapshot;
 pub use upload::uploader::{Archive, Uploader};

@@ -7,16 +7,15 @@
 //! `startup::start` decides when to restore, and calls [`backup_members`] and [`stage`]. The other items are released
 //! interfaces that a member no longer uses.
 
-mod decide;
 mod error;
+mod legacy;
 mod stage;
-mod start;
 
-pub use decide::{Decision, Peer, Proposal, decide};
 pub use error::Error;
-pub use stage::{backup_members, stage};
+pub use legacy::decide::{Decision, Peer, Proposal, decide};
 #[allow(deprecated, reason = "released paths")]
-pub use start::{Outcome, Settings, prepare, run};
+pub use legacy::start::{Outcome, Settings, prepare, run};
+pub use stage::{backup_members, stage};
 
 seeded_bugs::declare! {
     /// Bugs that the model in this crate's tests must find.
