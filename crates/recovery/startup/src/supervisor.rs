@@ -135,6 +135,12 @@ impl Supervisor {
             .map_or(0, |details| details.process)
     }
 
+    /// Returns whether the request of a member of this cluster may pass. Earlier programs send neither stage nor process.
+    #[doc(hidden)]
+    pub fn accepts(&self, member: MemberId, stage: Option<Stage>, process: Option<u64>) -> bool {
+        self.stage().borrow().accepts(stage) && self.admits(member, process)
+    }
+
     /// Returns whether the requests of a process may pass, if its stage fits too.
     pub fn admits(&self, member: MemberId, process: Option<u64>) -> bool {
         self.gate.admits(member.0, process)

@@ -134,14 +134,18 @@ impl Shared {
         }
         let parse = |value: &http::HeaderValue| value.to_str().ok()?.parse().ok();
         let theirs = headers.get(STAGE).map(|value| parse(value).unwrap_or(Stage::New));
+        let process = headers
+            .get(PROCESS)
+            .and_then(|value| value.to_str().ok()?.parse().ok());
+        let is_accepted = match (founding.supervisor(), caller) {
+            (Some(supervisor), Some((_, member))) => supervisor.accepts(member, theirs, process),
+            _ => own.accepts(theirs),
+        };
+        if is_accepted {
+            return Ok(());
+        }
         if own.accepts(theirs) {
-            let process = headers.get(PROCESS).and_then(|it| it.to_str().ok()?.parse().ok());
-            return match (founding.supervisor(), caller) {
-                (Some(supervisor), Some((_, member))) if !supervisor.admits(member, process) => {
-                    Err(NOT_ADMITTED)
-                }
-                _ => Ok(()),
-            };
+            return Err(NOT_ADMITTED);
         }
         if let Some((_, member)) = caller {
             founding.on_rejected_call(member);
