@@ -27,7 +27,7 @@ impl dev_cluster::Host for Members {
     }
 
     fn run_member(&self, mut flags: Vec<String>, stop: oneshot::Receiver<()>) -> Result<(), String> {
-        if cfg!(not(feature = "rocksdb")) {
+        if cfg!(not(feature = "rocksdb-engine")) {
             flags.push("--storage-backend=fjall".to_owned());
         }
         // Environment variables are meant for single members.

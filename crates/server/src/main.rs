@@ -5,6 +5,7 @@ mod allocator;
 
 use config::command_line::{self, Request};
 use member::{run, signal};
+#[cfg(feature = "proxies")]
 use proxies::{gateway_command, grpc_proxy_command};
 use rustix::fs::Mode;
 use rustix::process::umask;
@@ -24,6 +25,7 @@ fn run_command() -> ExitCode {
         Ok(args) => args,
         Err(error) => return error.report(),
     };
+    #[cfg(feature = "dev")]
     if args.first().is_some_and(|first| first == "dev") {
         return dev_cluster::run(args[1..].to_vec(), &server::dev::Members);
     }
@@ -36,8 +38,13 @@ fn run_command() -> ExitCode {
     umask(inherited | Mode::from_raw_mode(0o077));
     match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("check", args)) => return member::check::run(args),
+        #[cfg(feature = "proxies")]
         Some(("gateway", args)) => return gateway_command::run(args.iter().cloned()),
+        #[cfg(feature = "proxies")]
         Some(("grpc-proxy", args)) => return grpc_proxy_command::run(args.iter().cloned()),
+        Some((command, _)) if ["dev", "gateway", "grpc-proxy"].contains(&command) => {
+            return report_missing(command);
+        }
         _ => {}
     }
     let parsed = command_line::environment(std::env::vars_os())
@@ -69,4 +76,12 @@ fn run_command() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn report_missing(command: &str) -> ExitCode {
+    let feature = if command == "dev" { "dev" } else { "proxies" };
+    eprintln!(
+        "`quorate {command}` needs the feature `{feature}`, which this build lacks; build it with --features {feature}"
+    );
+    ExitCode::FAILURE
 }

@@ -3,10 +3,10 @@
 use crate::cluster::peer_urls::Resolved;
 use crate::cluster::replacement::ask_leader;
 use crate::cluster::{discover, mixed_cluster, replica};
+use crate::data::continuous_backup;
 use crate::process::notify::{PeriodicNotification, ServiceManager};
 use crate::sockets::listeners::{self, Listeners};
 use anyhow::{Context, bail};
-use archive::{Key, Location, Reader};
 use config::Config;
 use config::address::texts;
 use config::command_line::ETCD_VERSION;
@@ -25,6 +25,8 @@ use std::io;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+
+const NO_RESTORE: &str = "cannot found the cluster from its backup";
 
 /// Connections from other members.
 pub type Incoming = BoxStream<'static, io::Result<IncomingConnection>>;
@@ -69,24 +71,6 @@ impl<'a> Process<'a> {
         let Ports { clients, lobby } = self.ports.context("internal error: the ports are not open")?;
         drop(lobby.0);
         Ok((clients, lobby.1.await?))
-    }
-
-    /// Runs `read` on another thread, because a reader of the backup blocks.
-    async fn read_backup<T: Send + 'static>(
-        &mut self,
-        read: impl FnOnce(&Reader, &Location) -> Result<T, restore_cluster::Error> + Send + 'static,
-    ) -> Result<T, String> {
-        let backup = self.config.backup.clone();
-        let task = tokio::task::spawn_blocking(move || -> anyhow::Result<T> {
-            let backup = backup.context("there is no backup destination")?;
-            let key = backup.key_file.as_deref().map(Key::read).transpose()?;
-            let reader = Reader::new(backup.location.open()?, key.into_iter().collect())?;
-            read(&reader, &backup.location).map_err(|error| anyhow::anyhow!("{error}"))
-        });
-        let result = task.await.unwrap_or_else(|error| Err(error.into()));
-        result
-            .context("cannot found the cluster from its backup")
-            .map_err(text)
     }
 }
 
@@ -191,16 +175,16 @@ impl Environment for Process<'_> {
     }
 
     async fn backup_members(&mut self) -> Result<Vec<Member>, String> {
-        self.read_backup(|reader, _| restore_cluster::backup_members(reader))
-            .await
+        let backup = self.config.backup.clone();
+        let members = blocking(move || continuous_backup::members(backup)).await;
+        members.context(NO_RESTORE).map_err(text)
     }
 
     async fn restore(&mut self, staging: Arc<Staging>, founder: NewMember) -> Result<Restored, String> {
-        let open_store = self.open_store.clone();
-        self.read_backup(move |reader, location| {
-            restore_cluster::stage((reader, location), &open_store, &staging, &founder)
-        })
-        .await
+        let (backup, open_store) = (self.config.backup.clone(), self.open_store.clone());
+        let restored =
+            blocking(move || continuous_backup::stage(backup, &open_store, &staging, &founder)).await;
+        restored.context(NO_RESTORE).map_err(text)
     }
 
     async fn fetch_store(

@@ -1,10 +1,9 @@
 //! Translates the configuration into the options of the node and the gateway.
 
 use crate::cluster::peer_bridge::PeerClient;
+use crate::data::etcd_database::backup_source;
 use crate::data::store;
 use crate::process::system_memory;
-use anyhow::Context;
-use archive_source::backup_source;
 use config::address::texts;
 use config::command_line::ETCD_VERSION;
 use config::{AutoCompaction, Config};
@@ -151,14 +150,24 @@ pub fn gateway_options(config: &Config) -> gateway::Options {
     }
 }
 
-/// Reads the types of Kubernetes objects, if there is a file with them.
-pub fn read_descriptors(config: &Config) -> anyhow::Result<Option<gateway::Descriptors>> {
-    let Some(file) = &config.console_descriptors else {
-        return Ok(None);
-    };
-    let context = || format!("cannot use the file {} for --console-descriptors", file.display());
-    let set = std::fs::read(file).with_context(context)?;
-    gateway::Descriptors::decode(&set).with_context(context).map(Some)
+/// Returns the options of the console, without the way to other members. Reads the file that the settings name.
+#[allow(
+    clippy::field_reassign_with_default,
+    reason = "the fields depend on the features"
+)]
+pub fn console_options(config: &Config) -> anyhow::Result<gateway::ConsoleOptions> {
+    let mut options = gateway::ConsoleOptions::default();
+    options.enabled = config.console;
+    options.data_dir.clone_from(&config.data_dir);
+    options.memory_limit = system_memory::available() as u64;
+    #[cfg(feature = "console")]
+    if let Some(file) = &config.console_descriptors {
+        use anyhow::Context;
+        let context = || format!("cannot use the file {} for --console-descriptors", file.display());
+        let set = std::fs::read(file).with_context(context)?;
+        options.descriptors = Some(gateway::Descriptors::decode(&set).with_context(context)?);
+    }
+    Ok(options)
 }
 
 /// Returns whether GODEBUG requests logging of request headers, as in programs written in Go.

@@ -8,12 +8,12 @@ use crate::data::etcd_database::Converter;
 use crate::data::repairs::{self, Corrupt};
 use crate::environment::Process;
 use crate::metrics;
-use crate::options::{gateway_options, node_options, read_descriptors};
+use crate::options::{console_options, gateway_options, node_options};
 use crate::process::fd_budget::FdBudget;
 use crate::process::host::Host;
 use crate::process::notify::{PeriodicNotification, ServiceManager};
 use crate::process::occupancy::Occupancy;
-use crate::process::{signal, system_memory};
+use crate::process::signal;
 use crate::traces::TraceExport;
 use anyhow::Context;
 use config::Config;
@@ -42,7 +42,7 @@ type Ended = anyhow::Result<Option<i32>>;
 pub struct Prepared {
     open_store: StoreOpener,
     fd_budget: FdBudget,
-    descriptors: Option<gateway::Descriptors>,
+    console: gateway::ConsoleOptions,
     tokens: Arc<auth::Tokens>,
     registry: Registry,
     backup: Option<ContinuousBackup>,
@@ -60,7 +60,7 @@ impl Prepared {
         Ok(Prepared {
             open_store,
             fd_budget,
-            descriptors: read_descriptors(config)?,
+            console: console_options(config)?,
             tokens: Arc::new(auth::Tokens::open(&config.auth_token, config.auth_token_ttl)?),
             backup: backup.transpose()?,
             registry,
@@ -351,13 +351,8 @@ impl Running {
     /// Serves metrics and health checks, and clients as soon as `is_open` is true.
     fn start_gateway(&mut self, config: &Config, stops_abruptly: bool) {
         let mut options = gateway_options(config);
-        options.console = gateway::ConsoleOptions {
-            enabled: config.console,
-            descriptors: self.prepared.descriptors.take(),
-            data_dir: config.data_dir.clone(),
-            memory_limit: system_memory::available() as u64,
-            exchange: Some(self.status.clone()),
-        };
+        options.console = std::mem::take(&mut self.prepared.console);
+        options.console.exchange = Some(self.status.clone());
         options.tracer = self.traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
         options.limit_connections(self.prepared.fd_budget.clients);
         if stops_abruptly {
@@ -496,7 +491,8 @@ fn log_listeners(config: &Config) {
                 "serving client traffic insecurely; this is strongly discouraged!"
             );
         }
-        if config.console && config.json_gateway && traffic != "grpc" && address_text.starts_with("http") {
+        let has_pages = cfg!(feature = "console") && config.console && config.json_gateway;
+        if has_pages && traffic != "grpc" && address_text.starts_with("http") {
             let url = address_text
                 .replace("://0.0.0.0:", "://localhost:")
                 .replace("://[::]:", "://localhost:");

@@ -94,7 +94,9 @@ mod transport;
 
 pub use admission::client_limits;
 pub use audit;
-pub use console::{Descriptors, pb::MemberStatus};
+#[cfg(feature = "console")]
+pub use console::Descriptors;
+pub use console::pb::MemberStatus;
 pub use error::Error;
 pub use http::content_encoding::encode_page;
 pub use json::requests as json_requests;

@@ -4,7 +4,7 @@ use crate::error::Error;
 use crate::http::discovery::waiters::Waiters;
 use crate::options::Options;
 use crate::route::Router;
-use crate::services::{QueryThread, Recording, SNAPSHOTS_MAX, member_status};
+use crate::services::{Recording, SNAPSHOTS_MAX, member_status};
 use crate::shared::Shared;
 use crate::shared::accounting::Accounting;
 use crate::shared::health::ProblemCollector;
@@ -52,7 +52,8 @@ pub async fn serve(
         )),
         snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
         discovery_waiters: Waiters::new(),
-        queries: QueryThread::default(),
+        #[cfg(feature = "console")]
+        queries: Default::default(),
         recorder: Default::default(),
         slow_requests: SlowRequests::default(),
         started: Instant::now(),

@@ -7,6 +7,23 @@ use crate::settings::{Settings, SettingsError};
 
 const ELECTION_MS_MAX: u64 = 50_000;
 
+/// Rejects the settings of parts that were left out of this build.
+fn check_features(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
+    let (lacks_backup, lacks_console) = (!cfg!(feature = "backup"), !cfg!(feature = "console"));
+    let (flag, feature) = if lacks_backup && config.backup.is_some() {
+        ("backup-destination", "backup")
+    } else if lacks_console && config.console_descriptors.is_some() {
+        ("console-descriptors", "console")
+    } else if lacks_console && config.console && settings.is_set("enable-console") {
+        ("enable-console", "console")
+    } else {
+        return Ok(());
+    };
+    Err(SettingsError(format!(
+        "--{flag} needs the feature `{feature}`, which this build lacks; remove the setting, or build with --features {feature}"
+    )))
+}
+
 /// Returns the first error. The messages are etcd's.
 pub fn run(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
     let invalid = |reason: String| Err(SettingsError(reason));
@@ -19,6 +36,7 @@ pub fn run(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
     for address in bound.into_iter().flatten() {
         address.check_bindable()?;
     }
+    check_features(config, settings)?;
     check_certificates(config)?;
     config.audit.check()?;
     for (name, list) in [

@@ -166,7 +166,8 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
     if report.require(tokens.context("--auth-token")).is_some() && config.auth_token.starts_with("jwt") {
         report.ok("keys of --auth-token");
     }
-    report.require(options::read_descriptors(config));
+    report.require(options::console_options(config));
+    #[cfg(feature = "continuous-backup")]
     if let Some(file) = config
         .backup
         .as_ref()

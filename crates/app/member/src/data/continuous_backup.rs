@@ -1,12 +1,13 @@
 //! Connects the node with continuous backup.
 
 use anyhow::Context;
-use archive::{Archive, Key, Uploader};
+use archive::{Archive, Key, Location, Reader, Uploader};
 use archive_source::{DestinationMarks, NodeSource, log_archive};
 use config::Backup;
 use futures::future::BoxFuture;
 use node::Handle;
 use prometheus::Registry;
+use startup::data_dir::{NewMember, Staging};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -107,4 +108,31 @@ impl RunningBackup {
             );
         }
     }
+}
+
+fn open(settings: Option<Backup>) -> anyhow::Result<(Reader, Location)> {
+    let settings = settings.context("there is no backup destination")?;
+    let key = settings.key_file.as_deref().map(Key::read).transpose()?;
+    Ok((
+        Reader::new(settings.location.open()?, key.into_iter().collect())?,
+        settings.location,
+    ))
+}
+
+/// Returns the members in the newest state of the backup. Blocks.
+pub fn members(settings: Option<Backup>) -> anyhow::Result<Vec<membership::Member>> {
+    let (reader, _) = open(settings)?;
+    restore_cluster::backup_members(&reader).map_err(|error| anyhow::anyhow!("{error}"))
+}
+
+/// Restores that state into `staging`. Blocks.
+pub fn stage(
+    settings: Option<Backup>,
+    open_store: &node::StoreOpener,
+    staging: &Staging,
+    founder: &NewMember,
+) -> anyhow::Result<startup::Restored> {
+    let (reader, location) = open(settings)?;
+    restore_cluster::stage((&reader, &location), open_store, staging, founder)
+        .map_err(|error| anyhow::anyhow!("{error}"))
 }

@@ -1,6 +1,5 @@
 //! Conversion between the store and etcd's database files, for snapshots to clients and to members that run etcd.
 
-use archive_source::backup_source;
 use futures::future::BoxFuture;
 use node::{StoreOpener, WeakHandle};
 use rafthttp::snapshot_body::SnapshotMetadata;
@@ -8,6 +7,16 @@ use rafthttp::{Databases, Export};
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+
+/// Returns the contents of a database file.
+pub fn backup_source(source: &node::SnapshotSource) -> backup::Source<'_> {
+    backup::Source {
+        view: &source.view,
+        applied: source.applied,
+        configuration: &source.configuration,
+        version: &source.version,
+    }
+}
 
 /// Converts snapshots from and for members that run etcd.
 pub struct Converter {

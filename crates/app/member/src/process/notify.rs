@@ -1,4 +1,6 @@
 //! Notifications to systemd (sd_notify(3)): readiness, state and watchdog. Without systemd, they are skipped.
+//!
+//! The crate `sd-notify` 0.5 cannot replace this: it reaches no abstract socket, and blocks while the manager does not read.
 
 use anyhow::Context;
 use model::pb::etcdserverpb::RangeRequest;

@@ -9,7 +9,6 @@ use crate::status::rejected;
 use api::methods::{Keys, Method, Permission};
 use auth::{AuthSnapshot, Principal};
 use bytes::Bytes;
-use console::with_prefix;
 use model::{KeyRange, Rejection};
 use prost_reflect::DynamicMessage;
 use std::sync::Arc;
@@ -79,13 +78,15 @@ fn keys(method: Method, message: &[u8]) -> Option<KeyRange> {
     let bytes = |name: &str| -> Option<Bytes> { field(name)?.as_bytes().cloned() };
     match method.rules().keys {
         Keys::None | Keys::Any => None,
-        Keys::Queue => Some(with_prefix(&Bytes::from([&bytes("name")?[..], b"/"].concat()))),
+        Keys::Queue => Some(KeyRange::prefix(Bytes::from(
+            [&bytes("name")?[..], b"/"].concat(),
+        ))),
         Keys::Request => {
             let is_prefix = field("prefix").is_some_and(|prefix| prefix.as_bool() == Some(true));
             Some(match bytes("key") {
-                Some(key) if is_prefix => with_prefix(&key),
+                Some(key) if is_prefix => KeyRange::prefix(key),
                 Some(key) => KeyRange::new(key, bytes("range_end").unwrap_or_default()),
-                None => with_prefix(&bytes("prefix")?),
+                None => KeyRange::prefix(bytes("prefix")?),
             })
         }
     }

@@ -1,6 +1,6 @@
 //! Web pages of the console. They use the JSON API like any other client.
 
-use super::message::{body, method_not_allowed, not_found, text};
+use super::message::{method_not_allowed, text};
 use crate::call::response_body::ResponseBody;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 
@@ -44,6 +44,18 @@ pub(super) fn handle(
         response.headers_mut().insert(header::LOCATION, location);
         return response;
     };
+    page(path, headers)
+}
+
+#[cfg(not(feature = "console"))]
+fn page(_path: &str, _headers: &HeaderMap) -> Response<ResponseBody> {
+    let reason = "This member was built without the feature `console`. Run `quoratectl console` instead.\n";
+    text(StatusCode::NOT_FOUND, reason)
+}
+
+#[cfg(feature = "console")]
+fn page(path: &str, headers: &HeaderMap) -> Response<ResponseBody> {
+    use super::message::{body, not_found};
     let Some(page) = console_ui::find(path) else {
         return not_found();
     };

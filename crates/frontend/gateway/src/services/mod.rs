@@ -17,7 +17,9 @@ mod snapshot;
 mod watch;
 mod watch_permissions;
 
-pub(crate) use self::console::{QueryThread, Recording, member_status};
+#[cfg(feature = "console")]
+pub(crate) use self::console::QueryThread;
+pub(crate) use self::console::{Recording, member_status};
 pub(crate) use cluster::SiteCall;
 pub(crate) use kv::{reads_one_key, returns_values, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;

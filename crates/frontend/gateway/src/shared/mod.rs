@@ -13,6 +13,7 @@ pub(crate) mod slow_requests;
 
 use crate::http::discovery::waiters::Waiters;
 use crate::options::Options;
+#[cfg(feature = "console")]
 use crate::services::QueryThread;
 use crate::transport::client::Phase;
 use accounting::Accounting;
@@ -49,6 +50,7 @@ pub(crate) struct Shared {
     /// Requests that wait for the registration of a member.
     pub discovery_waiters: Waiters,
     /// Runs the queries of the console.
+    #[cfg(feature = "console")]
     pub queries: QueryThread,
     /// Keeps the recent past for the console.
     pub recorder: Recorder,

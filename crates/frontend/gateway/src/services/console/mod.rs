@@ -1,12 +1,15 @@
 //! Console service: read-only queries for the web console and quoratectl. The queries themselves are in the crate
 //! `console`.
 
+#[cfg(feature = "console")]
 mod call;
 mod faults;
+#[cfg(feature = "console")]
 mod query_thread;
 mod recorder;
 mod status;
 
+#[cfg(feature = "console")]
 pub(crate) use query_thread::QueryThread;
 pub(crate) use recorder::Recording;
 pub(crate) use status::member_status;
@@ -20,12 +23,28 @@ use crate::shared::Shared;
 use crate::shared::slow_requests::has_whole_keys;
 use crate::status::status as to_status;
 use api::quorate::console::v1::console_server;
-use call::Call;
-use console::{Query, pb};
+use console::pb;
 use model::{KeyRange, Rejection};
 use prost::Message;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, async_trait};
+#[cfg(feature = "console")]
+use {call::Call, console::Query};
+
+/// The body of a method that builds without the feature `console` reject.
+macro_rules! with_queries {
+    ($request:ident, $body:block) => {{
+        #[cfg(feature = "console")]
+        return $body;
+        #[cfg(not(feature = "console"))]
+        {
+            drop($request);
+            Err(Status::unimplemented(
+                "this member was built without the feature `console`",
+            ))
+        }
+    }};
+}
 
 pub(crate) struct Console(pub Arc<Shared>);
 
@@ -74,15 +93,19 @@ impl console_server::Console for Console {
     }
 
     async fn tree(&self, request: Request<pb::TreeRequest>) -> Result<Response<pb::TreeResponse>, Status> {
-        let (call, request) = Call::open(&self.0, request).await?;
-        let query = Query::tree(request, call.host()?);
-        call.unary(query).await
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            let query = Query::tree(request, call.host()?);
+            call.unary(query).await
+        })
     }
 
     async fn value(&self, request: Request<pb::ValueRequest>) -> Result<Response<pb::ValueResponse>, Status> {
-        let (call, request) = Call::open(&self.0, request).await?;
-        let query = Query::value(request, call.host()?);
-        call.unary(query).await
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            let query = Query::value(request, call.host()?);
+            call.unary(query).await
+        })
     }
 
     type SearchStream = Responses<pb::SearchResponse>;
@@ -91,10 +114,12 @@ impl console_server::Console for Console {
         &self,
         request: Request<pb::SearchRequest>,
     ) -> Result<Response<Self::SearchStream>, Status> {
-        let (call, request) = Call::open(&self.0, request).await?;
-        let matcher = call.matcher(&request).await?;
-        let query = Query::search(request, matcher, call.host()?);
-        call.stream(query).await
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            let matcher = call.matcher(&request).await?;
+            let query = Query::search(request, matcher, call.host()?);
+            call.stream(query).await
+        })
     }
 
     type HistoryStream = Responses<pb::HistoryResponse>;
@@ -103,23 +128,29 @@ impl console_server::Console for Console {
         &self,
         request: Request<pb::HistoryRequest>,
     ) -> Result<Response<Self::HistoryStream>, Status> {
-        let (call, request) = Call::open(&self.0, request).await?;
-        let query = Query::history(request, call.host()?);
-        call.stream(query).await
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            let query = Query::history(request, call.host()?);
+            call.stream(query).await
+        })
     }
 
     type DiffStream = Responses<pb::DiffResponse>;
 
     async fn diff(&self, request: Request<pb::DiffRequest>) -> Result<Response<Self::DiffStream>, Status> {
-        let (call, request) = Call::open(&self.0, request).await?;
-        let query = Query::diff(request, call.host()?);
-        call.stream(query).await
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            let query = Query::diff(request, call.host()?);
+            call.stream(query).await
+        })
     }
 
     async fn locks(&self, request: Request<pb::LocksRequest>) -> Result<Response<pb::LocksResponse>, Status> {
-        let (call, request) = Call::open(&self.0, request).await?;
-        let query = Query::locks(request, call.leases(), call.host()?);
-        call.unary(query).await
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            let query = Query::locks(request, call.leases(), call.host()?);
+            call.unary(query).await
+        })
     }
 
     async fn slow_requests(
