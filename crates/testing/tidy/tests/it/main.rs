@@ -9,8 +9,10 @@ mod links;
 mod linters;
 mod names;
 mod scripts;
+mod size;
 mod skips;
 mod structure;
+mod syntax;
 mod tutorials;
 
 use std::path::{Path, PathBuf};

@@ -44,44 +44,12 @@ fn folders_have_few_entries() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Returns the name and the length of each function outside of tests. Relies on the indentation of rustfmt.
-fn functions(text: &str) -> Vec<(&str, usize)> {
-    let code = text.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
-    let code = if text[code.len()..]
-        .lines()
-        .nth(1)
-        .is_some_and(|it| it.ends_with('{'))
-    {
-        code
-    } else {
-        text
-    };
-    let lines: Vec<&str> = code.lines().collect();
-    let function = |(first, line): (usize, &&'_ str)| {
-        let (before, after) = lines[first].split_once("fn ")?;
-        let is_keyword = |word: &str| word.starts_with("pub") || ["async", "const", "unsafe"].contains(&word);
-        before.split_whitespace().all(is_keyword).then_some(())?;
-        let indent = line.len() - line.trim_start().len();
-        let is_last =
-            |line: &&str| line.len() - line.trim_start().len() == indent && line.ends_with(['}', ';']);
-        let name = after.split(['(', '<']).next()?;
-        Some((name, lines[first..].iter().position(is_last)? + 1))
-    };
-    lines.iter().enumerate().filter_map(function).collect()
-}
-
-#[test]
-fn lengths_of_functions_are_measured() {
-    let text = "trait T {\n    fn a();\n    // fn no()\n    pub(crate) async fn b<X>(\n        x: X,\n    ) {\n        if x {}\n    }\n}\n\
-        #[cfg(test)]\nmod tests {\n    fn c() {}\n}\n";
-    assert_eq!(functions(text), [("a", 1), ("b", 5)]);
-}
-
 #[test]
 fn functions_are_short() {
     let mut wrong = Vec::new();
     for (file, text) in sources() {
-        let long = functions(&text)
+        let long = crate::syntax::parse(&text, None)
+            .functions
             .into_iter()
             .filter(|(_, lines)| *lines > FUNCTION_LINES_MAX);
         wrong.extend(long.map(|(function, lines)| format!("{file}: {function} has {lines} lines")));
