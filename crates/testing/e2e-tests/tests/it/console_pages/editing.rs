@@ -1,0 +1,177 @@
+//! Changes of keys in the console.
+
+use super::*;
+
+/// Fault: a change made in the console overwrites one that the user has not seen.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_of_others_are_not_overwritten() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = Cluster::start(1).await;
+    let mut client = cluster.client().await;
+    client.put("key", "first", None).await.unwrap();
+    let mut tab = browser.tab().await;
+    tab.open(&address(&cluster.members[0], "keys/key")).await;
+    tab.wait_for_text("first").await;
+    // Without this, nothing can be changed.
+    tab.wait_for("![...document.querySelectorAll('button')].some((button) => button.textContent === 'Edit')")
+        .await;
+    tab.click("header label", "Editing").await;
+    tab.click("button", "Edit").await;
+    tab.fill("textarea", "mine").await;
+    client.put("key", "theirs", None).await.unwrap();
+    tab.click("button", "Save").await;
+    tab.wait_for_text("while you edited it").await;
+    let value = async |client: &mut Client| {
+        let response = client.get("key", None).await.unwrap();
+        response.kvs()[0].value_str().unwrap().to_owned()
+    };
+    assert_eq!(value(&mut client).await, "theirs");
+    tab.click("button", "Save my text anyway").await;
+    tab.wait_for_text("Saved as revision").await;
+    assert_eq!(value(&mut client).await, "mine");
+
+    // The same for many keys at once.
+    for name in ["jobs/a", "jobs/b", "jobs/c"] {
+        client.put(name, "1", None).await.unwrap();
+    }
+    tab.open(&address(&cluster.members[0], "keys/jobs/*")).await;
+    tab.click("header label", "Editing").await;
+    tab.click("button", "Delete all…").await;
+    tab.wait_for_text("3 to delete").await;
+    client.put("jobs/b", "2", None).await.unwrap();
+    tab.click("dialog button", "Delete 3 keys").await;
+    tab.wait_for_text("Left out, because they were changed after the preview: 1 key.")
+        .await;
+    let left = client
+        .get("jobs/", Some(etcd_client::GetOptions::new().with_prefix()))
+        .await
+        .unwrap();
+    assert_eq!(
+        left.kvs()
+            .iter()
+            .map(|kv| kv.key_str().unwrap())
+            .collect::<Vec<_>>(),
+        ["jobs/b"]
+    );
+}
+
+/// Fault: the editor changes bytes that the user has not, loses an edit, or breaks JSON without a warning.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn edits_and_imports_write_only_what_the_user_means() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = Cluster::start(1).await;
+    let mut client = cluster.client().await;
+    client.put("text", "\u{feff}a\r\nb\nc\r\nd", None).await.unwrap();
+    client.put("app:json", "{\"a\": 1}", None).await.unwrap();
+    let mut value = async |key: &str| {
+        let response = client.get(key, None).await.unwrap();
+        response.kvs()[0].value_str().unwrap().to_owned()
+    };
+    let mut tab = browser.tab().await;
+    tab.open(&address(&cluster.members[0], "keys/text")).await;
+    tab.click("header label", "Editing").await;
+    tab.click("button", "Edit").await;
+    tab.fill("textarea", "\u{feff}a\nb\nchanged\nnew\nd").await;
+    tab.eval("window.confirm = () => { window.asked = true; return false; }")
+        .await
+        .unwrap();
+    tab.click("nav .long", "Leases").await;
+    tab.wait_for("window.asked === true && location.hash === '#/keys/text'")
+        .await;
+    tab.click("button", "Save").await;
+    tab.wait_for_text("Saved as revision").await;
+    assert_eq!(value("text").await, "\u{feff}a\r\nb\nchanged\r\nnew\r\nd");
+
+    let choose = "(() => { const select = document.querySelector('.side-foot select'); select.value = ':'; \
+                  select.dispatchEvent(new Event('change')); })()";
+    tab.eval(choose).await.unwrap();
+    tab.click(".row-name", "app:").await;
+    tab.click("button", "Space").await;
+    tab.wait_for_text("in 1 entry").await;
+    tab.click(".row-name", "json").await;
+    tab.wait_for("document.querySelector('.key-title')?.textContent === 'app:json'")
+        .await;
+    tab.click("button", "Edit").await;
+    tab.fill("textarea", "{\"a\": 1,\n}").await;
+    tab.wait_for_text("line 2, column 1: expected a name in double quotes, but found }")
+        .await;
+    tab.wait_for("document.querySelector('.code .json-name')?.textContent === '\"a\"'")
+        .await;
+    tab.click("button", "Save").await;
+    tab.wait_for_text("Not saved").await;
+    assert_eq!(value("app:json").await, "{\"a\": 1}");
+    tab.click("button", "Save as it is").await;
+    tab.wait_for_text("Saved as revision").await;
+
+    tab.eval("location.hash = '#/keys/'").await.unwrap();
+    tab.wait_for("Boolean(document.querySelector('input[type=file]'))")
+        .await;
+    for (file, expected) in [
+        (
+            r#"{"kvs":[{"key":"test","value":"true"}]}"#,
+            "Entry 1 (line 1, column 16) is wrong: its key \"test\" looks like plain",
+        ),
+        (
+            r#"{"kvs":[{"key":"YQ==","value":""},{"key":"foo"}]}"#,
+            "Entry 2 (line 1, column 42) is wrong: its key \"foo\" is not",
+        ),
+        (
+            r#"{"kvs":[{"key":"YQ==","value":"foo"}]}"#,
+            "its value is not base64",
+        ),
+        (
+            r#"{"kvs":[{"key":"YQ==","value":""},{"key":"YQ=="}]}"#,
+            "the same key as entry 1",
+        ),
+        (
+            r#"{"kvs":[{"key":"dGV4dA==","mod_revision":2}]}"#,
+            "No entry has a value",
+        ),
+        ("{\"kvs\":[\n{\"key\" 1}]}", "line 2, column 8: expected a colon"),
+        (
+            "\u{feff}{\"kvs\":[{\"key\":\"YQ==\",\"value\":\"Yg==\"},\r\n{\"key\":\"Yg==\"}]}",
+            "2 new",
+        ),
+        (
+            "{\"a\": 1,\n\"a\": 2}",
+            "The name \"a\" (line 2, column 1) occurs twice",
+        ),
+        (r#"{"a": "\ud800"}"#, "half of a surrogate pair"),
+        (r#"{"header": {"revision": 5}}"#, "The list \"kvs\" is missing"),
+        ("[1]", "This JSON is not an object"),
+    ] {
+        choose_file(&mut tab, file).await;
+        tab.wait_for_text(expected).await;
+        tab.click("dialog .dialog-head button", "").await;
+        tab.wait_for("!document.querySelector('dialog')").await;
+    }
+
+    tab.eval("location.hash = '#/keys/app:*'").await.unwrap();
+    tab.wait_for("document.querySelector('.key-title')?.textContent === 'app:'")
+        .await;
+    let plain = r#"{"größe": "a\"}\n", "id": 12345678901234567890, "nested": {"list": [1.0, "]"]}, "__proto__": null}"#;
+    choose_file(&mut tab, &format!("\u{feff}{plain}\r\n")).await;
+    tab.click("dialog button", "Write 4 keys").await;
+    tab.wait_for_text("Done: 4 keys.").await;
+    for (key, expected) in [
+        ("app:größe", "a\"}\n"),
+        ("app:id", "12345678901234567890"),
+        ("app:nested", r#"{"list": [1.0, "]"]}"#),
+        ("app:__proto__", "null"),
+    ] {
+        assert_eq!(value(key).await, expected);
+    }
+    assert_eq!(tab.errors, Vec::<String>::new());
+}
+
+async fn choose_file(tab: &mut Tab, text: &str) {
+    let script = format!(
+        "(() => {{ const files = new DataTransfer(); files.items.add(new File([{}], 'keys.json')); \
+         const input = document.querySelector('input[type=file]'); input.files = files.files; \
+         input.dispatchEvent(new Event('change')); }})()",
+        json!(text)
+    );
+    tab.eval(&script).await.unwrap();
+}
