@@ -23,6 +23,7 @@ const COMMON_VARIABLES: [&str; 2] = ["CI", "QUORATE_TOOLS"];
 /// | --- | --- |
 /// | `etcd` | `ETCD_BIN` names etcd 3.5 or newer, with `etcdctl` and `etcdutl` beside it |
 /// | `failpoints` | `QUORATE_FAILPOINTS_BIN` names a server with the feature `failpoints` |
+/// | `minimal_server` | `QUORATE_MINIMAL_BIN` names a server with only the feature `rocksdb-engine` |
 /// | `python_client` | `QUORATE_PYTHON` names an interpreter that has the package `etcd3` |
 /// | `axe` | `QUORATE_AXE` names the file `axe.min.js` |
 /// | `chromium` | Chromium or Chrome is in the `PATH` |

@@ -52,6 +52,10 @@ impl Prerequisite {
             },
             ("etcd", _) => variable("ETCD_BIN", "the output of scripts/etcd"),
             ("failpoints", _) => variable("QUORATE_FAILPOINTS_BIN", "a server with the feature failpoints"),
+            ("minimal_server", _) => variable(
+                "QUORATE_MINIMAL_BIN",
+                "a server with only the feature rocksdb-engine",
+            ),
             ("python_client", _) => variable("QUORATE_PYTHON", "a Python with the package etcd3"),
             ("axe", _) => variable("QUORATE_AXE", "the file axe.min.js of axe-core"),
             ("chromium", _) => Prerequisite::Chromium,

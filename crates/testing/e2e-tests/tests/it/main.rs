@@ -44,6 +44,7 @@ mod languages;
 mod locks;
 mod machines;
 mod manual;
+mod minimal_server;
 mod mixed_authentication;
 mod mixed_background;
 mod mixed_cluster;
