@@ -2,24 +2,21 @@
 //!
 //! Every run leaves some faults out, so that those that hide others do not always do so (swarm testing).
 
-use crate::scenario::Scenario;
+use crate::host::crashes::Crash;
+use crate::plot::Plot;
 use crate::world::rng::Rng;
 use crate::world::time::{MILLI, Nanos, SECOND};
-use model::ClusterId;
 
-/// ID of the simulated cluster.
-pub const CLUSTER: ClusterId = ClusterId(0xC1);
-
-/// Time by which the initial members have started.
-pub(crate) const STARTED_BY: Nanos = 500 * MILLI;
+/// As the faulty member: no request may fail at all.
+pub(crate) const NOBODY: usize = usize::MAX;
 
 /// Configuration of a run.
 #[derive(Clone, Debug)]
 pub struct SimConfig {
     /// Number of initial members.
-    pub members: u64,
+    pub members: usize,
     /// Number of replicas that are added to them.
-    pub replicas: u64,
+    pub replicas: usize,
     /// Heartbeat interval.
     pub heartbeat: Nanos,
     /// Election timeout.
@@ -76,14 +73,18 @@ pub struct SimConfig {
     pub alarms: bool,
     /// Corruption checks are enabled, both periodic and after compactions.
     pub corruption_checks: bool,
-    /// Members with even IDs neither offer bound proposals nor save round trips, like etcd and older versions.
+    /// Members on odd hosts neither offer bound proposals nor save round trips, like etcd and older versions.
     pub older_members: bool,
     /// All faults hit this member. No request at the others may fail.
-    pub faulty_member: Option<u64>,
+    pub faulty_member: Option<usize>,
     /// Members have different leader priorities.
     pub priorities: bool,
-    /// Played instead of random faults.
-    pub scenario: Option<Scenario>,
+    /// The members have a continuous backup.
+    pub backup: bool,
+    /// The course of the run.
+    pub plot: Plot,
+    /// The only crash of a run with an operator. It counts from the beginning of an action, which is then taken once.
+    pub crash: Option<Crash>,
 }
 
 /// Faults that a run may inject.
@@ -126,12 +127,9 @@ pub struct FaultKinds {
 }
 
 impl SimConfig {
-    /// Returns the configuration of a seed.
+    /// Returns the configuration of a seed for a run with random faults.
     pub fn of(seed: u64) -> SimConfig {
-        SimConfig::choose(&mut Rng::new(seed))
-    }
-
-    pub(crate) fn choose(rng: &mut Rng) -> SimConfig {
+        let mut rng = Rng::new(seed);
         let members = *rng.pick(&[1, 3, 3, 3, 3, 5]);
         let (heartbeat, election) = *rng.pick(&[
             (100 * MILLI, SECOND),
@@ -204,7 +202,9 @@ impl SimConfig {
             older_members: rng.percent(20),
             faulty_member: None,
             priorities: false,
-            scenario: None,
+            backup: false,
+            plot: Plot::Faults,
+            crash: None,
         };
         // A stream of its own keeps the other choices of a seed.
         let mut later = Rng::new(config.faults_for ^ config.fault_interval);
@@ -220,7 +220,7 @@ impl SimConfig {
     }
 
     /// Returns a configuration with replicas, which are then the only new members.
-    pub fn with_replicas(self, replicas: u64) -> SimConfig {
+    pub fn with_replicas(self, replicas: usize) -> SimConfig {
         SimConfig {
             replicas,
             faults: FaultKinds {
@@ -232,7 +232,7 @@ impl SimConfig {
         }
     }
 
-    /// Returns a configuration in which only member 1 has faults, and the others can always form a quorum.
+    /// Returns a configuration in which only the first member has faults, and the others can always form a quorum.
     pub fn with_one_faulty_member(self) -> SimConfig {
         SimConfig {
             members: self.members.max(3),
@@ -249,8 +249,37 @@ impl SimConfig {
             loss_ppm: 0,
             delay_ppm: 0,
             older_members: false,
-            faulty_member: Some(1),
+            faulty_member: Some(0),
             ..self
+        }
+    }
+
+    pub(crate) fn has_operator(&self) -> bool {
+        matches!(self.plot, Plot::Operator(_))
+    }
+
+    pub(crate) fn is_scenario(&self) -> bool {
+        matches!(self.plot, Plot::Scenario(_))
+    }
+
+    pub(crate) fn is_older(&self, host: usize) -> bool {
+        self.older_members && host % 2 == 1
+    }
+
+    pub(crate) fn learners_max(&self) -> usize {
+        if self.has_operator() {
+            2
+        } else {
+            self.replicas.max(1)
+        }
+    }
+
+    /// Returns the time between two turns of an idle process. Its timers can be late by as much. An operator waits a lot.
+    pub(crate) fn turn_interval(&self) -> Nanos {
+        if self.has_operator() {
+            50 * MILLI
+        } else {
+            10 * MILLI
         }
     }
 

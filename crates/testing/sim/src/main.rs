@@ -1,10 +1,7 @@
 //! Command line of the simulator: runs seeds and reports the results.
 
 use clap::Parser;
-use seeded_bugs::SeededBug;
-use sim::{
-    Crash, Focus, Loss, OperatorReport, SECOND, Totals, run_seed, run_seeds, run_with_operator, threads,
-};
+use sim::{Crash, Loss, Plot, SimConfig, Totals, run_seed, run_seeds, threads};
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::process::ExitCode;
@@ -34,11 +31,11 @@ struct Arguments {
     /// Prints the logs of the members, filtered by the environment variable RUST_LOG
     #[arg(long)]
     log: bool,
-    /// Tests each seeded bug, or only the named one, and reports how many seeds detect it
+    /// Tests each seeded bug, or only the named one, and reports a seed that detects it
     #[cfg(feature = "bugs")]
     #[arg(long, num_args = 0..=1, default_missing_value = "")]
     bugs: Option<String>,
-    /// Starts the members as the program does, and adds the actions and mistakes of an operator
+    /// Gives every run an operator
     #[arg(long)]
     operator: bool,
     /// Lets the operator take only the action with this name
@@ -69,7 +66,7 @@ fn main() -> ExitCode {
     };
     #[cfg(feature = "bugs")]
     if let Some(name) = &arguments.bugs {
-        return find_seeded_bugs(first..last, name, arguments.keep_going);
+        return find_seeded_bugs(first..last, name);
     }
     let started = now();
     let mut totals = Totals::default();
@@ -78,10 +75,18 @@ fn main() -> ExitCode {
         true => 1,
         false => arguments.threads.unwrap_or_else(threads).max(1),
     };
-    if arguments.operator {
-        return run_operator(first..last, threads, &arguments);
-    }
-    let run = |seed| run_seed(seed, None, arguments.trace);
+    let plot = Plot::Operator(arguments.action.clone().map(|name| &*name.leak()));
+    let crash = arguments.crash_after.map(|after| Crash {
+        after: after.get(),
+        loss: arguments.loss,
+    });
+    let config = |seed| {
+        arguments.operator.then(|| SimConfig {
+            crash,
+            ..plot.config(seed)
+        })
+    };
+    let run = |seed| run_seed(seed, config(seed), arguments.trace);
     let mut reported = started;
     run_seeds(first..last, threads, run, |seed, outcome| {
         match outcome {
@@ -107,7 +112,10 @@ fn main() -> ExitCode {
             false => ControlFlow::Continue(()),
         }
     });
-    println!("{totals:#?}");
+    let exempt = totals.exempt_percent();
+    println!("{totals:#?}\n{exempt:.2}% of the operator's writes were exempt from the checks for a loss");
+    // A few runs can have any share.
+    failures += u32::from(totals["seeds"] >= 500 && exempt > 2.0);
     println!(
         "{threads} threads, {}, {failures} violations",
         speed(&totals, started)
@@ -118,81 +126,41 @@ fn main() -> ExitCode {
     }
 }
 
-fn run_operator(seeds: std::ops::Range<u64>, threads: usize, arguments: &Arguments) -> ExitCode {
-    let (started, mut totals, mut failures) = (now(), OperatorReport::default(), 0);
-    let focus = Focus {
-        action: arguments.action.as_deref(),
-        crash: arguments.crash_after.map(|after| Crash {
-            after: after.get(),
-            loss: arguments.loss,
-        }),
-    };
-    let run = |seed| run_with_operator(seed, focus, arguments.trace);
-    run_seeds(seeds, threads, run, |_, outcome| {
-        match outcome {
-            Ok(report) => totals.add(&report),
-            Err(failure) => {
-                failures += 1;
-                println!("{failure} --operator");
-            }
-        }
-        let is_late = arguments
-            .hours
-            .is_some_and(|limit| started.elapsed().as_secs_f64() >= limit * 3600.0);
-        match is_late || (failures > 0 && !arguments.keep_going) {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
-    });
-    println!("{totals:#?}\n{failures} violations in {:.1?}", started.elapsed());
-    ExitCode::from(u8::from(failures > 0))
-}
-
 /// Returns the number of runs and their speed, for messages.
 fn speed(totals: &Totals, started: Instant) -> String {
     let took = started.elapsed().as_secs_f64();
-    let simulated = totals.time as f64 / SECOND as f64;
+    let simulated = totals["simulated seconds"] as f64;
     format!(
         "{} seeds in {took:.1} s ({:.1} a second), {simulated:.0} s simulated ({:.2} hours), {:.0} times as fast as real time",
-        totals.seeds,
-        totals.seeds as f64 / took,
+        totals["seeds"],
+        totals["seeds"] as f64 / took,
         simulated / 3600.0,
         simulated / took
     )
 }
 
 #[cfg(feature = "bugs")]
-fn find_seeded_bugs(seeds: std::ops::Range<u64>, name: &str, all: bool) -> ExitCode {
-    let only = SeededBug::named(name);
-    if only.is_none() && !name.is_empty() {
-        eprintln!("unknown seeded bug; known are {:?}", SeededBug::ALL);
-        return ExitCode::FAILURE;
-    }
-    let mut missed = 0;
-    let bugs = SeededBug::ALL.iter().copied();
-    for bug in bugs.filter(|bug| only.is_none_or(|only| only == *bug)) {
-        let outcome = sim::find_seeded_bug(bug, seeds.clone(), all);
-        let what = outcome.first.as_ref().map_or("NOT FOUND", |failure| {
-            failure.violation.lines().next().unwrap_or_default()
+fn find_seeded_bugs(seeds: std::ops::Range<u64>, name: &str) -> ExitCode {
+    let (mut bugs, mut found, mut ordinary) = (sim::Bug::all(), 0, 0);
+    bugs.retain(|bug| name.split(',').any(|name| bug.name().contains(name)));
+    let find = |number| {
+        let bug = bugs[number as usize];
+        bug.find(seeds.clone()).or_else(|| bug.find_directed())
+    };
+    run_seeds(0..bugs.len() as u64, threads(), find, |number, failure| {
+        found += usize::from(failure.is_some());
+        ordinary += usize::from(failure.as_ref().is_some_and(|failure| failure.config.is_none()));
+        let what = failure.map_or("NOT FOUND".to_owned(), |failure| {
+            format!("seed {}: {:?}", failure.seed, failure.violation)
         });
-        missed += u32::from(outcome.first.is_none());
-        if let Some(failure) = &outcome.failure_without_bug {
-            println!("violation without the seeded bug:\n{failure}");
-            missed += 1;
-        }
-        let seed = outcome.first.as_ref().map(|failure| failure.seed);
-        println!(
-            "{:?} ({}): {} of {} seeds, first {seed:?}: {what:.160}",
-            outcome.bug,
-            outcome.bug.modelled_on(),
-            outcome.found,
-            outcome.tried
-        );
-    }
-    match missed {
-        0 => ExitCode::SUCCESS,
-        _ => ExitCode::FAILURE,
-    }
+        println!("{}: {what:.120}", bugs[number as usize].name());
+        ControlFlow::Continue(())
+    });
+    println!(
+        "{found} of {} seeded bugs were found, {ordinary} of them by ordinary runs",
+        bugs.len()
+    );
+    ExitCode::from(u8::from(found < bugs.len().max(1)))
 }
 
 fn seeds(arguments: &Arguments) -> Option<(u64, u64)> {

@@ -1,323 +1,195 @@
-//! Seeded bugs: activates each for a range of seeds until one of them detects it.
+//! Looks for each seeded bug in the ordinary runs, whose settings depend on the seed alone.
 
-use crate::config::{FaultKinds, SimConfig};
-use crate::parallel::{run_seeds, threads};
-use crate::run::{Failure, run_seed};
-use crate::scenario::{Part, Scenario};
-use crate::world::time::{MILLI, SECOND};
+use crate::host::journal::Loss;
+use crate::plot::{Damage, Part, Plot, Scenario, Stress};
+use crate::run::{Failure, crash_after_each_step, plot_of, run_seed};
 use seeded_bugs::SeededBug;
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 
-/// Result of the search for one seeded bug.
-#[derive(Clone, Debug)]
-pub struct BugHuntResult {
-    /// The bug.
-    pub bug: SeededBug,
-    /// Number of seeds run with it.
-    pub tried: u64,
-    /// Number of seeds that detected it.
-    pub found: u64,
-    /// First failure that also occurred without the bug: a real violation.
-    pub failure_without_bug: Option<Box<Failure>>,
-    /// First failure caused by the bug.
-    pub first: Option<Box<Failure>>,
+/// Between members of this version, other rules hide these. The tests of their own crates find them.
+const HIDDEN: [&str; 5] = [
+    "IdNotCompared",
+    "OldClusterIgnored",
+    "RevisionNotCompared",
+    "IgnoresOtherData",
+    "ReplacesOtherLog",
+];
+
+/// A bug that the simulator must find.
+#[derive(Clone, Copy, Debug)]
+pub enum Bug {
+    /// One of the crate `seeded-bugs`.
+    Shared(SeededBug),
+    /// One that a crate declares itself, by its path.
+    Local(&'static str),
 }
 
-/// Returns the configuration of a seed, extended by the faults and load that the bug needs to show.
-fn config_for_bug(bug: SeededBug, seed: u64) -> SimConfig {
-    let config = SimConfig {
-        faulty_member: None,
-        priorities: false,
-        ..SimConfig::of(seed)
-    };
-    match bug {
-        SeededBug::SlowLeaderStays => Scenario::SlowLeader(Part::Log).config(seed),
-        SeededBug::StalledStoreLeads => Scenario::StalledLeader(Part::Store).config(seed),
-        SeededBug::HandoverToSlowMember => Scenario::AllSlow(Part::Log).config(seed),
-        SeededBug::PriorityOfSlowMember | SeededBug::PriorityOverridesOperator => {
-            Scenario::Priority.config(seed)
+/// Returns the plot that is likely to show a bug, or those of an enum. To save time, the search skips the other seeds.
+fn likely_plot(name: &str) -> Option<Plot> {
+    let action = |name| Plot::Operator(Some(name));
+    Some(match name {
+        "VoteNotPersisted" | "SentBeforeDurable" => Plot::Stress(Stress::Votes),
+        "AuthNotRestored" | "AuthWithoutAppliedIndex" | "OldTokenAccepted" => Plot::Stress(Stress::Users),
+        "CorruptionTruncated" => Plot::Stress(Stress::FlippedBits),
+        "WatchNotRestored" | "LogReleasedAfterSnapshot" => Plot::Stress(Stress::LaggingWatches),
+        "SnapshotWithoutLeases" | "LogReleasedEarly" => Plot::Stress(Stress::Snapshots),
+        "CompactionDropsTombstone" | "ProgressBeforeEvents" => Plot::Stress(Stress::Compactions),
+        "CheckpointWithoutHeldWrites" => Plot::Stress(Stress::SlowSnapshots),
+        "RevokeForwarded" => Plot::Stress(Stress::PausedExpiry),
+        "RevokeByFollower" | "RenewedWithoutLeadership" => Plot::Stress(Stress::PausedRenewals),
+        "PromotedWithoutGrace" | "LeaseEndKnownEarly" => Plot::Stress(Stress::SuspectedLeases),
+        "ReadContextReused" => Plot::Stress(Stress::LateReads),
+        "ProposalTwice" => Plot::Stress(Stress::Duplicates),
+        "RepeatedAtElection" | "RepeatedAfterSnapshot" | "ResentProposalAppended" | "ProposalGapAccepted" => {
+            Plot::Stress(Stress::LostProposals)
         }
-        SeededBug::StalledFollowerServes => Scenario::StalledFollower(Part::Store).config(seed),
-        SeededBug::LeaderWaitsForOwnDisk | SeededBug::StoreAheadOfLog => {
-            Scenario::PowerFailureAheadOfLog.config(seed)
+        "ProposalOfOldTerm" => Plot::Stress(Stress::LateProposals),
+        "ProposalNotResent" => Plot::Stress(Stress::Resets),
+        "SuspicionWithoutPreVote" => Plot::Stress(Stress::Suspicion),
+        "GrantBeforeSync"
+        | "GrantWithoutLimit"
+        | "ReadAtCommitIndex"
+        | "LaterRoundsConfirmed"
+        | "ReadSkipsGrants" => Plot::Stress(Stress::Grants(3)),
+        "GrantWithoutQuorum" => Plot::Stress(Stress::Grants(5)),
+        "SlowLeaderStays" => Plot::Scenario(Scenario::SlowLeader(Part::Log)),
+        "StalledStoreLeads" => Plot::Scenario(Scenario::StalledLeader(Part::Store)),
+        "HandoverToSlowMember" => Plot::Scenario(Scenario::AllSlow(Part::Log)),
+        "PriorityOfSlowMember" | "PriorityOverridesOperator" => Plot::Scenario(Scenario::Priority),
+        "StalledFollowerServes" => Plot::Scenario(Scenario::StalledFollower(Part::Store)),
+        "LeaderWaitsForOwnDisk" | "StoreAheadOfLog" => Plot::Scenario(Scenario::PowerFailureAheadOfLog),
+        "LostChangeWaits" => Plot::Scenario(Scenario::ChangeLostWithLeader),
+        "CommitBeforeOwnSync" | "ReadIndexCommitted" | "ResponseBeforeCommit" => {
+            Plot::Scenario(Scenario::GrantsToStalledFollowers)
         }
-        SeededBug::LostChangeWaits => Scenario::ChangeLostWithLeader.config(seed),
-        // At most one of these changes the configuration.
-        _ => [for_state_bug, for_lease_bug, for_request_bug]
-            .iter()
-            .fold(config, |config, extend| extend(bug, config)),
+        "EarlierRoundConfirms" | "ResponseWithoutQuorum" | "TermResponseOfLaterTerm" | "ConditionIgnored" => {
+            Plot::Scenario(Scenario::DeposedLeaderWithFollower)
+        }
+        "EveryEntryGranted" => Plot::Scenario(Scenario::OneRoundTrip(3)),
+        "RenewalAtCommitIndex" => Plot::Scenario(Scenario::RevocationAheadOfLeader),
+        "ReceiptAcknowledges" | "RenewalWaitsForCommit" => Plot::Scenario(Scenario::RenewalsWithoutCommits),
+        "ReceiptIgnored" | "HeldWritesSkipped" => Plot::Scenario(Scenario::BusyLeaderWithoutLog),
+        "HandoverWithoutVotes" => Plot::Scenario(Scenario::MostLogsHang),
+        "LateResponseIgnored" => Plot::Scenario(Scenario::SlowLinks),
+        "GrantsOnFullLink" | "NothingOvertakes" => Plot::Scenario(Scenario::NarrowLinks),
+        "LeaderStaysBehind" => Plot::Scenario(Scenario::LeaderAfterFollower),
+        "ReadBeforeFirstCommit" => Plot::Scenario(Scenario::ReadsAfterTransfer),
+        "ChangeGivenUpEarly" => Plot::Scenario(Scenario::LeaderRemovedByFollower),
+        "RenewalWaitsForStore" => Plot::Scenario(Scenario::RenewalsBesideStalledStores),
+        "GuestBug" => Plot::Scenario(Scenario::SmallQuotas),
+        "SiteBug" | "LearnerBug" => Plot::Scenario(Scenario::CutOffReplica),
+        "SilentWatch" => Plot::Scenario(Scenario::MuteReplica),
+        "DemotedMemberRefuses" | "SwitchIgnoresLag" => Plot::Scenario(Scenario::Switch),
+        "IntegrityBug" => Plot::Damage(Damage::Random),
+        "LogLossBug" | "ShortLogBug" => Plot::Damage(Damage::Copies),
+        "VoteWithLostTail" => Plot::Damage(Damage::CutLog),
+        "RepairsTogether" => Plot::Damage(Damage::TwoDamaged),
+        "HangingMemberCounts" => Plot::Damage(Damage::HangingDisk),
+        "HeldWritesMissing" => Plot::Damage(Damage::SlowSource),
+        "RevisionNotRaised" | "StrandedReplicaWaits" | "PromotionBug" => action("lose the first site"),
+        "LogNotHeld" | "LogNotCompared" => action("force a promotion"),
+        "ReplicaIsReplaced" => action("lose a replica and a voter"),
+        "FlagsAreMembership" | "UsedIdReused" => action("wipe"),
+        "CutLogLooksRestored" | "CutLogLooksAlone" | "NoNewEntry" => action("damage a log"),
+        "OldForceFlagPreventsRepair" => action("damage a forced member"),
+        "RestoreTrustsFlags" | "StagingBug" => action("lose all disks"),
+        "OneWitnessSuffices" => action("lose a member that only some have met"),
+        "LineageNotCompared" | "LineageBug" => action("roll back the majority"),
+        "UsurperContinues" | "RestoreAlwaysWins" => action("begin beside a quorum"),
+        "ForcedOutMembersContinue" | "RestoreReplacesNothing" => action("replace a lost cluster"),
+        "YieldForgotten" | "SiblingsContinue" | "ForcedClusterKeepsId" => action("force after an outage"),
+        "HistoryBug" => action("restore and undo"),
+        "AuthorityBug" => action("reuse a machine"),
+        "UnwatchedAddressUnused" => action("lose a member behind a partition"),
+        "MinorityStops" => action("return after a new founding"),
+        "DirectoryNotCompared" => action("wipe while others are down"),
+        "AcceptedIdDropped" => action("heal"),
+        "IdOutlivesFounder" => action("interrupt a founding"),
+        "RepairBug" => action("damage a store"),
+        "EngineBug" | "LinkBug" => action("change the engine"),
+        "DataDirBug" | "WalBug" => action("go back to etcd and forth"),
+        "EtcdFramesTruncated" => action("start etcd after an earlier version"),
+        "DigestOutlivesStore" => action("start without the volume"),
+        _ => return None,
+    })
+}
+
+impl Bug {
+    /// Returns all of them.
+    pub fn all() -> Vec<Bug> {
+        let mut paths = vec![
+            lineage::LineageBug::IndexMeansSameHistory.path(),
+            archive::HistoryBug::LastStartedIsCurrent.path(),
+        ];
+        macro_rules! add {
+            ($($bugs:ty)*) => { $(paths.extend(<$bugs>::ALL.iter().map(|bug| bug.path()));)* };
+        }
+        add!(wal::WalBug node::GuestBug node::IntegrityBug node::OverlapBug node::SiteBug);
+        add!(raft_engine::DelayBug raft_engine::EngineBug raft_engine::LearnerBug);
+        add!(raft_engine::LogLossBug raft_engine::RoundTripBug);
+        add!(startup::AuthorityBug startup::LinkBug startup::PromotionBug startup::StartBug);
+        add!(startup::data_dir::DataDirBug startup::data_dir::StagingBug startup::engines::EngineBug);
+        add!(startup::founding::FoundingBug startup::repair::RepairBug startup::repair::ShortLogBug);
+        paths.retain(|path| !HIDDEN.iter().any(|name| path.ends_with(name)));
+        let shared = SeededBug::ALL.iter().copied().map(Bug::Shared);
+        shared.chain(paths.into_iter().map(Bug::Local)).collect()
     }
-}
 
-/// Extends a configuration for a bug in the log, the store, snapshots or watches.
-fn for_state_bug(bug: SeededBug, config: SimConfig) -> SimConfig {
-    let three = config.members.max(3);
-    match bug {
-        SeededBug::VoteNotPersisted | SeededBug::SentBeforeDurable => SimConfig {
-            members: three,
-            faults: FaultKinds {
-                kill: true,
-                power: true,
-                vote_crashes: true,
-                partition: true,
-                ..config.faults
-            },
-            ..config
-        },
-        SeededBug::AuthNotRestored | SeededBug::AuthWithoutAppliedIndex | SeededBug::OldTokenAccepted => {
-            SimConfig {
-                members: three,
-                users: true,
-                snapshot_count: 10,
-                catch_up_entries: 5,
-                flush_age: SECOND / 5,
-                faults: FaultKinds {
-                    kill: true,
-                    partition: true,
-                    ..config.faults
-                },
-                ..config
+    /// Returns its name.
+    pub fn name(self) -> String {
+        match self {
+            Bug::Shared(bug) => format!("{bug:?}"),
+            Bug::Local(path) => path.to_owned(),
+        }
+    }
+
+    fn plot(self) -> Plot {
+        self.name()
+            .rsplit("::")
+            .find_map(likely_plot)
+            .unwrap_or(Plot::Faults)
+    }
+
+    fn with<T>(self, run: impl Fn() -> Option<T>) -> Option<T> {
+        let mut found = None;
+        match self {
+            Bug::Shared(bug) => {
+                seeded_bugs::switch_on(Some(bug));
+                found = run();
+                seeded_bugs::switch_on(None);
             }
+            Bug::Local(path) => drop(seeded_bugs::local::undetected([path].into_iter(), || {
+                found = run();
+                true
+            })),
         }
-        SeededBug::CorruptionTruncated => SimConfig {
-            members: three,
-            segment_bytes: 64 << 10,
-            faults: FaultKinds {
-                flip: true,
-                members: false,
-                ..config.faults
-            },
-            ..config
-        },
-        // Members must lag behind while their processes, and so their watches, stay alive.
-        SeededBug::WatchNotRestored | SeededBug::LogReleasedAfterSnapshot => SimConfig {
-            members: three,
-            clients: 6,
-            think_time: 5 * MILLI,
-            watchers: 8,
-            snapshot_count: 10,
-            catch_up_entries: 5,
-            faults: FaultKinds {
-                partition: true,
-                one_way: true,
-                ..FaultKinds::default()
-            },
-            ..config
-        },
-        SeededBug::SnapshotWithoutLeases | SeededBug::LogReleasedEarly => SimConfig {
-            members: three,
-            lease_clients: 3,
-            watchers: 4,
-            snapshot_count: 10,
-            catch_up_entries: 5,
-            faults: FaultKinds {
-                kill: true,
-                partition: true,
-                ..config.faults
-            },
-            ..config
-        },
-        SeededBug::CompactionDropsTombstone | SeededBug::ProgressBeforeEvents => SimConfig {
-            compactor: true,
-            watchers: 4,
-            watch_queue: 1,
-            keys: 3,
-            ..config
-        },
-        // The leader must be ahead of its disk when a follower needs a snapshot.
-        SeededBug::CheckpointWithoutHeldWrites => SimConfig {
-            members: 5,
-            clients: 6,
-            think_time: 5 * MILLI,
-            snapshot_count: 10,
-            catch_up_entries: 5,
-            fault_interval: 300 * MILLI,
-            faults: FaultKinds {
-                kill: true,
-                crawl: true,
-                ..FaultKinds::default()
-            },
-            ..config
-        },
-        _ => config,
+        found
     }
-}
 
-/// Extends a configuration for a bug in leases.
-fn for_lease_bug(bug: SeededBug, config: SimConfig) -> SimConfig {
-    let three = config.members.max(3);
-    match bug {
-        // The leader must pause between two steps of one decision.
-        SeededBug::RevokeForwarded => SimConfig {
-            members: three,
-            clients: 1,
-            lease_clients: 8,
-            heartbeat: 30 * MILLI,
-            election: 300 * MILLI,
-            faults_for: 40 * SECOND,
-            fault_interval: SECOND,
-            faults: FaultKinds {
-                pause: true,
-                ..FaultKinds::default()
-            },
-            ..config
-        },
-        SeededBug::RevokeByFollower | SeededBug::RenewedWithoutLeadership => SimConfig {
-            members: three,
-            lease_clients: 8,
-            heartbeat: 30 * MILLI,
-            election: 300 * MILLI,
-            faults: FaultKinds {
-                pause: true,
-                ..config.faults
-            },
-            ..config
-        },
-        // A leader that was taken for dead must still serve clients.
-        SeededBug::PromotedWithoutGrace | SeededBug::LeaseEndKnownEarly => SimConfig {
-            members: 3,
-            pre_vote: true,
-            heartbeat: 100 * MILLI,
-            election: SECOND,
-            clients: 1,
-            watchers: 0,
-            think_time: 20 * MILLI,
-            users: false,
-            alarms: false,
-            lease_clients: 40,
-            lock_clients: 2,
-            faults_for: 60 * SECOND,
-            loss_ppm: 0,
-            delay_ppm: 0,
-            fault_interval: 2 * SECOND,
-            faults: FaultKinds {
-                suspicion: true,
-                ..FaultKinds::default()
-            },
-            ..config
-        },
-        _ => config,
-    }
-}
-
-/// Extends a configuration for a bug that loses, repeats or delays reads and proposals.
-fn for_request_bug(bug: SeededBug, config: SimConfig) -> SimConfig {
-    let three = config.members.max(3);
-    match bug {
-        // A response must be duplicated or late, while only the requesting member lags behind.
-        SeededBug::ReadContextReused => SimConfig {
-            members: three,
-            clients: 6,
-            keys: 3,
-            think_time: 5 * MILLI,
-            delay_ppm: 300_000,
-            duplicate_ppm: 300_000,
-            fault_interval: 300 * MILLI,
-            faults: FaultKinds {
-                stall: true,
-                ..FaultKinds::default()
-            },
-            ..config
-        },
-        SeededBug::ProposalTwice => SimConfig {
-            members: three,
-            older_members: true,
-            duplicate_ppm: 100_000,
-            ..config
-        },
-        SeededBug::RepeatedAtElection
-        | SeededBug::RepeatedAfterSnapshot
-        | SeededBug::ResentProposalAppended
-        | SeededBug::ProposalGapAccepted => SimConfig {
-            members: three,
-            clients: 6,
-            think_time: 5 * MILLI,
-            snapshot_count: 10,
-            catch_up_entries: 5,
-            loss_ppm: 30_000,
-            delay_ppm: 100_000,
-            fault_interval: 500 * MILLI,
-            faults: FaultKinds {
-                one_way: true,
-                transfer: true,
-                ..FaultKinds::default()
-            },
-            ..config
-        },
-        // A proposal must be delayed until its receiver leads again.
-        SeededBug::ProposalOfOldTerm => SimConfig {
-            members: 3,
-            pre_vote: true,
-            older_members: false,
-            clients: 6,
-            think_time: 5 * MILLI,
-            delay_ppm: 200_000,
-            duplicate_ppm: 100_000,
-            fault_interval: 200 * MILLI,
-            faults: FaultKinds {
-                suspicion: true,
-                transfer: true,
-                ..FaultKinds::default()
-            },
-            ..config
-        },
-        SeededBug::ProposalNotResent => SimConfig {
-            faults: FaultKinds {
-                reset: true,
-                ..FaultKinds::default()
-            },
-            fault_interval: 300 * MILLI,
-            ..config.with_one_faulty_member()
-        },
-        SeededBug::SuspicionWithoutPreVote => SimConfig {
-            faults: FaultKinds {
-                suspicion: true,
-                ..FaultKinds::default()
-            },
-            ..config.with_one_faulty_member()
-        },
-        _ => config,
-    }
-}
-
-/// Runs seeds with a bug until one detects it, or all of them with `all`.
-pub fn find_seeded_bug(bug: SeededBug, seeds: Range<u64>, all: bool) -> BugHuntResult {
-    let mut outcome = BugHuntResult {
-        bug,
-        tried: 0,
-        found: 0,
-        failure_without_bug: None,
-        first: None,
-    };
-    let run = |seed| {
-        seeded_bugs::switch_on(Some(bug));
-        let found = run_seed(seed, Some(config_for_bug(bug, seed)), false).err();
-        seeded_bugs::switch_on(None);
-        // Without the bug, the same run must pass. Otherwise the failure has another cause.
-        found.map(|failure| {
-            (
-                failure,
-                run_seed(seed, Some(config_for_bug(bug, seed)), false).err(),
-            )
+    /// Returns the first of these ordinary runs that fails with the bug, and passes without it.
+    pub fn find(self, seeds: Range<u64>) -> Option<Box<Failure>> {
+        let plot = self.plot();
+        seeds.filter(|seed| plot_of(*seed) == plot).find_map(|seed| {
+            let run = || run_seed(seed, None, false).err();
+            self.with(run).filter(|_| run().is_none())
         })
-    };
-    run_seeds(seeds, threads(), run, |_, found| {
-        outcome.tried += 1;
-        match found {
-            None => return ControlFlow::Continue(()),
-            Some((_, Some(real_violation))) => {
-                outcome.failure_without_bug.get_or_insert(real_violation);
-                return ControlFlow::Continue(());
+    }
+
+    /// Looks with settings for this bug: its action with a crash after each step, or further runs of its plot.
+    pub fn find_directed(self) -> Option<Box<Failure>> {
+        let loss = self.name().rsplit("::").find_map(|name| match name {
+            "RenameNotSynced" | "ConvertedNameNotSynced" => Some(Loss::AllButLast),
+            "OldStoreRemovedEarly" | "StoreNotDurable" | "OldSegmentsNotSynced" | "FileNotSynced" => {
+                Some(Loss::All)
             }
-            Some((failure, None)) => {
-                outcome.found += 1;
-                outcome.first.get_or_insert(failure);
-            }
-        }
-        match all {
-            true => ControlFlow::Continue(()),
-            false => ControlFlow::Break(()),
-        }
-    });
-    outcome
+            "LinkBug" | "StagingBug" => Some(Loss::All),
+            _ => None,
+        });
+        let run = |seed| match loss {
+            Some(loss) => crash_after_each_step(seed, self.plot(), |_| loss).err(),
+            None => run_seed(seed, Some(self.plot().config(seed)), false).err(),
+        };
+        let mut failures = (0..loss.map_or(1000, |_| 24)).filter_map(|seed| self.with(|| run(seed)));
+        failures.find(|failure| run_seed(failure.seed, failure.config.clone(), false).is_ok())
+    }
 }

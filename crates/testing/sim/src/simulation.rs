@@ -1,224 +1,224 @@
-//! Simulation of one run: machines, network, clients and faults, driven by a queue of events ordered by true time.
+//! Simulation of one run: hosts, network, clients and faults, driven by a queue of events ordered by true time.
 
 mod faults;
 mod finish;
+mod histories;
+mod lifecycle;
 mod network;
+mod peers;
 mod processes;
 mod queue;
 pub(crate) mod repairs;
 mod scenarios;
 
-use crate::clients::{Clients, SharedState};
-use crate::config::{STARTED_BY, SimConfig};
+use crate::config::SimConfig;
 use crate::crashes::CrashImageRecorder;
-use crate::oracle::{CommitChecker, DurabilityChecker, Violation};
+use crate::host::Host;
+use crate::host::environment::Request;
+use crate::host::volume::{LOG_DIRS, Volume};
+use crate::oracle::{Check, Digests, Violation};
 use crate::totals::Totals;
-use crate::world::machine::{Machine, bootstrap};
+use crate::trace::EventTrace;
 use crate::world::net::Net;
 use crate::world::rng::Rng;
-use crate::world::time::{MILLI, Nanos, SECOND};
+use crate::world::time::{Nanos, SECOND, SkewedClock};
 use crate::world::transport::{Envelope, Outbox};
+use histories::Histories;
 use parking_lot::Mutex;
 use queue::Queue;
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Interval between two turns of an idle process. Its timers can be late by as much.
-const TURN_INTERVAL: Nanos = 10 * MILLI;
+/// Time at which a run begins, so that checks can look back.
+const BEGIN: Nanos = 10 * SECOND;
 
 /// Event of the simulation. Kept small because the queue moves its elements.
 pub(crate) enum Event {
-    /// A process runs what is due.
-    Turn(u64),
-    /// A process completes a log write. Contains the machine's ID and the incarnation of the process.
-    Written(u64, u64),
+    /// A host runs what is due.
+    Turn(usize),
+    /// A process completes a log write. Contains its host and its incarnation.
+    Written(usize, u64),
     /// A process completes an apply.
-    Applied(u64, u64),
-    /// A message arrives.
-    Arrives(Box<Envelope>),
+    Applied(usize, u64),
+    /// A message arrives that was sent at this time.
+    Arrives(Box<Envelope>, Nanos),
+    /// A request of the first host's start or supervisor arrives at the second host.
+    Request(usize, usize, Box<Request>),
     /// Clients run what is due.
     Clients,
     /// The next fault is injected.
     Fault,
-    /// The process of a machine starts.
-    Start(u64),
-    /// A paused process resumes.
-    Resume(u64),
-    /// The transport of the first member reports that the second one is down.
-    Down(u64, u64),
+    /// The transport of the first host reports that the second one is down.
+    Down(usize, usize),
+}
+
+/// A change of a host's process. A plot can examine the host before the change is carried out.
+pub(crate) enum Transition {
+    /// The start has succeeded, and the node is next.
+    Started(Box<startup::Started>),
+    /// The process ends by itself.
+    Failed(startup::Error),
+    /// A planned crash has struck.
+    Crashed,
 }
 
 /// State of one run.
-pub struct Simulation {
+pub(crate) struct Simulation {
     /// True time.
     pub now: Nanos,
-    pub(crate) config: SimConfig,
-    pub(crate) rng: Rng,
+    pub config: SimConfig,
+    pub rng: Rng,
     queue: Queue,
-    /// Time of the next scheduled turn of each process, so that at most one is due.
-    next_turns: BTreeMap<u64, Nanos>,
-    pub(crate) machines: BTreeMap<u64, Machine>,
-    pub(crate) net: Net,
-    outbox: Outbox,
-    /// State shared with the clients.
-    pub shared: Arc<Mutex<SharedState>>,
-    clients: Option<Clients>,
-    clients_at: Option<Nanos>,
-    dir: tempfile::TempDir,
-    pub(crate) healed: bool,
-    /// Leader of each term.
-    leaders: BTreeMap<u64, u64>,
-    /// Number of snapshots since the end of the faults, by receiver and its term.
-    late_snapshots: BTreeMap<(u64, u64), u64>,
-    durability: DurabilityChecker,
-    commits: CommitChecker,
+    pub hosts: Vec<Host>,
+    pub net: Net,
+    pub outbox: Outbox,
+    /// The clock of the backup destinations.
+    pub clock: Arc<SkewedClock>,
+    /// The clients and the oracles.
+    pub histories: Histories,
+    pub digests: Digests,
+    /// Time until which the clients send nothing.
+    pub quiet_until: Nanos,
+    healed: bool,
+    transition: Option<(usize, Transition)>,
+    violation: Option<Violation>,
     /// Captures crash images, if the run tests crash points.
-    recorder: Option<Arc<CrashImageRecorder>>,
-    /// Statistics.
+    pub recorder: Option<Arc<CrashImageRecorder>>,
+    pub trace: Arc<Mutex<EventTrace>>,
     pub totals: Totals,
+    log_dir: &'static str,
+    files: u64,
+    // After the hosts, whose files it removes.
+    dir: tempfile::TempDir,
 }
 
 impl Simulation {
-    /// Creates the cluster and its clients for a seed. `config` replaces the configuration that the seed would choose.
-    pub fn new(seed: u64, config: Option<SimConfig>) -> std::io::Result<Simulation> {
-        let mut rng = Rng::new(seed);
-        let chosen = SimConfig::choose(&mut rng);
-        let config = config.unwrap_or_else(|| match seed % 4 == 3 && chosen.faulty_member.is_none() {
-            true => chosen.with_replicas(1 + seed / 4 % 3),
-            false => chosen,
-        });
-        let outbox = Outbox::default();
-        outbox
-            .has_replicas
-            .store(config.replicas > 0, std::sync::atomic::Ordering::Relaxed);
-        let shared = Arc::new(Mutex::new(SharedState::new(outbox.clone())));
-        let mut simulation = Simulation {
-            now: 0,
-            rng: rng.fork(1),
-            queue: Queue::default(),
-            next_turns: BTreeMap::new(),
-            machines: BTreeMap::new(),
-            net: Net::default(),
-            outbox,
-            clients: None,
-            clients_at: None,
-            dir: scratch()?,
-            healed: false,
-            leaders: BTreeMap::new(),
-            late_snapshots: BTreeMap::new(),
-            durability: DurabilityChecker::default(),
-            commits: CommitChecker::default(),
-            recorder: None,
-            totals: Totals {
-                seeds: 1,
-                ..Totals::default()
-            },
-            shared,
+    /// Creates empty hosts without flags.
+    pub fn new(seed: u64, config: SimConfig) -> io::Result<Simulation> {
+        let mut rng = Rng::new(seed).fork(1);
+        let mut sim = Simulation {
+            now: BEGIN,
+            log_dir: rng.pick::<&str>(&LOG_DIRS),
+            rng,
             config,
+            queue: Queue::default(),
+            hosts: Vec::new(),
+            net: Net::default(),
+            outbox: Outbox::default(),
+            clock: Arc::new(SkewedClock::new(0, Rng::new(0))),
+            histories: Histories::default(),
+            digests: Digests::default(),
+            quiet_until: 0,
+            healed: false,
+            transition: None,
+            violation: None,
+            recorder: None,
+            trace: Arc::default(),
+            totals: Totals::default(),
+            files: 0,
+            dir: scratch()?,
         };
-        simulation.net.noisy = true;
-        simulation.shared.lock().faulty_member = simulation.config.faulty_member;
-        for id in 1..=simulation.config.members {
-            let boot = bootstrap(id, simulation.config.members);
-            simulation.add_machine(id, boot);
-            let at = simulation.rng.below(STARTED_BY);
-            simulation.schedule(at, Event::Start(id));
+        sim.net.noisy = true;
+        sim.outbox
+            .has_replicas
+            .store(sim.config.replicas > 0, std::sync::atomic::Ordering::Relaxed);
+        for _ in 0..sim.config.members {
+            let host = sim.add_host()?;
+            if seed % 4 == 1 {
+                sim.hosts[host].crashes.remove_links();
+            }
         }
-        simulation.shared.lock().endpoints = simulation.machines.keys().copied().collect();
-        let mut rng = rng.fork(2);
-        let clients = Clients::start(simulation.shared.clone(), &simulation.config, &mut rng)?;
-        simulation.clients = Some(clients);
-        simulation.schedule(0, Event::Clients);
-        let first = simulation.rng.within(SECOND, 4 * SECOND);
-        simulation.schedule(first, Event::Fault);
-        Ok(simulation)
+        sim.schedule(BEGIN, Event::Clients);
+        sim.schedule(BEGIN, Event::Fault);
+        Ok(sim)
     }
 
-    /// Starts to capture crash images of all machines. Must be called before the first event.
-    pub fn attach(&mut self, recorder: Arc<CrashImageRecorder>) {
-        for machine in self.machines.values() {
-            recorder.watch(machine);
-        }
-        self.recorder = Some(recorder);
+    pub fn new_path(&mut self) -> PathBuf {
+        self.files += 1;
+        self.dir.path().join(self.files.to_string())
     }
 
-    /// Removes the recorder. Returns the number of crash points that it captured.
-    pub fn detach(&mut self) -> u64 {
-        self.recorder.take().map_or(0, |recorder| recorder.points())
+    pub fn new_volume(&mut self) -> io::Result<Volume> {
+        Volume::empty(self.new_path(), self.log_dir)
     }
 
     /// Adds a line to the trace.
-    pub fn record(&mut self, line: &str) {
-        self.shared.lock().record(line);
+    pub fn record(&self, line: &str) {
+        self.trace
+            .lock()
+            .record(self.now, &line.replace(&*self.dir.path().to_string_lossy(), ""));
     }
 
-    pub(crate) fn schedule(&mut self, at: Nanos, event: Event) {
+    pub fn count(&mut self, name: &'static str) {
+        self.totals.count(name, 1);
+    }
+
+    /// Keeps the violation if it is the first.
+    fn check(&mut self, check: Check) {
+        self.violation = self.violation.take().or(check.err());
+    }
+
+    fn schedule(&mut self, at: Nanos, event: Event) {
         self.queue.push(at, event);
     }
 
-    /// Runs until a time or the first violation.
-    pub fn run_until(&mut self, until: Nanos) -> Result<(), Violation> {
-        while let Some((at, event)) = self.queue.pop_until(until) {
-            self.now = at;
-            self.shared.lock().now = at;
-            self.totals.events += 1;
-            if let Some(recorder) = &self.recorder {
-                recorder.set_time(at);
-            }
-            self.handle(event);
-            if let Some(recorder) = &self.recorder {
-                recorder.turn();
-            }
-            self.deliver_outbox();
-            if let Some(violation) = self.shared.lock().violation.clone() {
-                return Err(violation);
-            }
+    pub fn run_for(&mut self, time: Nanos) -> Check {
+        let until = self.now + time;
+        while let Some((host, transition)) = self.advance(until)? {
+            self.carry_out(host, transition)?;
         }
-        self.now = self.now.max(until);
-        self.shared.lock().now = self.now;
         Ok(())
+    }
+
+    /// Runs until a time, a violation, or a transition. The caller must pass that to [`Self::carry_out`].
+    pub fn advance(&mut self, until: Nanos) -> Result<Option<(usize, Transition)>, Violation> {
+        while self.violation.is_none() && self.transition.is_none() {
+            let next = self.queue.pop_until(until);
+            self.now = next.as_ref().map_or(until, |(at, _)| *at);
+            self.clock.set(self.now);
+            let Some((at, event)) = next else { break };
+            self.recorder.iter().for_each(|recorder| recorder.set_time(at));
+            self.handle(event);
+            self.recorder.iter().for_each(|recorder| recorder.turn());
+            self.deliver_outbox();
+        }
+        self.violation.take().map_or(Ok(self.transition.take()), Err)
     }
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Turn(id) => {
-                if self.next_turns.get(&id) == Some(&self.now) {
-                    self.next_turns.remove(&id);
-                    self.run_process(id);
+            Event::Turn(host) => {
+                if self.hosts[host].next_turn.take_if(|at| *at == self.now).is_some() {
+                    self.turn(host);
                 }
             }
-            Event::Written(id, incarnation) => self.on_written(id, incarnation),
-            Event::Applied(id, incarnation) => self.on_applied(id, incarnation),
-            Event::Arrives(envelope) => self.deliver(envelope),
+            Event::Written(host, incarnation) | Event::Applied(host, incarnation)
+                if incarnation != self.hosts[host].incarnation => {}
+            Event::Written(host, _) => self.on_written(host),
+            Event::Applied(host, _) => self.on_applied(host),
+            Event::Arrives(envelope, sent) => self.deliver(envelope, sent),
+            Event::Request(from, to, request) => self.deliver_request(from, to, request),
             Event::Clients => {
-                if self.clients_at.is_none_or(|at| at <= self.now) {
-                    self.clients_at = None;
-                    self.run_clients();
-                }
+                (0..self.histories.all.len()).for_each(|history| self.run_clients(history));
+                self.schedule(self.now + self.config.turn_interval() / 2, Event::Clients);
             }
             Event::Fault => self.next_fault(),
-            Event::Start(id) => self.start(id),
-            Event::Down(id, other) => {
-                let machine = self
-                    .machines
-                    .get(&id)
-                    .filter(|machine| machine.is_awake(self.now));
-                if let Some(process) = machine.and_then(|machine| machine.process.as_ref()) {
-                    process.node.raft().report_down(other);
-                    self.wake(id, self.now);
+            Event::Down(host, other) => {
+                if let Some(node) = self.hosts[host]
+                    .node()
+                    .filter(|_| self.hosts[host].delays.paused_until <= self.now)
+                {
+                    node.raft().report_down(self.hosts[other].member_id);
+                    self.wake(host, self.now);
                 }
-            }
-            Event::Resume(id) => {
-                self.record(&format!("m{id:x} resumes"));
-                self.wake(id, self.now);
             }
         }
     }
 }
 
 /// Creates a directory for real files, in memory if possible.
-pub(crate) fn scratch() -> std::io::Result<tempfile::TempDir> {
+fn scratch() -> std::io::Result<tempfile::TempDir> {
     let memory = Path::new("/dev/shm");
     let made = tempfile::Builder::new().prefix("quorate-sim-").tempdir_in(memory);
     made.or_else(|_| tempfile::tempdir())

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Time in which it is normal that members which start together see each other starting.
 const QUIET_TIME: Duration = Duration::from_secs(3);
 
-#[seeded_bug(StartBug::FlagsAreMembership, it.peer_urls.iter() => [].iter())]
+#[seeded_bug(StartBug::FlagsAreMembership, caller.peer_urls.iter() => [].iter())]
 #[seeded_bug(StartBug::FlagsAreMembership, knows_of_data(..) => false)]
 pub(super) fn decide(settings: &Settings, facts: &Facts, empty: &Empty) -> Step {
     let Some(initial) = &facts.initial else {

@@ -342,7 +342,7 @@ impl<'a> Responders<'a> {
             || self
                 .profiles()
                 .any(|other| other.has_leader() && other.status.is_ready)
-            || self.profiles().all(|other| is_unborn(other));
+            || self.profiles().all(is_unborn);
         let urls: Vec<String> = silent.iter().map(|voter| voter.peer_urls.join(",")).collect();
         (!is_confirmed).then(|| urls.join(" or "))
     }

@@ -55,7 +55,10 @@ impl MemberFiles {
     }
 
     /// Calls `observer` after each operation, so that tests can crash there. Its error counts as that of the operation.
-    pub fn observed(mut self, observer: impl Fn(Change) -> io::Result<()> + Send + Sync + 'static) -> MemberFiles {
+    pub fn observed(
+        mut self,
+        observer: impl Fn(Change) -> io::Result<()> + Send + Sync + 'static,
+    ) -> MemberFiles {
         let member = self.layout.member.clone();
         self.disk = Disk::observed(move |step| match step {
             Step::Synced(path) if path == member => observer(Change::Synced),

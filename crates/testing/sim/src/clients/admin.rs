@@ -22,7 +22,9 @@ pub async fn run(mut client: Client, config: SimConfig) {
             }
         }
         if config.faults.transfer && client.rng.percent(40) {
-            let to = *client.rng.pick(&client.shared.lock().endpoints.clone());
+            let to = *client
+                .rng
+                .pick(&Vec::from_iter(client.shared.lock().hosts.keys().copied()));
             client.call(Call::MoveLeader(MemberId(to))).await;
         }
         if !config.faults.members {
@@ -31,10 +33,10 @@ pub async fn run(mut client: Client, config: SimConfig) {
         let Outcome::Done(CallResponse::Members(_, members)) = client.call(Call::MemberList).await else {
             continue;
         };
-        let endpoints = client.shared.lock().endpoints.clone();
+        let hosts = client.shared.lock().hosts.clone();
         let orphan = members
             .iter()
-            .find(|member| member.is_learner && !endpoints.contains(&member.id));
+            .find(|member| member.is_learner && !hosts.contains_key(&member.id));
         if let Some(orphan) = orphan {
             // The response to its MemberAdd was lost, so no machine exists for it.
             remove(&mut client, orphan.id).await;
@@ -54,7 +56,7 @@ pub async fn run(mut client: Client, config: SimConfig) {
                 number += 1;
                 add(&mut client, number).await;
             }
-            None if members.len() > config.members as usize => {
+            None if members.len() > config.members => {
                 let victim = client.rng.pick(&members).id;
                 remove(&mut client, victim).await;
             }

@@ -54,7 +54,7 @@ impl Client {
     }
 
     /// Calls one member.
-    pub async fn call_member(&mut self, to: u64, call: Call) -> Outcome {
+    pub async fn call_member(&mut self, to: usize, call: Call) -> Outcome {
         let deadline = Duration::from_millis(self.rng.within(300, 8000));
         let user = self.user();
         let response = {
@@ -67,7 +67,7 @@ impl Client {
                 _ => String::new(),
             };
             shared.record(&format!(
-                "#{number} {} calls m{to:x}{on_behalf}: {}",
+                "#{number} {} calls h{to}{on_behalf}: {}",
                 self.name,
                 show_call(&call)
             ));
@@ -82,9 +82,7 @@ impl Client {
                 },
             );
             let message = Message::Call(number, call, user);
-            shared
-                .outbox
-                .put(Endpoint::Clients, Endpoint::Member(to), message);
+            shared.outbox.put(Endpoint::Clients, Endpoint::Host(to), message);
             response
         };
         match tokio::time::timeout(deadline, response).await {

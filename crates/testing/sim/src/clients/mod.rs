@@ -92,12 +92,13 @@ impl Clients {
         if config.faults.members || config.faults.transfer {
             runtime.spawn(admin::run(client("a"), config.clone()));
         }
-        if config.replicas > 0 && config.scenario.is_none() {
+        if config.replicas > 0 && !config.is_scenario() {
             runtime.spawn(sites::run(client("s"), config.clone()));
         }
+        let at = shared.lock().now;
         Ok(Clients {
             runtime,
-            at: 0,
+            at,
             shared,
             identity,
         })

@@ -8,21 +8,26 @@ use crate::world::transport::Outbox;
 use model::Rejection;
 use model::pb::etcdserverpb as pb;
 use node::Error;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
 /// State that the clients share with the simulation.
+#[derive(Default)]
 pub struct SharedState {
     /// True time.
     pub now: Nanos,
     /// Checks every response.
     pub checker: Checker,
     /// Trace of this run.
-    pub trace: EventTrace,
+    pub trace: Arc<Mutex<EventTrace>>,
     /// Outgoing messages.
     pub outbox: Outbox,
-    /// Members to which clients send requests.
-    pub endpoints: Vec<u64>,
+    /// Hosts to which clients send requests.
+    pub endpoints: Vec<usize>,
+    /// The host of each member.
+    pub hosts: BTreeMap<u64, usize>,
     /// Commands for the simulation.
     pub commands: Vec<ClusterCommand>,
     /// Clients must stop.
@@ -30,7 +35,7 @@ pub struct SharedState {
     /// All faults have ended.
     pub healed: bool,
     /// The only member with faults, if the run has one.
-    pub faulty_member: Option<u64>,
+    pub faulty_member: Option<usize>,
     /// First violation found.
     pub violation: Option<Violation>,
     /// Checkers of the watches, by number.
@@ -41,12 +46,12 @@ pub struct SharedState {
     pub events: u64,
     pub(super) waiting: BTreeMap<u64, Waiting>,
     /// Readers of the watches, and the members that serve them.
-    pub(super) streams: BTreeMap<u64, (u64, mpsc::UnboundedSender<pb::WatchResponse>)>,
+    pub(super) streams: BTreeMap<u64, (usize, mpsc::UnboundedSender<pb::WatchResponse>)>,
     pub(super) next: u64,
 }
 
 pub(super) struct Waiting {
-    pub member: u64,
+    pub member: usize,
     pub pending: PendingCall,
     pub response: oneshot::Sender<node::Result<CallResponse>>,
 }
@@ -72,31 +77,24 @@ pub enum Outcome {
 }
 
 impl SharedState {
-    /// Returns the state before the first event.
-    pub fn new(outbox: Outbox) -> SharedState {
+    /// Returns the state of the clients of a history, before their first call.
+    pub fn new(history: usize, outbox: Outbox, trace: Arc<Mutex<EventTrace>>) -> SharedState {
         SharedState {
-            now: 0,
-            checker: Checker::default(),
-            trace: EventTrace::default(),
             outbox,
-            endpoints: Vec::new(),
-            commands: Vec::new(),
-            stop: false,
-            healed: false,
-            faulty_member: None,
-            violation: None,
-            watches: BTreeMap::new(),
-            locks: 0,
-            events: 0,
-            waiting: BTreeMap::new(),
-            streams: BTreeMap::new(),
-            next: 0,
+            trace,
+            next: (history as u64) << 32,
+            ..SharedState::default()
         }
+    }
+
+    /// Returns the history whose clients have sent the call or watch with this number.
+    pub fn history_of(number: u64) -> usize {
+        (number >> 32) as usize
     }
 
     /// Adds a line to the trace.
     pub fn record(&mut self, line: &str) {
-        self.trace.record(self.now, line);
+        self.trace.lock().record(self.now, line);
     }
 
     /// Keeps the violation if it is the first.
@@ -104,7 +102,6 @@ impl SharedState {
         if let Err(violation) = check
             && self.violation.is_none()
         {
-            self.record(&format!("VIOLATION {violation}"));
             self.violation = Some(violation);
         }
     }
@@ -127,11 +124,9 @@ impl SharedState {
             && (!is_definite(error) || *error == Error::Rejected(Rejection::TooManyRequests))
             // A transfer to the faulty member may fail.
             && !matches!(pending.call, Call::MoveLeader(_))
-            // A member refuses connections before its first start.
-            && pending.began > crate::config::STARTED_BY
         {
             self.check(Err(format!(
-                "call #{number} failed at the healthy member m{member:x}: {error}"
+                "call #{number} failed at the healthy member h{member}: {error}"
             )));
         }
         let _ = to.send(response);
@@ -194,7 +189,7 @@ fn summarize(response: &node::Result<CallResponse>) -> String {
 
 impl SharedState {
     /// Returns the member that serves a watch, or `None` if the watch has no reader.
-    pub fn serving(&self, number: u64) -> Option<u64> {
+    pub fn serving(&self, number: u64) -> Option<usize> {
         self.streams.get(&number).map(|(member, _)| *member)
     }
 

@@ -17,12 +17,12 @@ pub async fn run(mut client: Client, config: SimConfig) {
             continue;
         };
         // The list also shows the replicas whose addition has not been answered.
-        let endpoints = client.shared.lock().endpoints.clone();
-        for member in members.iter().filter(|member| !endpoints.contains(&member.id)) {
+        let hosts = client.shared.lock().hosts.clone();
+        for member in members.iter().filter(|member| !hosts.contains_key(&member.id)) {
             let start = ClusterCommand::Start(member.id, members.clone());
             client.shared.lock().commands.push(start);
         }
-        if (members.len() as u64) < config.members + config.replicas {
+        if members.len() < config.members + config.replicas {
             let url = format!("http://replica{}:2380", members.len());
             client.call(Call::MemberAdd { url, learner: true }).await;
             continue;
@@ -30,12 +30,13 @@ pub async fn run(mut client: Client, config: SimConfig) {
         // Also in the middle of a switch.
         to_standby ^= client.rng.percent(10);
         let ids = members.iter().map(|member| member.id);
-        let voters: Vec<u64> = ids.filter(|id| (*id > config.members) == to_standby).collect();
+        let voters: Vec<u64> = ids
+            .filter(|id| hosts.get(id).is_none_or(|host| *host >= config.members) == to_standby)
+            .collect();
         // Only the leader takes a step.
-        for member in members.iter().filter(|member| !member.is_learner) {
-            client
-                .call_member(member.id, Call::SwitchSite(voters.clone()))
-                .await;
+        let present = members.iter().filter(|member| !member.is_learner);
+        for host in present.filter_map(|member| hosts.get(&member.id)) {
+            client.call_member(*host, Call::SwitchSite(voters.clone())).await;
         }
     }
 }

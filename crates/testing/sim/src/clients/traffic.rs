@@ -74,7 +74,7 @@ pub async fn check_liveness(mut client: Client, done: oneshot::Sender<Nanos>) {
         for member in members {
             let mut other = Client {
                 name: client.name.clone(),
-                rng: client.rng.fork(member),
+                rng: client.rng.fork(member as u64),
                 shared: client.shared.clone(),
                 pinned: None,
                 identity: client.identity,

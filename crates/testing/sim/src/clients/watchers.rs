@@ -46,15 +46,13 @@ async fn watch(client: &mut Client, request: pb::WatchCreateRequest) -> u64 {
         let number = shared.next;
         let to = *client.rng.pick(&shared.endpoints);
         shared.record(&format!(
-            "#{number} {} watches at m{to:x}: {:?}..{:?} from {}",
+            "#{number} {} watches at h{to}: {:?}..{:?} from {}",
             client.name, request.key, request.range_end, request.start_revision
         ));
         shared.watches.insert(number, WatchChecker::new(request.clone()));
         shared.streams.insert(number, (to, sender));
         let message = Message::Watch(number, request, delay);
-        shared
-            .outbox
-            .put(Endpoint::Clients, Endpoint::Member(to), message);
+        shared.outbox.put(Endpoint::Clients, Endpoint::Host(to), message);
         (number, to)
     };
     // Lifetime in milliseconds. After all faults have ended, watches usually live until the end of the run.
@@ -76,9 +74,7 @@ async fn watch(client: &mut Client, request: pb::WatchCreateRequest) -> u64 {
                 if client.rng.percent(30) {
                     let shared = client.shared.lock();
                     let message = Message::WatchProgress(number);
-                    shared
-                        .outbox
-                        .put(Endpoint::Clients, Endpoint::Member(to), message);
+                    shared.outbox.put(Endpoint::Clients, Endpoint::Host(to), message);
                 }
             }
         }
@@ -94,9 +90,7 @@ async fn watch(client: &mut Client, request: pb::WatchCreateRequest) -> u64 {
     let mut shared = client.shared.lock();
     shared.streams.remove(&number);
     let message = Message::WatchClose(number);
-    shared
-        .outbox
-        .put(Endpoint::Clients, Endpoint::Member(to), message);
+    shared.outbox.put(Endpoint::Clients, Endpoint::Host(to), message);
     number
 }
 

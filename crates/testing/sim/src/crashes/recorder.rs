@@ -3,7 +3,7 @@
 use super::pattern::CrashPattern;
 use super::restart::Image;
 use crate::oracle::Promise;
-use crate::world::machine::Machine;
+use crate::world::process::NodeSetup;
 use crate::world::rng::Rng;
 use crate::world::store::Stores;
 use crate::world::time::Nanos;
@@ -27,7 +27,7 @@ pub struct CrashImageRecorder {
     images: SyncSender<Image>,
     points: AtomicU64,
     now: AtomicU64,
-    members: Mutex<BTreeMap<u64, Recorded>>,
+    members: Mutex<BTreeMap<usize, Recorded>>,
 }
 
 /// Recorded state of one member.
@@ -65,8 +65,8 @@ impl CrashImageRecorder {
     }
 
     /// Starts to record a machine.
-    pub fn watch(self: &Arc<Self>, machine: &Machine) {
-        let id = machine.id;
+    pub fn watch(self: &Arc<Self>, machine: &NodeSetup) {
+        let id = machine.host;
         let member = Recorded {
             bootstrap: machine.bootstrap.clone(),
             disk: machine.disk.files(),
@@ -98,7 +98,7 @@ impl CrashImageRecorder {
 
     /// Records the state that `envelope` announces: from now on a restart must preserve it.
     pub fn sent(&self, envelope: &Envelope) {
-        let (Endpoint::Member(id), Message::Raft(messages)) = (envelope.from, &envelope.message) else {
+        let (Endpoint::Host(id), Message::Raft(messages)) = (envelope.from, &envelope.message) else {
             return;
         };
         let mut members = self.members.lock();
@@ -137,7 +137,7 @@ impl CrashImageRecorder {
     }
 
     /// Captures one image of a member for each crash pattern.
-    fn capture(&self, id: u64) {
+    fn capture(&self, id: usize) {
         let Some(member) = self.members.lock().get(&id).cloned() else {
             return;
         };
@@ -157,7 +157,7 @@ impl CrashImageRecorder {
             let mut rng = self.rng.lock().fork(number as u64);
             let mut pattern = CrashPattern::new(number, rng.fork(1));
             let image = Image {
-                member: id,
+                host: id,
                 bootstrap: member.bootstrap.clone(),
                 now: self.now.load(Ordering::Relaxed),
                 disk: member.disk.crash_with(&mut pattern),
@@ -165,7 +165,7 @@ impl CrashImageRecorder {
                 dir: dir.clone(),
                 promised: member.promised,
                 applied,
-                description: format!("crash point {point} of m{id:x}, {}", pattern.name()),
+                description: format!("crash point {point} of h{id}, {}", pattern.name()),
                 rng,
                 copied: copied.as_ref().copied().map_err(ToString::to_string),
             };

@@ -2,9 +2,9 @@
 
 use super::recorder::{Promised, copy_tree};
 use crate::config::SimConfig;
-use crate::oracle::{Checker, Violation};
+use crate::oracle::{Digests, Violation};
 use crate::world::disk::Disk;
-use crate::world::machine::Machine;
+use crate::world::process::{NodeSetup, Process};
 use crate::world::rng::Rng;
 use crate::world::store::{AppliedDigest, Stores};
 use crate::world::time::{Nanos, SkewedClock};
@@ -28,8 +28,8 @@ const TURNS_MAX: u64 = 100;
 
 /// Member as a power failure has left it.
 pub struct Image {
-    /// Member ID.
-    pub member: u64,
+    /// Number of its host.
+    pub host: usize,
     /// Bootstrap options of the member.
     pub bootstrap: Bootstrap,
     /// Time of the power failure.
@@ -66,12 +66,12 @@ pub struct Findings {
 
 impl Findings {
     /// Checks that no restart failed, and that every recovered state also occurred in the run.
-    pub fn check(&self, checker: &Checker) -> Result<(), Violation> {
+    pub fn check(&self, digests: &Digests) -> Result<(), Violation> {
         if let Some(violation) = &self.violation {
             return Err(violation.clone());
         }
         for (index, ((_, digest), description)) in &self.states {
-            match checker.digest(*index) {
+            match digests.digest(*index) {
                 Some(expected) if expected == *digest => {}
                 other => {
                     return Err(format!(
@@ -189,25 +189,23 @@ impl Image {
             return Err("cannot create a directory".to_owned());
         };
         copy_tree(self.dir.path(), dir.path()).map_err(|error| error.to_string())?;
-        let mut machine = Machine {
-            id: self.member,
+        let setup = NodeSetup {
+            host: self.host,
+            incarnation: 0,
             bootstrap: self.bootstrap.clone(),
             dir: dir.path().to_owned(),
             disk: Disk::with_files(self.disk.clone()),
             stores: self.stores.clone(),
             clock: Arc::new(SkewedClock::new(self.now, self.rng.clone())),
-            ..Machine::blank()
         };
-        machine
-            .start(self.now, config, &Outbox::default())
+        let mut process = setup
+            .start(self.now, config, &Outbox::default(), |_| {})
             .map_err(|error| format!("member failed to start: {error}"))?;
-        self.recover(&mut machine)
+        self.recover(&mut process, &setup.clock)
     }
 
-    fn recover(&self, machine: &mut Machine) -> Result<RestartResult, Violation> {
+    fn recover(&self, process: &mut Process, clock: &SkewedClock) -> Result<RestartResult, Violation> {
         let mut states: Vec<AppliedDigest> = self.stores.state().into_iter().collect();
-        let clock = machine.clock.clone();
-        let process = machine.process.as_mut().ok_or("no process is running")?;
         let status = process.node.raft().status();
         let (last, term) = (status.last_index, process.node.term().0);
         let began = process.applied().0;
@@ -231,12 +229,12 @@ impl Image {
         }
         let mut now = self.now;
         for turn in 0.. {
-            let result = process.run_ready(now, &clock, false);
+            let result = process.run_ready(now, clock, false);
             if result.write {
-                process.finish_write(now, &clock);
+                process.finish_write(now, clock);
             }
             if result.apply {
-                process.finish_apply(now, &clock);
+                process.finish_apply(now, clock);
             }
             if let Some(outcome) = process.outcome() {
                 if process.node.is_removed() {
@@ -247,7 +245,10 @@ impl Image {
             }
             let status = process.node.raft().status();
             let mut voters = status.peers.iter().filter(|peer| !peer.learner);
-            let alone = voters.next().is_some_and(|peer| peer.id == self.member) && voters.next().is_none();
+            let alone = voters
+                .next()
+                .is_some_and(|peer| peer.id == process.node.member_id().0)
+                && voters.next().is_none();
             // Only a quorum knows the commit index. A single voter is a quorum, until it reaches the entry that
             // promotes another member.
             let goal = if alone { last + 1 } else { status.committed };

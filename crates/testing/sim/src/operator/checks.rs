@@ -1,11 +1,11 @@
-//! The clients of a run with an operator, and the rules that must hold at every step.
+//! The operator's own writes, and the rules across histories that must hold at every step.
 //!
 //! Each write has a key of its own, so the keys of a member show its history without any help from the product.
 
 mod authority;
 
-use super::site::{HOSTS, Site};
-use super::writes::{Writes, writes_of};
+use super::steps::{HOSTS, Operator};
+use crate::host::writes::{Writes, writes_of};
 use crate::oracle::Violation;
 use crate::world::time::{Nanos, SECOND};
 use model::pb::etcdserverpb as pb;
@@ -24,6 +24,7 @@ struct Acknowledged {
     number: u32,
     host: usize,
     sent: Nanos,
+    founding: Option<u128>,
     /// The writes that its member had then, with this one.
     state: Writes,
 }
@@ -33,21 +34,19 @@ struct Acknowledged {
 pub struct Checks {
     pub acts: authority::Acts,
     sent: u32,
-    /// Time until which the clients send nothing.
-    pub quiet_until: Nanos,
     arrived: Arc<Mutex<Vec<Acknowledged>>>,
     /// The writes that preceded each acknowledged one.
     histories: BTreeMap<u32, Writes>,
     /// Acknowledged writes with the times of their responses, by founding.
     acknowledged: BTreeMap<u128, Vec<(u32, Nanos)>>,
+    /// The history of each write that was acknowledged after a split by a copy.
+    branches: BTreeMap<u32, usize>,
+    /// Foundings whose ID can serve a second history.
+    pub reusable: BTreeSet<u128>,
     /// Time of the last write that the process of each host has acknowledged.
     pub acknowledged_at: [Nanos; HOSTS],
     /// Time at which a member of each founding has first had its ID.
     founded_at: BTreeMap<u128, Nanos>,
-    /// Foundings of which the operator has started an old copy. Its member has forgotten votes and entries.
-    pub rolled_back: BTreeSet<Option<u128>>,
-    /// Foundings of which a member has gone back to etcd, which keeps no lineage.
-    pub reverted: BTreeSet<Option<u128>>,
     /// Number of times that the operator has replaced or forced a volume.
     pub volume_changes: u64,
     /// Time at which the operator has last replaced a volume.
@@ -71,20 +70,29 @@ impl Checks {
         state.iter().copied().find(is_stray)
     }
 
+    pub fn acknowledged_in(&self, founding: Option<u128>) -> impl Iterator<Item = u32> {
+        founding
+            .and_then(|founding| self.acknowledged.get(&founding))
+            .into_iter()
+            .flatten()
+            .map(|(write, _)| *write)
+    }
+
     /// Returns whether two hosts serve different histories, and have yet to report that.
     pub fn has_conflicts(&self) -> bool {
         !self.conflicts.is_empty()
     }
 }
 
-impl Site {
+impl Operator<'_> {
     /// Sometimes sends a write to a host that serves.
     pub(super) fn write(&mut self) {
-        let host = self.rng.below(2 * HOSTS as u64) as usize;
+        let host = self.sim.rng.below(2 * HOSTS as u64) as usize;
         let host_now = self
+            .sim
             .hosts
             .get(host)
-            .filter(|_| self.now >= self.checks.quiet_until);
+            .filter(|_| self.sim.now >= self.sim.quiet_until);
         let Some((node, process)) = host_now.and_then(|it| it.serving().zip(it.process())) else {
             return;
         };
@@ -92,13 +100,14 @@ impl Site {
         let (node, number, sent, arrived) = (
             node.clone(),
             self.checks.sent,
-            self.now,
+            self.sim.now,
             self.checks.arrived.clone(),
         );
         process.spawn(async move {
             let key = number.to_be_bytes().to_vec().into();
             let put = model::Request::Put(pb::PutRequest {
                 key,
+                value: format!("operator.{number}").into(),
                 ..Default::default()
             });
             if node.propose(put, &node.root()).await.is_ok() {
@@ -107,6 +116,7 @@ impl Site {
                     number,
                     host,
                     sent,
+                    founding: node.founding(),
                     state,
                 });
             }
@@ -114,7 +124,7 @@ impl Site {
     }
 
     pub(super) fn on_started(&mut self, number: usize, started: &Started) {
-        let host = &mut self.hosts[number];
+        let host = &mut self.sim.hosts[number];
         let backup = host
             .flags
             .backup
@@ -122,14 +132,9 @@ impl Site {
             .filter(|_| host.was_blank && started.members.is_empty() && !started.is_forced);
         self.checks.restored[number] = backup.and_then(|backup| backup.members().ok());
         let volume = &mut host.volume;
-        let way = match (started.is_forced, started.is_joining, started.members.is_empty()) {
-            (true, ..) => "starts: forced",
-            (_, true, _) => "starts: joining",
-            (_, _, false) => "starts: founding",
-            (_, _, true) => "starts: with its log",
-        };
         volume.has_joined = (volume.has_joined || started.is_joining) && !started.is_forced;
-        volume.has_founded = (volume.has_founded || way == "starts: founding") && !started.is_forced;
+        volume.has_founded =
+            (volume.has_founded || !(started.is_joining || started.members.is_empty())) && !started.is_forced;
         if started.is_joining {
             // It has no entries, so it has no history that could have yielded.
             volume.yielded_at = None;
@@ -147,66 +152,69 @@ impl Site {
             }
         }
         volume.has_force_flag &= host.flags.force;
-        self.count(way);
-        self.record(&format!("h{number} {way} as {}", started.identity.member));
     }
 
     pub(super) fn check(&mut self) -> Result<(), Violation> {
-        for host in 0..HOSTS {
-            self.check_state(host)?;
-        }
-        for write in std::mem::take(&mut *self.checks.arrived.clone().lock()) {
-            self.check_write(write)?;
-        }
+        self.check_writes()?;
         self.note_quorums();
         self.check_forks()
     }
 
+    pub(super) fn check_writes(&mut self) -> Result<(), Violation> {
+        (0..HOSTS).try_for_each(|host| self.check_state(host))?;
+        let arrived = std::mem::take(&mut *self.checks.arrived.lock());
+        arrived.into_iter().try_for_each(|write| self.check_write(write))
+    }
+
+    pub(super) fn count_exemptions(&mut self) {
+        let exempt = self
+            .sim
+            .histories
+            .exempt
+            .iter()
+            .filter(|write| self.checks.histories.contains_key(write));
+        self.sim.totals.count("exempt writes", exempt.count() as u64);
+    }
+
     /// Checks that a member has one history, and never loses a write.
     fn check_state(&mut self, number: usize) -> Result<(), Violation> {
-        let (is_serving, host) = (self.hosts[number].serving().is_some(), &mut self.hosts[number]);
-        let Some((process, member)) = host.machine.process.as_ref().zip(host.member.as_mut()) else {
+        let (is_serving, host) = (
+            self.sim.hosts[number].serving().is_some(),
+            &mut self.sim.hosts[number],
+        );
+        let Some((process, member)) = host.process.as_ref().zip(host.member.as_mut()) else {
             self.checks.acknowledged_at[number] = 0;
             return Ok(());
         };
         let (node, volume) = (&process.node, &mut host.volume);
-        volume.stores.take_applied_digests();
-        // An old copy lets a leader replace entries that were committed, unless this member has recorded their commit.
-        // Without lineages, it can also replace them with a snapshot.
-        let may_have_lost = self.checks.rolled_back.contains(&volume.founding)
-            && (!member.was_seen || self.checks.reverted.contains(&volume.founding));
         if let Some(founding) = node.founding() {
-            self.checks.founded_at.entry(founding).or_insert(self.now);
-            if volume.is_copy && volume.founding.is_none() {
-                self.checks.rolled_back.insert(Some(founding));
-            }
+            self.checks.founded_at.entry(founding).or_insert(self.sim.now);
         }
-        let is_current = is_serving
-            || (!self.checks.rolled_back.is_empty() && node.applied().0 >= node.raft().committed());
-        let is_new = is_serving && !std::mem::replace(&mut member.has_served, true);
-        if is_new
-            || ((is_current || member.was_seen)
-                && (!member.was_seen || self.checks.read_at[number] != node.applied().0))
-        {
+        let (is_new, applied) = (
+            is_serving && !std::mem::replace(&mut member.has_served, true),
+            node.applied().0,
+        );
+        // A replica without a leader serves before it has learned what is committed.
+        let is_current = member.has_served && crate::host::ready(node.ready()).is_some();
+        if is_current && (is_new || self.checks.read_at[number] != applied) {
             let writes = writes_of(&*node.view());
-            let is_final = is_serving || member.was_seen;
-            let lost = volume
+            if let Some(lost) = volume
                 .writes
                 .difference(&writes)
-                .next()
-                .filter(|_| is_final && !may_have_lost);
-            if let Some(lost) = lost {
+                .find(|lost| !self.sim.histories.exempt.contains(lost))
+            {
                 return Err(format!("h{number} has lost the write {lost}"));
             }
-            if is_final || may_have_lost {
-                (volume.writes, volume.founding, member.was_seen) = (writes, node.founding(), true);
-                self.checks.read_at[number] = node.applied().0;
-            }
+            volume
+                .shown_at
+                .extend(writes.difference(&volume.writes).map(|write| (*write, applied)));
+            (volume.writes, volume.founding, self.checks.read_at[number]) =
+                (writes, node.founding(), applied);
         }
         if is_serving && !volume.has_served {
-            volume.served_since = Some(self.now);
+            volume.served_since = Some(self.sim.now);
             if !volume.has_joined && !volume.has_founded {
-                self.checks.acts.restores.push(self.now);
+                self.checks.acts.restores.push(self.sim.now);
             }
         }
         volume.has_served |= is_serving;
@@ -232,7 +240,7 @@ impl Site {
     fn check_restored(&self, number: usize) -> Result<(), Violation> {
         let Some((named, node)) = self.checks.restored[number]
             .as_ref()
-            .zip(self.hosts[number].node())
+            .zip(self.sim.hosts[number].node())
         else {
             return Ok(());
         };
@@ -252,15 +260,21 @@ impl Site {
 
     /// Checks that a member without data has not founded a cluster while one with data was there to stop it.
     fn check_founder(&self, number: usize) -> Result<(), Violation> {
-        let founder = &self.hosts[number];
+        let founder = &self.sim.hosts[number];
         let founding = founder.node().and_then(Handle::founding);
         let is_late = founding.is_some_and(|id| self.checks.founded_at[&id] < founder.started_at);
-        let is_settled = self.cut == 0 && self.healed_at + SECOND < founder.started_at;
-        for (other, host) in self.hosts.iter().enumerate().filter(|_| is_settled && !is_late) {
+        let is_settled = !self.sim.net.is_cut() && self.healed_at + SECOND < founder.started_at;
+        for (other, host) in self
+            .sim
+            .hosts
+            .iter()
+            .enumerate()
+            .filter(|_| is_settled && !is_late)
+        {
             let Some((node, member)) = host.node().zip(host.member.as_ref()) else {
                 continue;
             };
-            let has_data = member.was_seen && member.since + SECOND < founder.started_at;
+            let has_data = member.has_served && member.since + SECOND < founder.started_at;
             let is_known = founder.flags.initial_cluster.contains(&host.url);
             // A forced copy does not call the address of its original, which its own entry has kept.
             let is_calling = self
@@ -277,10 +291,10 @@ impl Site {
 
     /// Returns the member that `host` lists at the address of `other`.
     pub(super) fn listed(&self, host: usize, other: usize) -> Option<membership::Member> {
-        let cluster = self.hosts[host].node()?.cluster();
+        let cluster = self.sim.hosts[host].node()?.cluster();
         cluster
             .members()
-            .find(|it| it.peer_urls.contains(&self.hosts[other].url))
+            .find(|it| it.peer_urls.contains(&self.sim.hosts[other].url))
             .cloned()
     }
 
@@ -290,19 +304,28 @@ impl Site {
             number,
             host,
             sent,
+            founding,
             state,
         } = write;
-        self.count("acknowledged writes");
-        self.trace.add_to_hash(u64::from(number) << 8 | host as u64);
-        let Some(founding) = self.hosts[host].node().and_then(Handle::founding) else {
+        self.sim.count("acknowledged writes");
+        self.sim
+            .trace
+            .lock()
+            .add_to_hash(u64::from(number) << 8 | host as u64);
+        let Some(founding) = founding else {
             return Ok(());
         };
-        self.checks.acknowledged_at[host] = self.now;
+        self.checks.acknowledged_at[host] = self.sim.now;
         let is_kept = self.checks.acts.kept == Some(founding);
-        if !is_kept && self.hosts[host].volume.yielded_at == Some(self.checks.volume_changes) {
+        if !is_kept && self.sim.hosts[host].volume.yielded_at == Some(self.checks.volume_changes) {
             return Err(format!(
                 "h{host} has yielded to another history, but acknowledges a write"
             ));
+        }
+        if self.sim.hosts[host].volume.is_forked {
+            self.sim.histories.exempt.insert(number);
+            self.checks.histories.insert(number, Writes::new());
+            return Ok(());
         }
         if let Some(write) = self.checks.stray_write(&state) {
             let missing = Vec::from_iter(self.checks.histories[&write].difference(&state));
@@ -310,11 +333,22 @@ impl Site {
                 "h{host} has the write {write} without {missing:?} before it"
             ));
         }
+        if self.sim.hosts[host].volume.is_split || self.checks.reusable.contains(&founding) {
+            // An operator who mounts the disks of the other branch again gives up this one.
+            let own = self.sim.history_of(host);
+            let others = self
+                .checks
+                .branches
+                .iter()
+                .filter(|(write, branch)| **branch != own && !state.contains(write));
+            self.sim.histories.exempt.extend(others.map(|(write, _)| write));
+            self.checks.branches.insert(number, own);
+        }
         let earlier = self.checks.acknowledged.entry(founding).or_default();
-        let lost = earlier
-            .iter()
-            .find(|(write, at)| *at < sent && !state.contains(write));
-        if let Some((lost, _)) = lost.filter(|_| !self.checks.rolled_back.contains(&Some(founding))) {
+        let lost = earlier.iter().find(|(write, at)| {
+            *at < sent && !state.contains(write) && !self.sim.histories.exempt.contains(write)
+        });
+        if let Some((lost, _)) = lost {
             return Err(format!(
                 "h{host} acknowledges the write {number} without the acknowledged write {lost}"
             ));
@@ -323,13 +357,13 @@ impl Site {
             .iter()
             .filter(|it| earlier.iter().any(|(write, at)| write == *it && *at < sent));
         self.checks.histories.insert(number, before.copied().collect());
-        earlier.push((number, self.now));
+        earlier.push((number, self.sim.now));
         Ok(())
     }
 
     /// Returns the errors in the status of a host that runs.
     pub(super) fn problems(&self, host: usize) -> Option<Vec<String>> {
-        let process = self.hosts[host].process()?;
+        let process = self.sim.hosts[host].process()?;
         // Outside its runtime, the backup would read the real clock.
         Some(
             process
@@ -351,9 +385,9 @@ impl Site {
     fn check_forks(&mut self) -> Result<(), Violation> {
         let before = std::mem::take(&mut self.checks.conflicts);
         let pairs = (0..HOSTS).flat_map(|one| (0..HOSTS).map(move |other| (one, other)));
-        for (one, other) in pairs.filter(|(one, other)| one != other && self.cut == 0) {
-            let (first, second) = (&self.hosts[one], &self.hosts[other]);
-            let has_served = |host: &super::host::Host| host.member.as_ref().is_some_and(|it| it.has_served);
+        for (one, other) in pairs.filter(|(one, other)| one != other && !self.sim.net.is_cut()) {
+            let (first, second) = (&self.sim.hosts[one], &self.sim.hosts[other]);
+            let has_served = |host: &crate::host::Host| host.member.as_ref().is_some_and(|it| it.has_served);
             let (mine, theirs) = (&first.volume.writes, &second.volume.writes);
             if !has_served(first) || !has_served(second) || mine.is_subset(theirs) || theirs.is_subset(mine) {
                 continue;
@@ -367,7 +401,7 @@ impl Site {
             {
                 continue;
             }
-            let since = before.get(&(one, other)).copied().unwrap_or(self.now);
+            let since = before.get(&(one, other)).copied().unwrap_or(self.sim.now);
             self.checks.conflicts.insert((one, other), since);
             if self.checks.acknowledged_at[one].min(self.checks.acknowledged_at[other]) > since + NOTICE_TIME
             {

@@ -2,12 +2,12 @@
 //!
 //! After each step of a conversion and each crash, the member's store has the same rows, and its log is unchanged.
 
-use super::crashes::CRASH;
-use super::damage::end_of;
-use super::error::text;
-use super::host::volume::Volume;
-use super::site::Site;
+use super::steps::Operator;
+use crate::host::crashes::CRASH;
+use crate::host::volume::Volume;
+use crate::host::volume::end_of;
 use crate::oracle::Violation;
+use crate::oracle::text;
 use crate::world::time::SECOND;
 use startup::data_dir::{DataDir, Options};
 use std::sync::atomic::Ordering;
@@ -24,22 +24,20 @@ fn state_of(volume: &Volume) -> Result<impl PartialEq + std::fmt::Debug + use<>,
     Ok((applied.index, hashes, end_of(&volume.log()?)))
 }
 
-impl Site {
+impl Operator<'_> {
     /// Converts a member, which meanwhile falls behind. Sometimes it then needs a repair.
     pub(super) fn change_engine(&mut self, host: usize) -> Result<(), Violation> {
-        if self.hosts[host].serving().is_none() || self.hosts[host].volume.is_damaged() {
+        if self.sim.hosts[host].serving().is_none() || self.sim.hosts[host].volume.is_damaged() {
             return Ok(());
         }
-        for host in &self.hosts {
-            host.outbox.engines_differ.store(true, Ordering::Relaxed);
-        }
+        self.sim.outbox.engines_differ.store(true, Ordering::Relaxed);
         self.stop(host);
-        if !self.convert(host)? && self.rng.percent(50) {
+        if !self.convert(host)? && self.sim.rng.percent(50) {
             self.convert(host)?;
         }
         self.run_for(2 * SECOND)?;
         self.start(host);
-        if self.only_crash.is_none() && self.rng.percent(30) {
+        if self.sim.config.crash.is_none() && self.sim.rng.percent(30) {
             self.run_for(2 * SECOND)?;
             self.damage_store(host)?;
         }
@@ -48,8 +46,8 @@ impl Site {
 
     /// Does the work of `quorateutl convert` on a stopped host. Returns whether that has succeeded.
     fn convert(&mut self, number: usize) -> Result<bool, Violation> {
-        self.record(&format!("h{number} is converted"));
-        let host = &self.hosts[number];
+        self.sim.record(&format!("h{number} is converted"));
+        let host = &self.sim.hosts[number];
         let before = state_of(&host.volume)?;
         host.crashes.follow(&host.volume.root).map_err(text)?;
         let options = Options {
@@ -64,10 +62,9 @@ impl Site {
         let _ = host.crashes.step(None);
         host.volume.stores.crash(0);
         if host.crashes.has_struck() {
-            self.record(&format!("h{number} stops: {CRASH}"));
-            self.after_crash(number)?;
+            self.sim.after_crash(number)?;
         }
-        let volume = &self.hosts[number].volume;
+        let volume = &self.sim.hosts[number].volume;
         volume.check_operators_files()?;
         let after = state_of(volume).map_err(|error| format!("h{number} after its conversion: {error}"))?;
         if after != before {
@@ -76,7 +73,7 @@ impl Site {
             ));
         }
         match result {
-            Ok(_) => self.count("conversions"),
+            Ok(_) => self.sim.count("conversions"),
             Err(error) if error.contains(CRASH) || error.contains("its present engine") => return Ok(false),
             Err(error) => return Err(format!("h{number} cannot be converted: {error}")),
         }

@@ -1,23 +1,28 @@
 //! Faults while the first members of a cluster agree on its ID, and machines that return with the data of another one.
 
-use super::host::VOTERS;
-use super::site::{HOSTS, Site};
+use super::steps::{HOSTS, Operator};
+use crate::host::VOTERS;
 use crate::oracle::Violation;
 use crate::world::time::SECOND;
 use startup::founding::{self, Record};
 
-impl Site {
+impl Operator<'_> {
     fn founding_record(&self, host: usize) -> Option<Record> {
-        founding::file::load(&self.hosts[host].volume.dir).ok().flatten()
+        founding::file::load(&self.sim.hosts[host].volume.dir)
+            .ok()
+            .flatten()
     }
 
     /// Runs with a network that changes all the time, until one founder has the ID and another has only accepted it. Returns
     /// these two.
     fn await_half_agreement(&mut self) -> Result<Option<(usize, usize)>, Violation> {
-        for _ in 0..60 {
-            self.heal();
-            self.cut = 1 << self.rng.below(2 * VOTERS as u64) & 0b111;
-            self.run_for(SECOND / 10)?;
+        let step = self.sim.config.peer_delay;
+        for number in 0..6 * SECOND / step {
+            if number % 20 == 0 {
+                let hosts = 1 << self.sim.rng.below(2 * VOTERS as u64) & 0b111;
+                self.cut_off(hosts);
+            }
+            self.advance(step)?;
             let find =
                 |test: fn(Record) -> bool| (0..VOTERS).find(|it| self.founding_record(*it).is_some_and(test));
             let decided = find(|record| record.stage.id().is_some());
@@ -38,6 +43,7 @@ impl Site {
             return;
         };
         let volumes = self
+            .sim
             .hosts
             .iter()
             .flat_map(|it| it.shelf.iter().chain([&it.volume]));
@@ -46,16 +52,20 @@ impl Site {
             .filter(|it| it.stage.id().is_none())
             .filter_map(|it| it.accepted);
         if proposals.any(|it| Some(it.id) == lost.stage.id() && !it.founders.contains_key(&lost.member)) {
-            self.checks.rolled_back.insert(lost.stage.id().map(|id| id.0));
+            self.checks.reusable.extend(lost.stage.id().map(|id| id.0));
+            self.sim
+                .histories
+                .exempt
+                .extend(self.checks.acknowledged_in(lost.stage.id().map(|id| id.0)));
         }
     }
 
     /// The only founder that knows the ID is down while the others are apart, so that they need a second ballot.
     pub(super) fn disturb_first_start(&mut self) -> Result<(), Violation> {
         if let Some((decided, undecided)) = self.await_half_agreement()? {
-            self.count("second ballots");
+            self.sim.count("second ballots");
             self.stop(decided);
-            self.cut = 1 << undecided;
+            self.cut_off(1 << undecided);
             self.run_for(4 * SECOND)?;
             self.heal();
             self.run_for(SECOND)?;
@@ -68,8 +78,8 @@ impl Site {
     fn found_again(&mut self) -> Result<(), Violation> {
         for host in 0..HOSTS {
             self.wipe(host)?;
-            let flags = &mut self.hosts[host].flags;
-            (flags.initial_cluster, flags.is_existing) = (super::actions::initial_cluster(0..VOTERS), false);
+            let flags = &mut self.sim.hosts[host].flags;
+            (flags.initial_cluster, flags.is_existing) = (crate::host::initial_cluster(0..VOTERS), false);
             flags
                 .backup
                 .iter_mut()
@@ -99,36 +109,11 @@ impl Site {
         self.found_again()?;
         self.run_for(3 * SECOND)?;
         // It learns of them during its start, or while it runs.
-        self.cut = u32::from(self.rng.percent(50)) << host;
+        let hosts = u32::from(self.sim.rng.percent(50)) << host;
+        self.cut_off(hosts);
         self.remount(host)?;
         self.run_for(2 * SECOND)?;
         self.heal();
         self.run_for(SECOND)
-    }
-
-    /// Checks that a member which stops for another founding is not among a majority that only a stray member opposes.
-    pub(super) fn check_outvoted(&self, host: usize) -> Result<(), Violation> {
-        let Some(own) = self.hosts[host]
-            .serving()
-            .filter(|node| node.founding().is_some())
-        else {
-            return Ok(());
-        };
-        let is_peer = |other: usize| {
-            let node = self.hosts[other].serving();
-            node.is_some_and(|it| it.founding() == own.founding())
-                && self
-                    .listed(host, other)
-                    .is_some_and(|it| !it.is_learner && Some(it.id) == node.map(node::Handle::member_id))
-        };
-        let has_rival = (0..HOSTS).any(|other| {
-            let node = self.hosts[other].node();
-            node.is_some_and(|it| it.founding() != own.founding() && it.leader().is_some())
-        });
-        let is_majority = (0..HOSTS).filter(|it| is_peer(*it)).count() > own.cluster().voters().count() / 2;
-        match is_majority && !has_rival && !self.checks.rolled_back.contains(&own.founding()) {
-            true => Err(format!("h{host} has stopped in a healthy majority")),
-            false => Ok(()),
-        }
     }
 }

@@ -7,11 +7,11 @@
 pub(super) mod etcd;
 
 use self::etcd::{Etcd, Outcome, Refusal, State, write_database};
-use super::crashes::CRASH;
-use super::error::text;
-use super::host::VOTERS;
-use super::site::{HOSTS, Site};
+use super::steps::{HOSTS, Operator};
+use crate::host::VOTERS;
+use crate::host::crashes::CRASH;
 use crate::oracle::Violation;
+use crate::oracle::text;
 use crate::world::time::SECOND;
 use apply::ConsistentIndex;
 use backup::BboltReader;
@@ -24,26 +24,26 @@ use std::sync::Arc;
 use storage::ColumnFamily;
 use storage::memory::MemoryBackend;
 
-impl Site {
+impl Operator<'_> {
     /// Makes the running cluster one that etcd has founded, and migrates it.
     pub(super) fn come_from_etcd(&mut self) -> Result<(), Violation> {
-        self.record("the cluster turns out to be etcd's");
-        self.count("migrations of a cluster");
+        self.sim.record("the cluster turns out to be etcd's");
+        self.sim.count("migrations of a cluster");
         self.run_for(SECOND)?;
-        let ids = |site: &Site| {
+        let ids = |run: &Operator| {
             Some(Vec::from_iter(
-                site.hosts[0].node()?.cluster().members().map(|it| it.id),
+                run.sim.hosts[0].node()?.cluster().members().map(|it| it.id),
             ))
         };
         for host in 0..VOTERS {
-            self.hosts[host].crashes.plan(None);
-            self.expect("the start of a member", 15 * SECOND, |site| {
-                site.hosts[host]
+            self.sim.hosts[host].crashes.plan(None);
+            self.expect("the start of a member", 15 * SECOND, |run| {
+                run.sim.hosts[host]
                     .serving()
                     .is_some_and(|node| node.cluster().version().is_some())
             })?;
         }
-        let (before, minor) = (ids(self), self.rng.within(5, 7));
+        let (before, minor) = (ids(self), self.sim.rng.within(5, 7));
         for host in 0..VOTERS {
             if !self.revert(host)? {
                 return Err(format!("h{host} cannot go back to etcd"));
@@ -53,16 +53,16 @@ impl Site {
         // Members that still run etcd are played by nodes without a supervisor.
         for round in 0..=2 * VOTERS {
             for host in (0..VOTERS).filter(|host| round == 0 || round % VOTERS == *host) {
-                self.hosts[host].flags.is_earlier = round <= VOTERS && self.rng.percent(50);
+                self.sim.hosts[host].flags.is_earlier = round <= VOTERS && self.sim.rng.percent(50);
                 self.plan_crash(host);
                 self.restart(host)?;
             }
-            self.expect("a step of the migration", 15 * SECOND, |site| {
-                (0..VOTERS).all(|it| site.hosts[it].serving().is_some())
+            self.expect("a step of the migration", 15 * SECOND, |run| {
+                (0..VOTERS).all(|it| run.sim.hosts[it].serving().is_some())
             })?;
         }
-        self.expect("the agreement on a founding ID", 15 * SECOND, |site| {
-            let founding = |host: usize| site.hosts[host].serving()?.founding();
+        self.expect("the agreement on a founding ID", 15 * SECOND, |run| {
+            let founding = |host: usize| run.sim.hosts[host].serving()?.founding();
             founding(0).is_some() && (1..VOTERS).all(|it| founding(it) == founding(0))
         })?;
         match ids(self) == before {
@@ -74,7 +74,7 @@ impl Site {
     /// Removes the traces of Quorate from a reverted directory, and adds the errors that etcd 3.`minor` leaves in its
     /// database: a member that was removed, and promotions that were not recorded.
     fn age(&mut self, host: usize, minor: u64) -> Outcome {
-        let member = self.hosts[host].volume.dir.join("member");
+        let member = self.sim.hosts[host].volume.dir.join("member");
         ["founding", "history"]
             .iter()
             .try_for_each(|name| fs::remove_file(member.join(name)))?;
@@ -117,14 +117,14 @@ impl Site {
 
     /// A member goes back to etcd, which runs for a while, and is migrated again.
     pub(super) fn go_back_and_forth(&mut self, host: usize) -> Result<(), Violation> {
-        if self.hosts[host].serving().is_none() || self.hosts[host].volume.is_damaged() {
+        if self.sim.hosts[host].serving().is_none() || self.sim.hosts[host].volume.is_damaged() {
             return Ok(());
         }
-        self.checks.reverted.insert(self.hosts[host].volume.founding);
-        if !self.revert(host)? && self.rng.percent(30) {
+
+        if !self.revert(host)? && self.sim.rng.percent(30) {
             self.revert(host)?;
         }
-        for _ in 0..self.rng.within(1, 2) {
+        for _ in 0..self.sim.rng.within(1, 2) {
             self.run_for(SECOND)?;
             self.try_etcd(host)?;
         }
@@ -136,11 +136,11 @@ impl Site {
     pub(super) fn start_etcd_after_earlier_version(&mut self, host: usize) -> Result<(), Violation> {
         self.go_back_and_forth(host)?;
         self.run_for(2 * SECOND)?;
-        let snap = self.hosts[host].volume.dir.join("member/snap");
-        if self.hosts[host].serving().is_some() && !self.hosts[host].volume.is_damaged() {
+        let snap = self.sim.hosts[host].volume.dir.join("member/snap");
+        if self.sim.hosts[host].serving().is_some() && !self.sim.hosts[host].volume.is_damaged() {
             self.stop(host);
             if fs::rename(snap.join("db.imported"), snap.join("db")).is_ok() {
-                self.hosts[host].volume.lacks_placeholder = true;
+                self.sim.hosts[host].volume.lacks_placeholder = true;
                 self.run_for(SECOND)?;
                 self.try_etcd(host)?;
             }
@@ -151,12 +151,16 @@ impl Site {
 
     /// Stops a member, and does the work of `quorateutl revert`. Returns whether that has succeeded.
     fn revert(&mut self, number: usize) -> Result<bool, Violation> {
-        if self.hosts[number].member.is_some() {
-            self.hosts[number].volume.current_store()?.flush().map_err(text)?;
+        if self.sim.hosts[number].member.is_some() {
+            self.sim.hosts[number]
+                .volume
+                .current_store()?
+                .flush()
+                .map_err(text)?;
         }
         self.stop(number);
-        self.record(&format!("h{number} goes back to etcd"));
-        let host = &self.hosts[number];
+        self.sim.record(&format!("h{number} goes back to etcd"));
+        let host = &self.sim.hosts[number];
         host.crashes.follow(&host.volume.root).map_err(text)?;
         let options = Options {
             data_dir: &host.volume.dir,
@@ -168,12 +172,11 @@ impl Site {
         // The power can also fail after the last operation.
         let _ = host.crashes.step(None);
         if host.crashes.has_struck() {
-            self.record(&format!("h{number} stops: {CRASH}"));
-            self.after_crash(number)?;
+            self.sim.after_crash(number)?;
         }
         match result {
-            Ok(_) => match Etcd::start(&self.hosts[number].volume) {
-                Ok(_) => self.count("reverts"),
+            Ok(_) => match Etcd::start(&self.sim.hosts[number].volume) {
+                Ok(_) => self.sim.count("reverts"),
                 Err(refusal) => return Err(format!("etcd does not start on h{number}: {refusal:?}")),
             },
             Err(error) if error.contains(CRASH) || error.contains("start quorate") => return Ok(false),
@@ -184,7 +187,7 @@ impl Site {
 
     /// Starts etcd on a stopped host. If it accepts the directory, it follows the leader until it is killed.
     pub(super) fn try_etcd(&mut self, host: usize) -> Result<(), Violation> {
-        let volume = &self.hosts[host].volume;
+        let volume = &self.sim.hosts[host].volume;
         volume.check_operators_files()?;
         let etcd = match Etcd::start(volume) {
             Ok(etcd) => etcd,
@@ -194,29 +197,29 @@ impl Site {
             Err(refusal) => return Err(format!("the directory of h{host} has no owner: {refusal:?}")),
         };
         // An old copy lets a leader replace committed entries, so the leader's log need not continue this one.
-        if !self.checks.rolled_back.is_empty() {
+        if volume.is_split {
             return Ok(());
         }
         if let Some(lost) = volume.writes.difference(&etcd.writes).next() {
             return Err(format!("etcd starts on h{host} without the write {lost}"));
         }
         let leads = |other: &usize| {
-            self.hosts[*other].node().is_some_and(|node| {
+            self.sim.hosts[*other].node().is_some_and(|node| {
                 (node.is_leader() && node.term().0 >= etcd.state.term && node.applied().0 > etcd.state.commit)
                     && volume.founding.is_some()
                     && node.founding() == volume.founding
                     && node.cluster().member(MemberId(etcd.member)).is_some()
             })
         };
-        match (0..HOSTS).filter(|it| self.reaches(host, *it)).find(leads) {
+        match (0..HOSTS).filter(|it| self.sim.reaches(host, *it)).find(leads) {
             Some(leader) => self.follow(etcd, host, leader).map_err(text),
             None => Ok(()),
         }
     }
 
     fn follow(&mut self, mut etcd: Etcd, host: usize, leader: usize) -> Outcome {
-        let node: Handle = self.hosts[leader].node().ok_or("no leader")?.clone();
-        let Ok(log) = self.hosts[leader].volume.log() else {
+        let node: Handle = self.sim.hosts[leader].node().ok_or("no leader")?.clone();
+        let Ok(log) = self.sim.hosts[leader].volume.log() else {
             return Ok(());
         };
         let (index, term) = (node.applied().0, node.term().0);
@@ -230,15 +233,15 @@ impl Site {
             ),
         };
         let ending = match (log.marker.index <= etcd.state.commit, etcd.last_index() < index) {
-            (true, is_behind) => self.rng.below(5 + u64::from(is_behind)),
+            (true, is_behind) => self.sim.rng.below(5 + u64::from(is_behind)),
             (false, true) => 5,
             (false, false) => return Ok(()),
         };
-        self.record(&format!(
+        self.sim.record(&format!(
             "etcd runs on h{host} up to {index}, and ends in way {ending}"
         ));
-        self.count("runs of etcd");
-        self.hosts[host].crashes.settle();
+        self.sim.count("runs of etcd");
+        self.sim.hosts[host].crashes.settle();
         if ending < 5 {
             etcd.append(committed)?;
             etcd.commit(term, index)?;
@@ -263,20 +266,20 @@ impl Site {
                 etcd.commit(term, index)?;
             }
         }
-        self.hosts[host].volume.etcd_log_end = Some(etcd.last_index());
+        self.sim.hosts[host].volume.etcd_log_end = Some(etcd.last_index());
         Ok(())
     }
 
     /// Checks a directory on which a node is about to start.
     pub(super) fn check_take_over(&mut self, host: usize) -> Result<(), Violation> {
-        let volume = &mut self.hosts[host].volume;
+        let volume = &mut self.sim.hosts[host].volume;
         volume.lacks_placeholder = false;
         volume.check_operators_files()?;
         if Etcd::start(volume).err() != Some(Refusal::InvalidDatabase) {
             return Err(format!("etcd can open the database of h{host} after Quorate"));
         }
         match volume.etcd_log_end.take() {
-            Some(end) if super::damage::end_of(&volume.log()?).1 < end => {
+            Some(end) if crate::host::volume::end_of(&volume.log()?).1 < end => {
                 Err(format!("h{host} has lost entries that etcd has written"))
             }
             _ => Ok(()),

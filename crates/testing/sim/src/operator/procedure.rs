@@ -1,9 +1,9 @@
 //! The procedures of the manual. Whatever has happened before, they must end with three voters that serve.
 
-use super::actions::initial_cluster;
-use super::host::VOTERS;
-use super::site::{HOSTS, Site};
-use super::writes::{Writes, writes_of};
+use super::steps::{HOSTS, Operator};
+use crate::host::VOTERS;
+use crate::host::initial_cluster;
+use crate::host::writes::{Writes, writes_of};
 use crate::oracle::Violation;
 use crate::world::time::{Nanos, SECOND};
 use model::MemberId;
@@ -12,12 +12,12 @@ use node::Handle;
 /// Attempts of a command that the manual says to repeat.
 const ATTEMPTS: usize = 20;
 
-impl Site {
+impl Operator<'_> {
     pub(super) fn expect(
         &mut self,
         what: &str,
         limit: Nanos,
-        holds: impl FnMut(&Site) -> bool,
+        holds: impl FnMut(&Operator) -> bool,
     ) -> Result<(), Violation> {
         match self.run_until(limit, holds)? {
             true => Ok(()),
@@ -28,7 +28,7 @@ impl Site {
     pub(super) fn repeat<T>(
         &mut self,
         what: &str,
-        mut attempt: impl FnMut(&mut Site) -> Result<Option<T>, Violation>,
+        mut attempt: impl FnMut(&mut Operator) -> Result<Option<T>, Violation>,
     ) -> Result<T, Violation> {
         for _ in 0..ATTEMPTS {
             if let Some(result) = attempt(self)? {
@@ -46,25 +46,25 @@ impl Site {
         new: usize,
         is_learner: bool,
     ) -> Result<Option<MemberId>, Violation> {
-        let urls = vec![self.hosts[new].url.clone()];
+        let urls = vec![self.sim.hosts[new].url.clone()];
         self.call(host, async move |node| {
             node.member_add(urls, is_learner, &node.root()).await
         })?;
-        let Some(cluster) = self.hosts[host].node().map(Handle::cluster) else {
+        let Some(cluster) = self.sim.hosts[host].node().map(Handle::cluster) else {
             return Ok(None);
         };
         let added = cluster
             .members()
-            .find(|it| it.peer_urls.contains(&self.hosts[new].url) && it.name.is_empty());
+            .find(|it| it.peer_urls.contains(&self.sim.hosts[new].url) && it.name.is_empty());
         if added.is_some() {
-            let flags = &mut self.hosts[new].flags;
+            let flags = &mut self.sim.hosts[new].flags;
             (flags.name, flags.force, flags.is_existing) = (format!("h{new}"), false, true);
             flags.is_replica = false;
             let listed: Vec<usize> = cluster
                 .members()
-                .filter_map(|it| self.host_at(&it.peer_urls))
+                .filter_map(|it| self.sim.host_at(&it.peer_urls))
                 .collect();
-            self.hosts[new].flags.initial_cluster = initial_cluster(listed);
+            self.sim.hosts[new].flags.initial_cluster = initial_cluster(listed);
         }
         Ok(added.map(|member| member.id))
     }
@@ -72,7 +72,7 @@ impl Site {
     /// Runs `member remove` at `host` for the member at the address of `other`. Returns whether there is none then.
     pub(super) fn remove_at(&mut self, host: usize, other: usize) -> Result<bool, Violation> {
         let Some(id) = self.listed(host, other).map(|member| member.id) else {
-            return Ok(self.hosts[host].node().is_some());
+            return Ok(self.sim.hosts[host].node().is_some());
         };
         Ok(self
             .call(host, async move |node| node.member_remove(id, &node.root()).await)?
@@ -81,24 +81,26 @@ impl Site {
 
     /// Adds an empty machine as a learner, and promotes it.
     pub(super) fn add_member(&mut self, host: usize, new: usize) -> Result<(), Violation> {
-        self.record(&format!("h{new} is added through h{host}"));
-        let id = self.repeat("member add", |site| site.announce(host, new, true))?;
+        self.sim.record(&format!("h{new} is added through h{host}"));
+        let id = self.repeat("member add", |run| run.announce(host, new, true))?;
         self.start(new);
-        self.expect("the start of an added member", 15 * SECOND, |site| {
-            site.hosts[new].serving().is_some()
+        self.expect("the start of an added member", 15 * SECOND, |run| {
+            run.sim.hosts[new].serving().is_some()
         })?;
-        self.repeat("member promote", |site| {
-            site.call(host, async move |node| {
+        self.repeat("member promote", |run| {
+            run.call(host, async move |node| {
                 node.member_promote(id, &node.root(), None).await
             })?;
-            Ok(site.listed(host, new).filter(|member| !member.is_learner))
+            Ok(run.listed(host, new).filter(|member| !member.is_learner))
         })?;
         Ok(())
     }
 
     /// Returns whether a host is a voter of the cluster at `host`, and works.
     pub(super) fn is_working_voter(&self, host: usize, other: usize) -> bool {
-        let nodes = self.hosts[host].serving().zip(self.hosts[other].serving());
+        let nodes = self.sim.hosts[host]
+            .serving()
+            .zip(self.sim.hosts[other].serving());
         nodes
             .zip(self.listed(host, other))
             .is_some_and(|((own, node), listed)| {
@@ -106,46 +108,58 @@ impl Site {
                     && own.founding() == node.founding()
                     && node.leader().is_some()
                     && node.leader() == own.leader()
-                    && !self.hosts[other].volume.is_damaged()
+                    && !self.sim.hosts[other].volume.is_damaged()
             })
     }
 
     /// Follows `docs/emergency.md`.
     pub(super) fn recover(&mut self) -> Result<(), Violation> {
-        self.record("the operator repairs the network, and starts all machines");
+        self.sim
+            .record("the operator repairs the network, and starts all machines");
         self.heal();
-        for backup in self.hosts.iter().filter_map(|host| host.flags.backup.as_ref()) {
+        for backup in self
+            .sim
+            .hosts
+            .iter()
+            .filter_map(|host| host.flags.backup.as_ref())
+        {
             backup.destination.set_reachable(true);
         }
         self.start_all();
         self.run_for(3 * SECOND)?;
         // Gives a fork the time to show.
-        self.run_until(15 * SECOND, |site| !site.checks.has_conflicts())?;
-        for host in &mut self.hosts {
+        self.run_until(15 * SECOND, |run| !run.checks.has_conflicts())?;
+        for host in &mut self.sim.hosts {
             host.crashes.plan(None);
             host.crashes.settle();
             host.flags.force = false;
         }
         let host = self.choose_cluster()?;
-        let kept = self.hosts[host].volume.writes.clone();
+        let kept = self.sim.hosts[host].volume.writes.clone();
         self.replace_the_others(host)?;
         self.check_backup(host)?;
-        self.check_health(host, &kept)
+        self.check_health(host, &kept)?;
+        self.sim.histories.last = self.sim.history_of(host);
+        self.sim
+            .hosts
+            .iter_mut()
+            .for_each(|host| host.volume.is_split = false);
+        Ok(())
     }
 
     /// Returns a host of a cluster that has a quorum. Forces or restores one if there is none.
     fn choose_cluster(&mut self) -> Result<usize, Violation> {
-        let has_quorum = |site: &Site, host: usize| {
-            let voters = site.hosts[host]
+        let has_quorum = |run: &Operator, host: usize| {
+            let voters = run.sim.hosts[host]
                 .node()
                 .map_or(0, |node| node.cluster().voters().count());
-            site.is_working_voter(host, host)
-                && (0..HOSTS).filter(|it| site.is_working_voter(host, *it)).count() > voters / 2
+            run.is_working_voter(host, host)
+                && (0..HOSTS).filter(|it| run.is_working_voter(host, *it)).count() > voters / 2
         };
         // A cluster can still lose to one of the machines that are restarting, so those are stopped first.
         if let Some(host) = (0..HOSTS)
-            .filter(|host| has_quorum(self, *host))
-            .max_by_key(|it| self.hosts[*it].volume.writes.len())
+            .filter(|host| has_quorum(self, *host) && !self.sim.hosts[*host].volume.is_forked)
+            .max_by_key(|it| self.sim.hosts[*it].volume.writes.len())
         {
             let others: Vec<usize> = (0..HOSTS)
                 .filter(|other| !self.is_working_voter(host, *other))
@@ -153,38 +167,38 @@ impl Site {
             others.into_iter().for_each(|other| self.stop(other));
             self.run_for(SECOND)?;
             if has_quorum(self, host) && self.call(host, async |node| node.read_barrier().await)?.is_some() {
-                self.count("recoveries by replacement");
+                self.sim.count("recoveries by replacement");
                 return Ok(host);
             }
         }
         (0..HOSTS).for_each(|host| self.stop(host));
         let is_usable = |host: &usize| {
-            let volume = &self.hosts[*host].volume;
+            let volume = &self.sim.hosts[*host].volume;
             volume.has_served && !volume.is_damaged() && volume.address == Some(*host) && !volume.was_removed
         };
         let survivor = (0..HOSTS)
             .filter(is_usable)
-            .max_by_key(|host| self.hosts[*host].volume.writes.len());
+            .max_by_key(|host| self.sim.hosts[*host].volume.writes.len());
         let host = survivor.unwrap_or(0);
         match (survivor, self.snapshots.last().cloned()) {
             (Some(_), _) => {
-                self.record(&format!("the operator continues from h{host}"));
-                self.count("recoveries by force");
+                self.sim.record(&format!("the operator continues from h{host}"));
+                self.sim.count("recoveries by force");
 
                 self.keep_history(host)?;
                 self.begin_force(host);
             }
             (None, Some(snapshot)) => {
-                self.count("recoveries by restore");
+                self.sim.count("recoveries by restore");
                 self.restore_on(host, &[host], (&snapshot, "last", 1000))?;
                 self.start(host);
             }
             (None, None) => return Err("the operator has saved no snapshot".to_owned()),
         }
-        self.expect("the start of the last copy", 15 * SECOND, |site| {
-            site.is_working_voter(host, host)
+        self.expect("the start of the last copy", 15 * SECOND, |run| {
+            run.is_working_voter(host, host)
         })?;
-        self.hosts[host].flags.force = false;
+        self.sim.hosts[host].flags.force = false;
         self.run_for(SECOND / 5)?;
         Ok(host)
     }
@@ -192,23 +206,24 @@ impl Site {
     /// Removes the members that do not work, and fills the cluster up with empty machines.
     fn replace_the_others(&mut self, host: usize) -> Result<(), Violation> {
         let others: Vec<usize> = (0..HOSTS)
-            .filter(|other| self.hosts[*other].member.is_none())
+            .filter(|other| self.sim.hosts[*other].member.is_none())
             .collect();
         let missing = VOTERS.saturating_sub(HOSTS - others.len());
-        let is_automatic = self.hosts[host].flags.replaces;
-        let is_first_force = self.checks.volume_changes == 1 && self.hosts[host].volume.forced_from.is_some();
-        let forced_out = 0..if is_first_force && !self.counts.contains_key("remove a member") {
+        let is_automatic = self.sim.hosts[host].flags.replaces;
+        let is_first_force =
+            self.checks.volume_changes == 1 && self.sim.hosts[host].volume.forced_from.is_some();
+        let forced_out = 0..if is_first_force && self.sim.totals["remove a member"] == 0 {
             VOTERS
         } else {
             0
         };
         for (position, other) in others.iter().copied().enumerate() {
             self.wipe(other)?;
-            self.hosts[other].flags.is_replica = false;
+            self.sim.hosts[other].flags.is_replica = false;
             // With automatic replacement, a machine that is used again needs no command.
             if !is_automatic || position >= missing {
-                self.repeat("member remove", |site| {
-                    Ok(site.remove_at(host, other)?.then_some(()))
+                self.repeat("member remove", |run| {
+                    Ok(run.remove_at(host, other)?.then_some(()))
                 })?;
             }
         }
@@ -217,24 +232,24 @@ impl Site {
                 self.add_member(host, new)?;
                 continue;
             }
-            self.record(&format!("h{new} starts empty"));
-            let seed = &self.hosts[host];
+            self.sim.record(&format!("h{new} starts empty"));
+            let seed = &self.sim.hosts[host];
             let (token, seed) = (
                 seed.flags.token.clone(),
                 format!("{}={}", seed.flags.name, seed.url),
             );
             // A machine that the cluster has listed until the force needs no new flags either.
             let is_listed = self.listed(host, new).is_some() || forced_out.contains(&new);
-            let flags = &mut self.hosts[new].flags;
+            let flags = &mut self.sim.hosts[new].flags;
             if !is_listed || flags.name != format!("h{new}") {
                 (flags.name, flags.initial_cluster) = (format!("new{new}"), seed);
             }
             flags.token = token;
             self.start(new);
         }
-        self.expect("the replacement of members", 30 * SECOND, |site| {
+        self.expect("the replacement of members", 30 * SECOND, |run| {
             (0..HOSTS)
-                .filter(|other| site.is_working_voter(host, *other))
+                .filter(|other| run.is_working_voter(host, *other))
                 .count()
                 >= VOTERS
         })
@@ -246,10 +261,10 @@ impl Site {
             .filter(|other| self.is_working_voter(host, *other))
             .collect();
         for voter in voters {
-            self.repeat("a read after the recovery", |site| {
-                site.call(voter, async |node| node.read_barrier().await)
+            self.repeat("a read after the recovery", |run| {
+                run.call(voter, async |node| node.read_barrier().await)
             })?;
-            if !self.hosts[voter]
+            if !self.sim.hosts[voter]
                 .node()
                 .is_some_and(|node| kept.is_subset(&writes_of(&*node.view())))
             {
@@ -257,14 +272,14 @@ impl Site {
                     "h{voter} lacks writes of the data that the operator has kept"
                 ));
             }
-            let problems = |site: &Site| site.problems(voter);
-            if !self.run_until(30 * SECOND, |site| problems(site).is_some_and(|it| it.is_empty()))? {
+            let problems = |run: &Operator| run.problems(voter);
+            if !self.run_until(30 * SECOND, |run| problems(run).is_some_and(|it| it.is_empty()))? {
                 return Err(format!("h{voter} keeps reporting {:?}", problems(self)));
             }
         }
-        let since = self.now;
-        self.expect("a write after the recovery", 15 * SECOND, |site| {
-            site.checks.acknowledged_at.iter().any(|at| *at > since)
+        let since = self.sim.now;
+        self.expect("a write after the recovery", 15 * SECOND, |run| {
+            run.checks.acknowledged_at.iter().any(|at| *at > since)
         })
     }
 }

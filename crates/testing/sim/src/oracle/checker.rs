@@ -53,7 +53,8 @@ pub struct Checker {
     pub auth: AuthHistory,
     log: BTreeMap<u64, Entry>,
     applied: u64,
-    digests: BTreeMap<u64, (Digest, u64)>,
+    /// Index of the state with which the model has begun.
+    pub base: u64,
     /// Newest revision that any client has seen.
     newest_seen: i64,
     /// Values written by the log, and how often.
@@ -68,7 +69,42 @@ pub struct Checker {
     pub unknown: u64,
 }
 
+/// The state after each entry, and the first member that had it.
+#[derive(Default)]
+pub struct Digests(BTreeMap<u64, (Digest, u64)>);
+
+impl Digests {
+    /// Compares the state of a member after an entry with that of the others.
+    pub fn check_digest(&mut self, member: u64, (index, digest): AppliedDigest) -> Check {
+        match self.0.get(&index) {
+            Some((first, other)) if *first != digest => Err(format!(
+                "m{member:x} and m{other:x} have different states after entry {index}: {digest:x?} and {first:x?}"
+            )),
+            Some(_) => Ok(()),
+            None => {
+                self.0.insert(index, (digest, member));
+                Ok(())
+            }
+        }
+    }
+
+    /// Returns the state digest after an entry.
+    pub fn digest(&self, index: u64) -> Option<Digest> {
+        self.0.get(&index).map(|(digest, _)| *digest)
+    }
+}
+
 impl Checker {
+    /// Begins with the state after the entry `base`.
+    pub fn new(base: u64, kv_model: KvModel) -> Checker {
+        Checker {
+            base,
+            applied: base,
+            kv_model,
+            ..Checker::default()
+        }
+    }
+
     /// Returns the highest index applied by any member.
     pub fn applied(&self) -> u64 {
         self.applied
@@ -142,25 +178,6 @@ impl Checker {
             }
         }
         Ok(())
-    }
-
-    /// Compares the state of a member after an entry with that of the others.
-    pub fn check_digest(&mut self, member: u64, (index, digest): AppliedDigest) -> Check {
-        match self.digests.get(&index) {
-            Some((first, other)) if *first != digest => Err(format!(
-                "m{member:x} and m{other:x} have different states after entry {index}: {digest:x?} and {first:x?}"
-            )),
-            Some(_) => Ok(()),
-            None => {
-                self.digests.insert(index, (digest, member));
-                Ok(())
-            }
-        }
-    }
-
-    /// Returns the state digest after an entry.
-    pub fn digest(&self, index: u64) -> Option<Digest> {
-        self.digests.get(&index).map(|(digest, _)| *digest)
     }
 
     /// Records that a client has seen a revision.

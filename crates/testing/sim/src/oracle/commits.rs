@@ -20,19 +20,22 @@ pub struct CommitChecker {
 
 impl CommitChecker {
     /// Records the state of a member after a turn.
-    pub fn observe(&mut self, member: u64, engine: &raft_engine::SingleThreadedEngine) {
+    pub fn observe(&mut self, member: u64, engine: &raft_engine::SingleThreadedEngine, is_forced: bool) {
         for entry in engine.durable_after(self.applied) {
             let members = self.durable.entry((entry.index, entry.term)).or_default();
             members.insert(member);
         }
         let raft = engine.handle();
-        if raft.leader() == member {
+        // A forced member commits its log before it has elected itself.
+        if raft.leader() == member || is_forced {
             let status = raft.status();
             let voters = status.peers.iter().filter(|peer| !peer.learner);
-            let last = self
-                .voters
-                .entry(voters.map(|peer| peer.id).collect())
-                .or_default();
+            let voters = if is_forced {
+                vec![member]
+            } else {
+                voters.map(|peer| peer.id).collect()
+            };
+            let last = self.voters.entry(voters).or_default();
             *last = status.last_index.max(*last);
         }
     }

@@ -77,6 +77,11 @@ impl DurabilityChecker {
         Ok(votes)
     }
 
+    /// Records that a member has lost its log.
+    pub fn forget(&mut self, member: u64) {
+        self.members.remove(&member);
+    }
+
     /// Records that the process of a member has ended.
     pub fn ended(&mut self, member: u64) {
         let state = self.members.entry(member).or_default();

@@ -91,6 +91,47 @@ impl Default for KvModel {
 }
 
 impl KvModel {
+    /// Adds a version that was written before the model began. Versions must come in their order, after the leases.
+    pub fn load(&mut self, modified: i64, kv: model::pb::mvccpb::KeyValue, deleted: bool) {
+        let (create, version, value, lease) = (kv.create_revision, kv.version, kv.value, kv.lease);
+        let mut changes = Vec::new();
+        self.revision = modified - 1;
+        self.add(
+            &kv.key,
+            Version {
+                create,
+                modified,
+                version,
+                value,
+                lease,
+                deleted,
+            },
+            &mut changes,
+        );
+        self.events.entry(modified).or_default().extend(changes);
+    }
+
+    fn add(&mut self, key: &Bytes, version: Version, changes: &mut Vec<Event>) {
+        let old_lease = self.current_version(key).map_or(0, |old| old.lease);
+        self.leases
+            .get_mut(&old_lease)
+            .map(|lease| lease.keys.remove(key));
+        self.leases
+            .get_mut(&version.lease)
+            .map(|lease| lease.keys.insert(key.clone()));
+        changes.push(Event {
+            key: key.clone(),
+            delete: version.deleted,
+            kv: version.encode(key),
+            // A create event has no previous value, even if the same revision deleted one.
+            prev_kv: match version.create == version.modified {
+                true => Bytes::new(),
+                false => self.prev_kv(key),
+            },
+        });
+        self.keys.entry(key.clone()).or_default().push(version);
+    }
+
     /// Applies a command of the log. A rejected command has no effect.
     pub fn apply(&mut self, request: &Request) -> Result<Option<Expected>, Rejection> {
         let before = self.revision;
@@ -276,14 +317,6 @@ impl KvModel {
     fn put(&mut self, put: &pb::PutRequest, changes: &mut Vec<Event>) -> pb::PutResponse {
         let modified = self.revision + 1;
         let old = self.current_version(&put.key).cloned();
-        if let Some(old) = &old
-            && let Some(lease) = self.leases.get_mut(&old.lease)
-        {
-            lease.keys.remove(&put.key);
-        }
-        if let Some(lease) = self.leases.get_mut(&put.lease) {
-            lease.keys.insert(put.key.clone());
-        }
         let version = Version {
             create: old.as_ref().map_or(modified, |old| old.create),
             modified,
@@ -292,17 +325,7 @@ impl KvModel {
             lease: put.lease,
             deleted: false,
         };
-        changes.push(Event {
-            key: put.key.clone(),
-            delete: false,
-            kv: version.encode(&put.key),
-            // A create event has no previous value, even if the same revision deleted one.
-            prev_kv: match version.create == modified {
-                true => Bytes::new(),
-                false => self.prev_kv(&put.key),
-            },
-        });
-        self.keys.entry(put.key.clone()).or_default().push(version);
+        self.add(&put.key, version, changes);
         pb::PutResponse {
             header: None,
             prev_kv: match (put.prev_kv, old) {
@@ -345,19 +368,10 @@ impl KvModel {
     }
 
     fn remove(&mut self, key: &Bytes, changes: &mut Vec<Event>) {
-        let Some(old) = self.current_version(key).cloned() else {
+        if self.current_version(key).is_none() {
             return;
-        };
-        if let Some(lease) = self.leases.get_mut(&old.lease) {
-            lease.keys.remove(key);
         }
         let modified = self.revision + 1;
-        changes.push(Event {
-            key: key.clone(),
-            delete: true,
-            kv: model::encode_key_value(key, 0, modified, 0, &[], 0),
-            prev_kv: self.prev_kv(key),
-        });
         let end = Version {
             create: 0,
             modified,
@@ -366,7 +380,7 @@ impl KvModel {
             lease: 0,
             deleted: true,
         };
-        self.keys.entry(key.clone()).or_default().push(end);
+        self.add(key, end, changes);
     }
 
     fn txn<'a>(

@@ -10,9 +10,9 @@ mod leases;
 mod violation;
 mod watches;
 
-pub use checker::{Checker, PendingCall};
+pub use checker::{Checker, Digests, PendingCall};
 pub use commits::CommitChecker;
 pub use durability::{DurabilityChecker, Promise};
 pub use kv_model::KvModel;
-pub use violation::{Check, Violation};
+pub use violation::{Check, Violation, text};
 pub use watches::WatchChecker;

@@ -5,3 +5,7 @@ pub type Violation = String;
 
 /// Result of a check.
 pub type Check = Result<(), Violation>;
+
+pub fn text(error: impl ToString) -> Violation {
+    error.to_string()
+}

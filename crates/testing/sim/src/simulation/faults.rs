@@ -28,10 +28,11 @@ enum Fault {
 }
 
 impl Simulation {
-    pub(crate) fn next_fault(&mut self) {
-        if self.healed {
-            return;
-        }
+    pub(super) fn has_faults(&self) -> bool {
+        !self.healed && self.now >= self.quiet_until
+    }
+
+    pub(super) fn next_fault(&mut self) {
         let mean = self.config.fault_interval;
         let next = self.now + self.rng.within(mean / 4, mean * 2);
         self.schedule(next, Event::Fault);
@@ -57,10 +58,10 @@ impl Simulation {
             (on.crawl, Fault::Crawl),
         ];
         kinds.extend(all.iter().filter(|(on, _)| *on).map(|(_, fault)| *fault));
-        if self.net.is_cut() && self.config.scenario.is_none() {
+        if self.net.is_cut() && !kinds.is_empty() {
             kinds.extend([Fault::Heal, Fault::Heal, Fault::Heal]);
         }
-        if kinds.is_empty() {
+        if kinds.is_empty() || !self.has_faults() {
             return;
         }
         let mut fault = *self.rng.pick(&kinds);
@@ -72,13 +73,14 @@ impl Simulation {
     }
 
     /// Returns a machine with a running process, often the leader's.
-    fn victim(&mut self) -> Option<u64> {
+    fn victim(&mut self) -> Option<usize> {
         let up = self
-            .machines
-            .values()
-            .filter_map(|machine| Some((machine.id, machine.process.as_ref()?)));
+            .hosts
+            .iter()
+            .enumerate()
+            .filter_map(|(id, host)| Some((id, host.process()?)));
         let up = up.filter(|(id, _)| self.config.faulty_member.is_none_or(|faulty| faulty == *id));
-        let up: Vec<(u64, bool)> = up.map(|(id, process)| (id, process.node.is_leader())).collect();
+        let up: Vec<(usize, bool)> = up.map(|(id, process)| (id, process.node.is_leader())).collect();
         if up.is_empty() {
             return None;
         }
@@ -106,7 +108,7 @@ impl Simulation {
             Fault::Kill | Fault::Power => {
                 let power = fault == Fault::Power;
                 self.record(&format!(
-                    "m{id:x} {}",
+                    "h{id} {}",
                     if power { "loses power" } else { "is killed" }
                 ));
                 self.crash(id, power);
@@ -115,31 +117,24 @@ impl Simulation {
             Fault::PowerDuringWrite => {
                 let operations = self.rng.below(30);
                 self.record(&format!(
-                    "m{id:x} will lose power {operations} disk operations from now"
+                    "h{id} will lose power {operations} disk operations from now"
                 ));
-                if let Some(machine) = self.machines.get_mut(&id) {
-                    machine
-                        .disk
-                        .set_faults(|faults| faults.power_fails_after = Some(operations));
-                }
+                self.hosts[id]
+                    .volume
+                    .disk
+                    .set_faults(|faults| faults.power_fails_after = Some(operations));
             }
             Fault::Pause => self.pause(id),
             Fault::Stall => {
-                self.totals.pauses += 1;
+                self.count("pauses");
                 let time = duration(&mut self.rng);
-                self.record(&format!("disk of m{id:x} stalls for {} ms", time / MILLI));
-                if let Some(machine) = self.machines.get_mut(&id) {
-                    machine.stalled_until = self.now + time;
-                }
+                self.record(&format!("disk of h{id} stalls for {} ms", time / MILLI));
+                self.hosts[id].delays.stalled_until = self.now + time;
             }
             Fault::Slow => {
                 let percent = *self.rng.pick(&[50, 100, 1000, 5000]);
-                self.record(&format!(
-                    "disk of m{id:x} now takes {percent} % of the normal time"
-                ));
-                if let Some(machine) = self.machines.get_mut(&id) {
-                    machine.disk_percent = percent;
-                }
+                self.record(&format!("disk of h{id} now takes {percent} % of the normal time"));
+                self.hosts[id].delays.disk_percent = Some(percent);
             }
             Fault::Partition | Fault::OneWay | Fault::Isolate => self.partition(fault, id),
             Fault::Eio | Fault::Full => self.fail_disk(id, fault == Fault::Full),
@@ -149,7 +144,7 @@ impl Simulation {
             Fault::Reset => {
                 let time = self.rng.within(MILLI, 100 * MILLI);
                 self.record(&format!(
-                    "connections of m{id:x} lose raft messages for {} ms",
+                    "connections of h{id} lose raft messages for {} ms",
                     time / MILLI
                 ));
                 self.net.reset(id, self.now + time);
@@ -157,8 +152,9 @@ impl Simulation {
             Fault::Crawl => self.crawl(id),
             Fault::TakeLead => {
                 if let Some((leader, node)) = self.leader() {
-                    self.record(&format!("m{leader:x} hands leadership to m{id:x}"));
-                    node.raft().transfer_leader(id, Box::new(drop));
+                    self.record(&format!("h{leader} hands leadership to h{id}"));
+                    node.raft()
+                        .transfer_leader(self.hosts[id].member_id, Box::new(drop));
                 }
             }
             Fault::Heal | Fault::Blackout => {}
@@ -167,13 +163,8 @@ impl Simulation {
 
     fn blackout(&mut self) {
         self.record("all machines lose power");
-        let ids: Vec<u64> = self.machines.keys().copied().collect();
-        for id in ids {
-            if self
-                .machines
-                .get(&id)
-                .is_some_and(|machine| machine.process.is_some())
-            {
+        for id in 0..self.hosts.len() {
+            if self.hosts[id].process.is_some() {
                 self.crash(id, true);
                 self.restart(id);
             }
@@ -181,81 +172,71 @@ impl Simulation {
     }
 
     /// Pauses a process, now or in the middle of a later step.
-    fn pause(&mut self, id: u64) {
-        self.totals.pauses += 1;
+    fn pause(&mut self, id: usize) {
+        self.count("pauses");
         let time = duration(&mut self.rng);
         if self.rng.percent(50) {
-            if let Some(machine) = self.machines.get_mut(&id) {
-                machine.freeze = Some(time);
-            }
+            self.hosts[id].delays.freeze = Some(time);
             return;
         }
-        self.record(&format!("m{id:x} is paused for {} ms", time / MILLI));
-        if let Some(machine) = self.machines.get_mut(&id) {
-            machine.paused_until = self.now + time;
-        }
-        self.schedule(self.now + time, Event::Resume(id));
+        self.record(&format!("h{id} is paused for {} ms", time / MILLI));
+        self.hosts[id].delays.paused_until = self.now + time;
     }
 
-    fn fail_disk(&mut self, id: u64, full: bool) {
-        self.totals.disk_faults += 1;
+    fn fail_disk(&mut self, id: usize, full: bool) {
+        self.count("disk faults");
         self.record(&format!(
-            "disk of m{id:x} {}",
+            "disk of h{id} {}",
             if full { "is full" } else { "will return EIO once" }
         ));
-        if let Some(machine) = self.machines.get_mut(&id) {
-            machine.may_fail = true;
-            machine.disk.set_faults(|faults| match full {
-                true => faults.full = true,
-                false => faults.fail_next = true,
-            });
-        }
+        self.hosts[id].may_fail = true;
+        self.hosts[id].volume.disk.set_faults(|faults| match full {
+            true => faults.full = true,
+            false => faults.fail_next = true,
+        });
     }
 
     /// Lets the wall clock of a machine jump, or changes the rate of its monotonic clock.
-    fn disturb_clock(&mut self, id: u64) {
+    fn disturb_clock(&mut self, id: usize) {
         if self.rng.percent(50) {
             let millis = self.rng.within(0, 2 * 86_400_000) as i64 - 86_400_000;
-            self.record(&format!("wall clock of m{id:x} jumps by {millis} ms"));
-            if let Some(machine) = self.machines.get_mut(&id) {
-                machine.clock.jump(millis);
-            }
+            self.record(&format!("wall clock of h{id} jumps by {millis} ms"));
+            self.hosts[id].clock.jump(millis);
         } else {
             let ppm = *self
                 .rng
                 .pick(&[500_000, 900_000, 1_000_000, 1_100_000, 2_000_000]);
             self.record(&format!(
-                "monotonic clock of m{id:x} now runs at {ppm} ppm of true time"
+                "monotonic clock of h{id} now runs at {ppm} ppm of true time"
             ));
-            self.shared.lock().checker.leases.clock(ppm);
-            if let Some(machine) = self.machines.get_mut(&id) {
-                machine.clock.set_rate(self.now, ppm);
-            }
+            self.shared().checker.leases.clock(ppm);
+            self.hosts[id].clock.set_rate(self.now, ppm);
         }
     }
 
     /// Stalls the store of a member, or changes the speed of its syncs and applies.
-    fn crawl(&mut self, id: u64) {
-        let Some(machine) = self.machines.get_mut(&id) else {
-            return;
-        };
+    fn crawl(&mut self, id: usize) {
+        let host = &mut self.hosts[id];
         let line = if self.rng.percent(40) {
             let time = duration(&mut self.rng);
-            machine.store_stalled_until = self.now + time;
-            self.totals.pauses += 1;
-            format!("store of m{id:x} stalls for {} ms", time / MILLI)
+            host.delays.store_stalled_until = self.now + time;
+            self.count("pauses");
+            format!("store of h{id} stalls for {} ms", time / MILLI)
         } else {
             let [sync, apply] = [(); 2].map(|()| *self.rng.pick(&[0, 0, 30, 300]));
-            (machine.sync_delay, machine.apply_delay) = (sync * MILLI, apply * MILLI);
-            format!("syncs of m{id:x} take {sync} ms longer, and applies {apply} ms")
+            (host.delays.sync_delay, host.delays.apply_delay) = (sync * MILLI, apply * MILLI);
+            format!("syncs of h{id} take {sync} ms longer, and applies {apply} ms")
         };
         self.record(&line);
     }
 
     /// Returns the running leader with the highest term.
-    pub(crate) fn leader(&self) -> Option<(u64, node::Handle)> {
-        let nodes = self.machines.values();
-        let nodes = nodes.filter_map(|machine| Some((machine.id, &machine.process.as_ref()?.node)));
+    pub(crate) fn leader(&self) -> Option<(usize, node::Handle)> {
+        let nodes = self
+            .hosts
+            .iter()
+            .enumerate()
+            .filter_map(|(id, host)| Some((id, host.node()?)));
         let leaders = nodes.filter(|(_, node)| node.is_leader());
         let (id, node) = leaders.max_by_key(|(_, node)| node.term())?;
         Some((id, node.clone()))
@@ -263,28 +244,32 @@ impl Simulation {
 
     /// Tells member `id` that the leader is down. If it is the leader itself, a firewall begins to reject its packets,
     /// and all others are told.
-    fn suspect_leader(&mut self, id: u64) {
+    fn suspect_leader(&mut self, id: usize) {
         let Some((leader, _)) = self.leader() else { return };
         if leader != id {
-            self.record(&format!("m{id:x} wrongly takes m{leader:x} for dead"));
+            self.record(&format!("h{id} wrongly takes h{leader} for dead"));
             self.schedule(self.now, Event::Down(id, leader));
         } else if !self.config.keeps_leader() {
             self.record(&format!(
-                "a firewall rejects all connections between m{id:x} and the others"
+                "a firewall rejects all connections between h{id} and the others"
             ));
-            self.totals.partitions += 1;
+            self.count("partitions");
             self.refuse_connections(id);
-            for other in self.machines.keys().filter(|other| **other != id) {
-                self.net.cut(id, *other);
-                self.net.cut(*other, id);
-            }
+            self.isolate(id);
+        }
+    }
+
+    pub(super) fn isolate(&mut self, id: usize) {
+        for other in (0..self.hosts.len()).filter(|other| *other != id) {
+            self.net.cut(id, other);
+            self.net.cut(other, id);
         }
     }
 
     /// Lets the members that can reach a machine notice that its port refuses connections.
-    pub(crate) fn refuse_connections(&mut self, id: u64) {
-        let others = self.machines.keys().copied();
-        let others = others.filter(|other| *other != id && self.net.connected_since(id, *other).is_some());
+    pub(crate) fn refuse_connections(&mut self, id: usize) {
+        let others = 0..self.hosts.len();
+        let others = others.filter(|other| *other != id && self.reaches(id, *other));
         for other in others.collect::<Vec<_>>() {
             let first = self.now + self.rng.within(MILLI / 10, 5 * MILLI);
             self.schedule(first, Event::Down(other, id));
@@ -292,26 +277,26 @@ impl Simulation {
         }
     }
 
-    pub(crate) fn restart(&mut self, id: u64) {
+    pub(crate) fn restart(&mut self, id: usize) {
         let time = match self.rng.below(3) {
             0 => self.rng.within(MILLI, 100 * MILLI),
             1 => self.rng.within(100 * MILLI, 2 * SECOND),
             _ => self.rng.within(SECOND, 8 * SECOND),
         };
-        self.schedule(self.now + time, Event::Start(id));
+        self.start_in(id, time);
     }
 
-    fn partition(&mut self, fault: Fault, id: u64) {
-        self.totals.partitions += 1;
-        let ids: Vec<u64> = self.machines.keys().copied().collect();
-        let group: Vec<u64> = match fault {
+    fn partition(&mut self, fault: Fault, id: usize) {
+        self.count("partitions");
+        let ids = Vec::from_iter(0..self.hosts.len());
+        let group: Vec<usize> = match fault {
             Fault::Isolate => vec![id],
             _ if self.config.faulty_member.is_some() => vec![id],
             _ => ids.iter().copied().filter(|_| self.rng.percent(50)).collect(),
         };
         let one_way = fault == Fault::OneWay || (fault == Fault::Isolate && self.rng.percent(30));
         let outward = self.rng.percent(50);
-        let names: Vec<String> = group.iter().map(|id| format!("m{id:x}")).collect();
+        let names: Vec<String> = group.iter().map(|id| format!("h{id}")).collect();
         self.record(&format!(
             "network partition: {} cannot {} the others",
             names.join(" "),
@@ -338,21 +323,16 @@ impl Simulation {
 
     /// Flips a bit in the log of one member while it is down. Happens once per run, and only if the others are certain
     /// to be a majority.
-    fn flip(&mut self, id: u64) {
-        let some = self.machines.values().any(|machine| machine.corrupted);
-        if some || self.config.members < 3 || self.config.faults.members {
+    fn flip(&mut self, id: usize) {
+        if self.totals["flips"] > 0 || self.config.members < 3 || self.config.faults.members {
             return;
         }
         self.crash(id, false);
-        let Some(machine) = self.machines.get_mut(&id) else {
-            return;
-        };
-        if let Some(place) = machine.disk.flip_bit(&mut self.rng) {
-            machine.corrupted = true;
-            self.totals.flips += 1;
-            self.record(&format!(
-                "m{id:x} is killed and a bit of its log flipped: {place}"
-            ));
+        if let Some(flip) = self.hosts[id].volume.disk.choose_bit(&mut self.rng) {
+            self.count("flips");
+            self.record(&format!("h{id} is killed and a bit of its log flipped: {flip:?}"));
+            let flipped = self.hosts[id].volume.flip(flip);
+            self.check(flipped);
         }
         self.restart(id);
     }

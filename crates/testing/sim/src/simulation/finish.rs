@@ -1,45 +1,40 @@
-//! Phases of a run: faults, recovery, liveness check, and the final comparison with the model.
+//! The end of a run: recovery, liveness check, and the final comparison with the model.
 
 use super::{Event, Simulation};
-use crate::oracle::Violation;
+use crate::host::{Delays, Host};
+use crate::oracle::{Violation, text};
 use crate::totals::Totals;
-use crate::world::machine::Machine;
 use crate::world::time::{MILLI, SECOND};
-use model::MemberId;
+use model::pb::etcdserverpb as pb;
+use mvcc::Read;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 impl Simulation {
-    /// Ends all faults and starts all stopped machines.
+    /// Ends all faults for good.
     pub fn heal(&mut self) {
         self.record("all faults have ended");
         self.healed = true;
-        self.net.heal(self.now);
-        self.shared.lock().healed = true;
+        self.shared().healed = true;
         self.outbox.healed.store(true, Ordering::Relaxed);
+        self.end_faults();
+    }
+
+    /// Ends the present faults, and starts the hosts that they have stopped.
+    pub fn end_faults(&mut self) {
+        self.net.heal(self.now);
         self.expedite();
-        let ids: Vec<u64> = self.machines.keys().copied().collect();
-        for id in ids {
-            let now = self.now;
-            if let Some(machine) = self.machines.get_mut(&id) {
-                machine.paused_until = 0;
-                machine.freeze = None;
-                machine.stalled_until = 0;
-                machine.disk_percent = 100;
-                (
-                    machine.sync_delay,
-                    machine.apply_delay,
-                    machine.store_stalled_until,
-                ) = (0, 0, 0);
-                machine.disk.set_faults(|faults| {
-                    faults.full = false;
-                    faults.fail_next = false;
-                    faults.power_fails_after = None;
-                });
-                machine.clock.set_rate(now, 1_000_000);
+        for number in 0..self.hosts.len() {
+            let host = &mut self.hosts[number];
+            host.delays = Delays::default();
+            if !host.volume.disk.has_lost_power() {
+                host.volume.disk.set_faults(|faults| *faults = Default::default());
             }
-            self.start(id);
-            self.wake(id, now);
+            host.crashes.plan(None);
+            host.clock.set_rate(self.now, 1_000_000);
+            if host.start_at.is_some() {
+                self.start_in(number, 0);
+            }
         }
     }
 
@@ -48,123 +43,141 @@ impl Simulation {
         let soon = self.now + 10 * MILLI;
         self.net.reset_latency(soon);
         self.queue.expedite(soon, |event| {
-            matches!(event, Event::Written(..) | Event::Applied(..) | Event::Arrives(_))
+            matches!(
+                event,
+                Event::Written(..) | Event::Applied(..) | Event::Arrives(..) | Event::Request(..)
+            )
         });
     }
 
-    /// Runs all phases.
-    pub fn run(&mut self) -> Result<(), Violation> {
-        let config = self.config.clone();
-        self.record(&format!("{config:?}"));
-        match config.scenario {
-            Some(scenario) => self.play(scenario)?,
-            None => self.run_until(config.faults_for)?,
-        }
+    /// Checks that the cluster serves again after its faults, and has the state of the model.
+    pub fn finish(&mut self) -> Result<(), Violation> {
         self.heal();
-        let mut liveness = match &self.clients {
-            Some(clients) => clients.check_liveness(self.rng.fork(3)),
-            None => return Ok(()),
-        };
-        let limit = self.now + 10 * config.election;
-        loop {
-            self.run_until(self.now + 20 * MILLI)?;
-            if liveness.try_recv().is_ok() {
-                break;
-            }
+        let clients = self.histories.all[self.histories.last].clients.as_ref();
+        let mut liveness = clients
+            .ok_or("no cluster is left")?
+            .check_liveness(self.rng.fork(3));
+        let limit = self.now + 10 * self.config.election;
+        while liveness.try_recv().is_err() {
             if self.now > limit {
-                let states = self.states();
-                return Err(format!(
-                    "no write succeeded within ten election timeouts after all faults had ended\n{states}"
-                ));
+                return Err(
+                    "no write succeeded within ten election timeouts after all faults had ended".to_owned(),
+                );
             }
+            self.run_for(20 * MILLI)?;
         }
         // Long enough for followers to catch up, and for leases to expire.
-        self.run_until(self.now + 3 * SECOND)?;
-        self.shared.lock().stop = true;
-        self.run_until(self.now + 12 * SECOND)?;
-        self.compare()
-    }
-
-    /// Describes the state of every member, for messages.
-    pub fn states(&self) -> String {
-        let state = |machine: &Machine| match &machine.process {
-            None => format!(
-                "m{:x}: not running, corrupted: {}, removed: {}",
-                machine.id, machine.corrupted, machine.removed
-            ),
-            Some(process) => {
-                format!("m{:x}: {:?}", machine.id, process.node.raft().status())
+        self.run_for(if self.config.has_operator() { 0 } else { 3 * SECOND })?;
+        self.shared().stop = true;
+        for _ in 0..12 {
+            self.run_for(SECOND)?;
+            let has_leases = !self.shared().checker.kv_model.leases.is_empty();
+            if !has_leases && self.compare().is_ok() {
+                break;
             }
-        };
-        let lines: Vec<String> = self.machines.values().map(state).collect();
-        lines.join("\n")
+        }
+        self.compare()?;
+        self.compare_backup()
     }
 
-    /// Checks that all running members have the state of the model.
-    pub(super) fn compare(&mut self) -> Result<(), Violation> {
-        use model::pb::etcdserverpb as pb;
-        use mvcc::Read;
-        let shared = self.shared.lock();
-        let checker = &shared.checker;
+    /// Describes every host, for messages.
+    pub fn states(&self) -> String {
+        let state = |(number, host): (usize, &Host)| {
+            let state = match host.node() {
+                Some(node) => {
+                    let members = Vec::from_iter(
+                        node.cluster()
+                            .members()
+                            .map(|member| (self.host_at(&member.peer_urls), member.is_learner)),
+                    );
+                    let (id, leader, applied) = (node.member_id(), node.leader(), node.applied());
+                    format!("{id}, leader {leader:x?}, applied {applied}, hosts and learners {members:?}")
+                }
+                None if host.starting.is_some() => "starting".to_owned(),
+                None => "stopped".to_owned(),
+            };
+            format!(
+                "h{number}: history {:?}, {state}, {:?}",
+                host.volume.history, host.flags
+            )
+        };
+        Vec::from_iter(self.hosts.iter().enumerate().map(state)).join("\n")
+    }
+
+    fn compare_keys(&self, view: &mvcc::View) -> Result<(), Violation> {
         let all = pb::RangeRequest {
-            key: b"\0".as_slice().into(),
-            range_end: b"\0".as_slice().into(),
+            key: "\0".into(),
+            range_end: "\0".into(),
             ..Default::default()
         };
-        let expected = checker.kv_model.range(&all, checker.kv_model.revision);
-        let members = self
-            .machines
-            .values()
-            .filter_map(|machine| Some((machine, machine.process.as_ref()?)));
-        let mut voters = 0;
-        let newest = self
-            .machines
-            .values()
-            .filter_map(|machine| machine.process.as_ref());
-        let newest = newest.max_by_key(|process| process.applied());
-        let Some(truth) = newest.map(|process| process.node.cluster()) else {
-            return Err("no member is running".to_owned());
+        let model = &self.shared().checker.kv_model;
+        let (mut found, expected) = (view.range(&all).map_err(text)?, model.range(&all, model.revision));
+        let revision = found.header.take().map_or(0, |header| header.revision);
+        match revision == model.revision && found == expected {
+            true => Ok(()),
+            false => Err(format!(
+                "at revision {revision}: {found:?}, expected at {}: {expected:?}",
+                model.revision
+            )),
+        }
+    }
+
+    /// Checks that the backup gets to the state of the model.
+    fn compare_backup(&mut self) -> Result<(), Violation> {
+        let Some(backup) = self.hosts[0].flags.backup.clone().filter(|_| self.config.backup) else {
+            return Ok(());
         };
-        for (machine, process) in members {
-            let id = machine.id;
-            // A member that was removed during a partition may not know it, and keeps its old state.
-            if truth.member(MemberId(id)).is_none() {
-                continue;
+        let limit = self.now + 70 * SECOND;
+        while let Err(error) = backup
+            .restore_latest(&self.new_volume().map_err(text)?)
+            .and_then(|view| self.compare_keys(&view))
+        {
+            if self.now > limit {
+                return Err(format!("the backup does not have the last state: {error}"));
             }
-            voters += 1;
-            if process.applied().0 != checker.applied() {
+            self.run_for(10 * SECOND)?;
+        }
+        self.count("restores of the backup");
+        Ok(())
+    }
+
+    /// Checks that all members run, and have the state of the model.
+    fn compare(&self) -> Result<(), Violation> {
+        let nodes = self
+            .hosts_of(self.histories.last)
+            .filter_map(|host| self.hosts[host].node());
+        // A member that was removed during a partition may not know it, and keeps its old state.
+        let truth = nodes
+            .max_by_key(|node| node.applied())
+            .ok_or("no member is running")?
+            .cluster();
+        let is_member = |host: &usize| {
+            truth
+                .member(model::MemberId(self.hosts[*host].member_id))
+                .is_some()
+        };
+        let members = Vec::from_iter(self.hosts_of(self.histories.last).filter(is_member));
+        for host in members.iter().copied() {
+            let node = self.hosts[host].node().ok_or(format!("h{host} does not run"))?;
+            self.compare_keys(&node.view())
+                .map_err(|difference| format!("h{host} has {difference}"))?;
+            let checker = &self.shared().checker;
+            if node.applied().0 != checker.applied() {
+                return Err(format!("h{host} has not applied the entry {}", checker.applied()));
+            }
+            let leases = node.lessor().lock().leases(std::time::Duration::ZERO);
+            if !BTreeSet::from_iter(leases.iter().map(|id| id.0))
+                .iter()
+                .eq(checker.kv_model.leases.keys())
+            {
                 return Err(format!(
-                    "m{id:x} has applied index {}, expected {}\n{}",
-                    process.applied(),
-                    checker.applied(),
-                    self.states()
+                    "h{host} has the leases {leases:x?}, expected {:x?}",
+                    checker.kv_model.leases
                 ));
             }
-            let view = process.node.view();
-            let mut found = view.range(&all).map_err(|error| format!("m{id:x}: {error}"))?;
-            let revision = found.header.take().map_or(0, |header| header.revision);
-            if revision != checker.kv_model.revision || found != expected {
-                return Err(format!(
-                    "m{id:x} has at revision {revision}: {found:?}, expected at revision {}: {expected:?}",
-                    checker.kv_model.revision
-                ));
-            }
-            let leases: BTreeSet<i64> = {
-                let lessor = process.node.lessor().lock();
-                lessor
-                    .leases(std::time::Duration::ZERO)
-                    .into_iter()
-                    .map(|id| id.0)
-                    .collect()
-            };
-            let right: BTreeSet<i64> = checker.kv_model.leases.keys().copied().collect();
-            if leases != right {
-                return Err(format!("m{id:x} has the leases {leases:x?}, expected {right:x?}"));
-            }
         }
-        if voters == 0 {
-            return Err("no member is running".to_owned());
-        }
+        let shared = self.shared();
+        let checker = &shared.checker;
         let existing: BTreeSet<i64> = checker.kv_model.leases.keys().copied().collect();
         let grace = 2 * self.config.election + 8 * SECOND;
         let overdue = checker.leases.overdue(self.now, grace, &existing);
@@ -173,7 +186,7 @@ impl Simulation {
         }
         for (number, watch) in &shared.watches {
             let server = shared.serving(*number);
-            let served = server.is_some_and(|member| truth.member(MemberId(member)).is_some());
+            let served = server.is_some_and(|host| members.contains(&host));
             let waits = watch.next > 0 && watch.compacted.is_none() && served;
             if waits
                 && let Some((revision, event)) = watch
@@ -191,19 +204,20 @@ impl Simulation {
 
     /// Returns the statistics of the run.
     pub fn totals(&self) -> Totals {
-        let shared = self.shared.lock();
-        Totals {
-            time: self.now,
-            entries: shared.checker.applied(),
-            answered: shared.checker.answered,
-            rejected: shared.checker.rejected,
-            unknown: shared.checker.unknown,
-            watch_events: shared.events,
-            expired: shared.checker.leases.expired,
-            renewed: shared.checker.leases.renewed,
-            locks: shared.locks,
-            forbidden: shared.checker.auth.forbidden,
-            ..self.totals
+        let mut totals = self.totals.clone();
+        totals.count("seeds", 1);
+        totals.count("simulated seconds", (self.now - super::BEGIN) / SECOND);
+        for shared in self.histories.all.iter().map(|history| history.shared.lock()) {
+            let checker = &shared.checker;
+            totals.count("answered", checker.answered);
+            totals.count("rejected", checker.rejected);
+            totals.count("unknown", checker.unknown);
+            totals.count("watch events", shared.events);
+            totals.count("expired", checker.leases.expired);
+            totals.count("renewed", checker.leases.renewed);
+            totals.count("locks", shared.locks);
+            totals.count("forbidden", checker.auth.forbidden);
         }
+        totals
     }
 }

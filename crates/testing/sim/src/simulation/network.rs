@@ -1,13 +1,11 @@
 //! Delivery of messages to members and clients.
 
 use super::{Event, Simulation};
-use crate::clients::ClusterCommand;
-use crate::config::CLUSTER;
+use crate::clients::{ClusterCommand, SharedState};
+use crate::oracle::Promise;
 use crate::world::net::DeliveryOutcome;
-use crate::world::time::MILLI;
+use crate::world::time::{MILLI, Nanos};
 use crate::world::transport::{Endpoint, Envelope, Message};
-use model::MemberId;
-use node::Bootstrap;
 
 /// Snapshots that a member may get from one leader after the faults have ended: one that was delayed, one that it needs,
 /// and one more if it falls behind again.
@@ -18,186 +16,229 @@ impl Simulation {
     pub(super) fn deliver_outbox(&mut self) {
         let mut voters = Vec::new();
         for mut envelope in self.net.split_lanes(self.outbox.take()) {
-            if self.config.older_members && matches!(envelope.from, Endpoint::Member(id) if id % 2 == 0) {
-                envelope.message.hide_bound_proposals();
-            }
-            if let Some(recorder) = &self.recorder {
-                recorder.sent(&envelope);
-            }
-            if let (Endpoint::Member(from), Endpoint::Member(to), Message::Raft(messages)) =
-                (envelope.from, envelope.to, &envelope.message)
-            {
-                match self.durability.sent(from, to, messages) {
-                    Ok(true) => voters.push(from),
-                    Ok(false) => {}
-                    Err(violation) => self.report_violation(violation),
+            self.recorder.iter().for_each(|recorder| recorder.sent(&envelope));
+            if let (Endpoint::Host(from), Endpoint::Member(id)) = (envelope.from, envelope.to) {
+                if self.config.is_older(from) {
+                    envelope.message.hide_bound_proposals();
+                }
+                envelope.to = self.route(from, id).map_or(envelope.to, Endpoint::Host);
+                if let Message::Raft(messages) = &envelope.message
+                    && self.check_promises(from, id, messages)
+                {
+                    voters.push(from);
                 }
             }
             match self.net.send(&envelope, self.now, &self.config, &mut self.rng) {
                 DeliveryOutcome::Arrives(at, duplicate_at) => {
-                    if let (Some(duplicate_at), Message::Raft(messages)) = (duplicate_at, &envelope.message) {
-                        let duplicate = Envelope {
-                            from: envelope.from,
-                            to: envelope.to,
-                            message: Message::Raft(messages.clone()),
-                        };
-                        self.schedule(duplicate_at, Event::Arrives(Box::new(duplicate)));
+                    if let (
+                        Endpoint::Host(from),
+                        Endpoint::Host(to),
+                        Message::Raft(_) | Message::Snapshot(..),
+                    ) = (envelope.from, envelope.to, &envelope.message)
+                    {
+                        let sender = self.hosts[from].member_id;
+                        self.hosts[to]
+                            .member
+                            .as_mut()
+                            .map(|member| member.routes.insert(sender, from));
+                        self.meet(from, to);
                     }
-                    self.schedule(at, Event::Arrives(Box::new(envelope)));
+                    if let (Some(at), Message::Raft(messages)) = (duplicate_at, &envelope.message) {
+                        self.report(
+                            envelope.from,
+                            envelope.to,
+                            Message::Raft(messages.clone()),
+                            at - self.now,
+                        );
+                    }
+                    self.schedule(at, Event::Arrives(Box::new(envelope), self.now));
                 }
                 DeliveryOutcome::Lost => self.on_lost(envelope),
             }
         }
-        for voter in voters {
-            self.maybe_crash_voter(voter);
+        voters.into_iter().for_each(|voter| self.maybe_crash_voter(voter));
+    }
+
+    /// Checks the terms and votes in the messages of a host. Returns whether a vote is among them.
+    fn check_promises(&mut self, from: usize, to: u64, messages: &[bytes::Bytes]) -> bool {
+        if !messages.iter().any(|message| Promise::of(message).is_some()) {
+            return false;
         }
+        self.on_promise(from);
+        let history = self.history_of(from);
+        let votes = self.histories.all[history]
+            .durability
+            .sent(self.hosts[from].member_id, to, messages);
+        self.judge(history, votes.clone().map(drop));
+        votes == Ok(true)
     }
 
     /// Sometimes crashes a member that has just sent a vote, before it could rely on anything but its disk.
-    fn maybe_crash_voter(&mut self, id: u64) {
-        if !self.config.faults.vote_crashes || self.healed || !self.rng.percent(30) {
-            return;
+    fn maybe_crash_voter(&mut self, host: usize) {
+        if self.config.faults.vote_crashes && self.has_faults() && self.rng.percent(30) {
+            let (power, delay) = (self.rng.percent(50), self.rng.within(MILLI, 50 * MILLI));
+            self.record(&format!("h{host} crashes right after sending a vote"));
+            self.crash(host, power);
+            self.start_in(host, delay);
         }
-        let power = self.rng.percent(50);
-        self.record(&format!(
-            "m{id:x} {} right after sending a vote",
-            if power { "loses power" } else { "is killed" }
-        ));
-        self.crash(id, power);
-        let soon = self.now + self.rng.within(MILLI, 50 * MILLI);
-        self.schedule(soon, Event::Start(id));
+    }
+
+    /// Delivers a message after a delay, whatever the state of the network.
+    pub(super) fn report(&mut self, from: Endpoint, to: Endpoint, message: Message, delay: Nanos) {
+        self.schedule(
+            self.now + delay,
+            Event::Arrives(Box::new(Envelope { from, to, message }), self.now),
+        );
     }
 
     /// Drops a message. The sender may notice.
-    pub(super) fn on_lost(&mut self, envelope: Envelope) {
-        let broken = || node::Error::Fault("connection lost".to_owned());
-        let notices = self.rng.percent(60);
-        let soon = self.now + self.rng.within(MILLI, 300 * MILLI);
-        match (envelope.from, envelope.to, envelope.message) {
-            (Endpoint::Member(from), Endpoint::Member(to), Message::Raft(_)) if notices => {
-                if let Some(process) = self.machines.get_mut(&from).and_then(|m| m.process.as_mut()) {
-                    process.unreachable(to);
-                }
+    fn on_lost(&mut self, Envelope { from, to, message }: Envelope) {
+        let broken = node::Error::Fault("connection lost".to_owned());
+        let (notices, delay) = (self.rng.percent(60), self.rng.within(MILLI, 300 * MILLI));
+        let id = match to {
+            Endpoint::Member(id) => id,
+            Endpoint::Host(host) => self.hosts[host].member_id,
+            Endpoint::Clients => 0,
+        };
+        let response = match (from, message) {
+            (Endpoint::Host(host), Message::Raft(_)) if notices => {
+                return self.hosts[host]
+                    .process
+                    .iter()
+                    .for_each(|process| process.unreachable(id));
             }
-            (from, Endpoint::Member(to), Message::Snapshot(..)) => {
-                let message = Message::SnapshotReport(to, false);
-                let (from, to) = (Endpoint::Member(to), from);
-                self.schedule(soon, Event::Arrives(Box::new(Envelope { from, to, message })));
-            }
-            (from, to, Message::PeerRequest(number, _)) if notices => {
-                let message = Message::PeerResponse(number, Err(broken()));
-                let (from, to) = (to, from);
-                self.schedule(soon, Event::Arrives(Box::new(Envelope { from, to, message })));
-            }
-            (from, to, Message::Call(number, ..)) if notices => {
-                let message = Message::Response(number, Err(broken()));
-                let (from, to) = (to, from);
-                self.schedule(soon, Event::Arrives(Box::new(Envelope { from, to, message })));
-            }
-            (from, Endpoint::Member(to), Message::Watch(number, ..)) => {
-                let message = Message::WatchResponse(number, None);
-                let (from, to) = (Endpoint::Member(to), from);
-                self.schedule(soon, Event::Arrives(Box::new(Envelope { from, to, message })));
-            }
+            (_, Message::Snapshot(..)) => Message::SnapshotReport(id, false),
+            (_, Message::PeerRequest(number, _)) if notices => Message::PeerResponse(number, Err(broken)),
+            (_, Message::Call(number, ..)) if notices => Message::Response(number, Err(broken)),
+            (_, Message::Watch(number, ..)) => Message::WatchResponse(number, None),
             // A stream that has lost a message ends.
-            (_, Endpoint::Clients, Message::WatchResponse(number, _)) => {
-                self.shared.lock().on_watch_response(number, None)
+            (_, Message::WatchResponse(number, _)) => {
+                let shared = &self.histories.all[SharedState::history_of(number)].shared;
+                return shared.lock().on_watch_response(number, None);
+            }
+            _ => return,
+        };
+        self.report(to, from, response, delay);
+    }
+
+    pub(super) fn deliver(&mut self, envelope: Box<Envelope>, sent: Nanos) {
+        if let Endpoint::Host(host) = envelope.to {
+            return self.deliver_to_host(host, envelope, sent);
+        }
+        let (Message::Response(number, _) | Message::WatchResponse(number, _)) = envelope.message else {
+            return;
+        };
+        let history = SharedState::history_of(number);
+        let mut shared = self.histories.all[history].shared.lock();
+        shared.now = self.now;
+        match envelope.message {
+            Message::Response(_, response) => shared.on_response(number, response),
+            Message::WatchResponse(_, response) => {
+                let events = response.as_ref().map_or(0, |response| response.events.len());
+                self.trace.lock().add_to_hash(number << 8 | events as u64);
+                shared.on_watch_response(number, response);
             }
             _ => {}
         }
+        drop(shared);
+        self.run_clients(history);
     }
 
-    pub(super) fn deliver(&mut self, envelope: Box<Envelope>) {
-        match envelope.to {
-            Endpoint::Clients => {
-                let mut shared = self.shared.lock();
-                match envelope.message {
-                    Message::Response(number, response) => shared.on_response(number, response),
-                    Message::WatchResponse(number, response) => {
-                        let events = response.as_ref().map_or(0, |response| response.events.len());
-                        shared.trace.add_to_hash(number << 8 | events as u64);
-                        shared.on_watch_response(number, response);
-                    }
-                    _ => {}
-                }
-                drop(shared);
-                self.run_clients();
+    /// Returns whether a message reaches the process of a host. After an operator's action, that can be another member.
+    fn is_meant(&self, host: usize, message: &Message, sent: Nanos) -> bool {
+        let host = &self.hosts[host];
+        match message {
+            _ if host.process.is_none() => false,
+            _ if !self.config.has_operator() => true,
+            Message::Call(number, ..) | Message::Watch(number, ..) => {
+                let history = SharedState::history_of(*number);
+                let base = self.histories.all[history].shared.lock().checker.base;
+                host.volume.history == Some(history)
+                    && host.serving().is_some_and(|node| node.applied().0 >= base)
             }
-            Endpoint::Member(id) => self.deliver_to_member(id, envelope),
+            _ => host.started_at <= sent,
         }
     }
 
-    pub(super) fn deliver_to_member(&mut self, id: u64, envelope: Box<Envelope>) {
-        let now = self.now;
-        let Some(machine) = self.machines.get_mut(&id) else {
-            return;
+    fn deliver_to_host(&mut self, number: usize, envelope: Box<Envelope>, sent: Nanos) {
+        let is_meant = self.is_meant(number, &envelope.message, sent);
+        let (now, host) = (self.now, &mut self.hosts[number]);
+        let Some(process) = host.process.as_mut().filter(|_| is_meant) else {
+            return self.on_lost(*envelope);
         };
-        if machine.process.is_some() && machine.paused_until > now {
+        if host.delays.paused_until > now {
             // The message waits in the socket.
-            let until = machine.paused_until;
-            self.schedule(until, Event::Arrives(envelope));
-            return;
+            return self
+                .queue
+                .push(host.delays.paused_until, Event::Arrives(envelope, sent));
         }
-        let Some(process) = machine.process.as_mut() else {
-            self.on_lost(*envelope);
-            return;
-        };
         if let Message::Raft(messages) = &envelope.message {
             let bytes: usize = messages.iter().map(|message| message.len()).sum();
-            self.shared
+            self.trace
                 .lock()
-                .trace
-                .add_to_hash(now ^ (id << 32) ^ bytes as u64);
+                .add_to_hash(now ^ ((number as u64) << 32) ^ bytes as u64);
         }
-        if matches!(envelope.message, Message::Snapshot(..)) {
-            self.totals.snapshots += 1;
-            let mut shared = self.shared.lock();
-            shared.record(&format!("m{id:x} receives a snapshot"));
-            let count = self
+        let (is_snapshot, term) = (
+            matches!(envelope.message, Message::Snapshot(..)),
+            process.node.term().0,
+        );
+        process.receive(
+            number,
+            envelope.from,
+            envelope.message,
+            &host.volume.dir,
+            &self.outbox,
+        );
+        self.wake(number, now);
+        if is_snapshot {
+            self.count("snapshots");
+            self.record(&format!("h{number} receives a snapshot"));
+            let history = self.history_of(number);
+            let count = self.histories.all[history]
                 .late_snapshots
-                .entry((id, process.node.term().0))
+                .entry((number, term))
                 .or_default();
             *count += u64::from(self.healed);
             if *count > LATE_SNAPSHOTS_MAX {
-                shared.check(Err(format!(
-                    "m{id:x} does not catch up: it has received {count} snapshots"
+                self.check(Err(format!(
+                    "h{number} does not catch up, and gets one snapshot after the other"
                 )));
             }
         }
-        process.receive(id, envelope.from, envelope.message, &machine.dir, &self.outbox);
-        self.wake(id, now);
     }
 
-    pub(super) fn run_clients(&mut self) {
-        if let Some(clients) = &mut self.clients {
-            clients.run_ready(self.now);
+    pub(super) fn run_clients(&mut self, number: usize) {
+        if !self.is_established(number) {
+            return;
         }
-        let commands = std::mem::take(&mut self.shared.lock().commands);
+        let shared = self.histories.all[number].shared.clone();
+        shared.lock().now = self.now;
+        if self.config.has_operator() {
+            shared.lock().endpoints = self
+                .hosts_of(number)
+                .filter(|host| self.hosts[*host].process.is_some())
+                .collect();
+        }
+        if self.now >= self.quiet_until && !shared.lock().endpoints.is_empty() {
+            self.histories.all[number]
+                .clients
+                .iter_mut()
+                .for_each(|clients| clients.run_ready(self.now));
+        }
+        let commands = std::mem::take(&mut shared.lock().commands);
         for command in commands {
-            self.execute(command);
-        }
-        if self.clients_at.is_none() {
-            let next = self.now + 5 * MILLI;
-            self.clients_at = Some(next);
-            self.schedule(next, Event::Clients);
-        }
-    }
-
-    pub(super) fn execute(&mut self, command: ClusterCommand) {
-        self.totals.members += 1;
-        match command {
-            ClusterCommand::Start(id, members) => {
-                self.record(&format!("machine for m{id:x} created"));
-                let boot = Bootstrap::Join {
-                    member: MemberId(id),
-                    cluster: CLUSTER,
-                    members,
-                };
-                self.add_machine(id, boot);
-                self.shared.lock().endpoints.push(id);
-                self.schedule(self.now + 100 * MILLI, Event::Start(id));
+            self.count("changes of members");
+            match command {
+                ClusterCommand::Start(id, members) => {
+                    let joined = self
+                        .join(id, &members)
+                        .map(|host| shared.lock().endpoints.push(host));
+                    self.check(joined);
+                }
+                ClusterCommand::Removed(id) => self.record(&format!("m{id:x} was removed from the cluster")),
             }
-            ClusterCommand::Removed(id) => self.record(&format!("m{id:x} was removed from the cluster")),
         }
+        let violation = shared.lock().violation.take();
+        self.judge(number, violation.map_or(Ok(()), Err));
     }
 }

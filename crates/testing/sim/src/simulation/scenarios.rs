@@ -6,12 +6,12 @@ mod requests;
 mod round_trips;
 mod sites;
 
+use crate::host::Host;
 use crate::oracle::Violation;
-use crate::scenario::{Part, Scenario};
+use crate::plot::{Part, Scenario};
 use crate::simulation::Simulation;
-use crate::world::machine::Machine;
 use crate::world::time::{MILLI, Nanos, SECOND};
-use model::{MemberId, Rejection};
+use model::Rejection;
 
 /// Time within which a slow leader must have handed over.
 const HANDOVER_TIME: Nanos = 5 * SECOND;
@@ -22,30 +22,26 @@ const QUIET_TIME: Nanos = 6 * SECOND;
 /// Longer than any scenario.
 const FOR_EVER: Nanos = 3600 * SECOND;
 
-impl Machine {
+impl Host {
     fn slow_down(&mut self, part: Part, by: Nanos) {
         match part {
-            Part::Log => self.sync_delay = by,
-            Part::Store => self.apply_delay = by,
+            Part::Log => self.delays.sync_delay = by,
+            Part::Store => self.delays.apply_delay = by,
         }
     }
 }
 
 impl Simulation {
     pub(crate) fn play(&mut self, scenario: Scenario) -> Result<(), Violation> {
-        self.run_until(SECOND)?;
-        while self.leader().is_none() && self.now < 10 * SECOND {
-            self.run_until(self.now + 100 * MILLI)?;
-        }
         if scenario != Scenario::IsolatedLeader {
-            self.run_until(self.now + 2 * SECOND)?;
+            self.run_for(2 * SECOND)?;
         }
         let (leader, term) = self.current_leader()?;
-        let follower = leader % self.config.members + 1;
+        let follower = (leader + 1) % self.config.members;
         let delay = self.rng.within(250 * MILLI, 600 * MILLI);
         match scenario {
             Scenario::SlowLeader(part) => {
-                self.change(leader, |machine| machine.slow_down(part, delay));
+                self.change(leader, |host| host.slow_down(part, delay));
                 self.expect_handover(|next| next != leader)?;
                 self.expect_lagging(None)
             }
@@ -60,8 +56,8 @@ impl Simulation {
                 self.recover_from_stall(follower, part)
             }
             Scenario::AllSlow(part) => {
-                for id in 1..=self.config.members {
-                    self.change(id, |machine| machine.slow_down(part, delay));
+                for id in 0..self.config.members {
+                    self.change(id, |host| host.slow_down(part, delay));
                 }
                 self.expect_leader(leader, term, 2 * QUIET_TIME)?;
                 self.expect_lagging(None)
@@ -70,14 +66,16 @@ impl Simulation {
             Scenario::PowerFailureAheadOfLog => self.play_power_failure(leader),
             Scenario::SlowLeaderAmongOlder => {
                 self.config.older_members = true;
-                self.expect_failures_at(1);
-                self.node(leader)?.raft().transfer_leader(1, Box::new(drop));
-                for id in (3..=self.config.members).step_by(2) {
-                    self.change(id, |machine| machine.set_priority(0));
+                self.expect_failures_at(0);
+                self.node(leader)?
+                    .raft()
+                    .transfer_leader(self.hosts[0].member_id, Box::new(drop));
+                for id in (2..self.config.members).step_by(2) {
+                    self.change(id, |host| host.set_priority(0));
                 }
-                self.run_until(self.now + SECOND)?;
-                self.change(1, |machine| machine.slow_down(Part::Log, delay));
-                self.expect_handover(|next| next % 2 == 0)
+                self.run_for(SECOND)?;
+                self.change(0, |host| host.slow_down(Part::Log, delay));
+                self.expect_handover(|next| next % 2 == 1)
             }
             Scenario::BusyLeaderWithoutLog => self.play_hanging_log(leader),
             Scenario::BusyFollowerWithoutLog => self.play_hanging_log(follower),
@@ -101,62 +99,51 @@ impl Simulation {
             Scenario::MuteReplica => self.play_cut_off_replica(leader, false),
             Scenario::StalledReplicas(part) => self.play_stalled_replicas(leader, part),
             Scenario::IsolatedLeader => {
-                for other in (1..=self.config.members).filter(|other| *other != leader) {
-                    self.net.cut(leader, other);
-                    self.net.cut(other, leader);
-                }
-                self.run_until(self.now + 5 * SECOND / 2)?;
+                self.isolate(leader);
+                self.run_for(5 * SECOND / 2)?;
                 // All clients may wait at the isolated member by now.
                 let next = self.node(self.current_leader()?.0)?;
                 (0..2 * self.config.catch_up_entries).for_each(|_| next.raft().append_empty_entry());
-                self.run_until(self.now + SECOND / 2)
+                self.run_for(SECOND / 2)
             }
         }
     }
 
-    fn play_power_failure(&mut self, leader: u64) -> Result<(), Violation> {
+    fn play_power_failure(&mut self, leader: usize) -> Result<(), Violation> {
         self.stall(leader, Part::Log);
-        self.run_until(self.now + 200 * MILLI)?;
+        self.run_for(200 * MILLI)?;
         let node = self.node(leader)?;
         let appended = node.raft().status().last_index;
-        self.run_until(self.now + 500 * MILLI)?;
+        self.run_for(500 * MILLI)?;
         if node.applied().0 <= appended {
-            return Err(format!("m{leader:x} waits for its own disk\n{}", self.states()));
+            return Err(format!("h{leader} waits for its own disk\n{}", self.states()));
         }
         drop(node);
         self.crash(leader, true);
         self.restart(leader);
-        self.run_until(self.now + 2 * SECOND)
+        self.run_for(2 * SECOND)
     }
 
-    fn play_lost_change(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+    fn play_lost_change(&mut self, leader: usize, follower: usize) -> Result<(), Violation> {
         self.expect_failures_at(leader);
         // After a kill, the follower could notice in time, and keep the change for the next leader.
         self.crash(leader, true);
-        let node = self.node(follower)?;
-        let (sender, mut result) = tokio::sync::oneshot::channel();
-        let change = async move {
-            let urls = vec![format!("http://m{follower}:2381")];
-            let _ = sender.send(node.member_update(MemberId(follower), urls, &node.root()).await);
-        };
-        if let Some(process) = self
-            .machines
-            .get(&follower)
-            .and_then(|machine| machine.process.as_ref())
-        {
-            process.run_now(change);
-        }
-        self.run_until(self.now + 3 * SECOND)?;
+        self.start_in(leader, FOR_EVER);
+        let urls = vec![self.hosts[follower].url.replace("2380", "2381")];
+        let mut result = self.send(follower, async |node| {
+            node.member_update(node.member_id(), urls, &node.root()).await
+        })?;
+        self.run_for(3 * SECOND)?;
         match result.try_recv() {
             Ok(Err(node::Error::Rejected(Rejection::TimeoutLeaderFailure))) => Ok(()),
             other => Err(format!(
-                "the change that was lost with m{leader:x} has the result {other:?}"
+                "the change that was lost with h{leader} has the result {other:?}"
             )),
         }
     }
 
-    fn play_priority(&mut self, first: u64, preferred: u64) -> Result<(), Violation> {
-        self.change(preferred, |machine| machine.set_priority(200));
+    fn play_priority(&mut self, first: usize, preferred: usize) -> Result<(), Violation> {
+        self.change(preferred, |host| host.set_priority(200));
         self.node(first)?.raft().set_auto_handover(false);
         self.expect_leader(first, self.current_leader()?.1, 5 * SECOND)?;
         self.node(first)?.raft().set_auto_handover(true);
@@ -165,93 +152,90 @@ impl Simulation {
         self.record("an operator moves the leader");
         self.node(preferred)?
             .raft()
-            .transfer_leader(first, Box::new(drop));
+            .transfer_leader(self.hosts[first].member_id, Box::new(drop));
         self.expect_handover(|next| next == first)?;
 
         self.expect_failures_at(preferred);
         self.crash(preferred, false);
-        self.schedule(self.now, crate::simulation::Event::Start(preferred));
+        self.start_in(preferred, 0);
         self.expect_handover(|next| next == preferred)?;
 
         // Slow, but fast enough to stay caught up.
-        self.change(preferred, |machine| machine.slow_down(Part::Log, 130 * MILLI));
+        self.change(preferred, |host| host.slow_down(Part::Log, 130 * MILLI));
         self.expect_handover(|next| next != preferred)?;
         // Longer than the pause between two handovers for a priority.
         let (leader, term) = self.current_leader()?;
         self.expect_leader(leader, term, 15 * SECOND)
     }
 
-    fn node(&self, id: u64) -> Result<node::Handle, Violation> {
-        let process = self
-            .machines
-            .get(&id)
-            .and_then(|machine| machine.process.as_ref());
-        process
-            .map(|process| process.node.clone())
-            .ok_or_else(|| format!("m{id:x} does not run"))
+    fn node(&self, id: usize) -> Result<node::Handle, Violation> {
+        self.hosts[id]
+            .node()
+            .cloned()
+            .ok_or_else(|| format!("h{id} does not run"))
     }
 
-    fn current_leader(&self) -> Result<(u64, u64), Violation> {
+    fn current_leader(&self) -> Result<(usize, u64), Violation> {
         let leader = self.leader().map(|(id, node)| (id, node.term().0));
         leader.ok_or_else(|| format!("no member leads\n{}", self.states()))
     }
 
-    fn change(&mut self, id: u64, change: impl FnOnce(&mut Machine)) {
-        self.record(&format!("the scenario changes m{id:x}"));
-        self.machines.get_mut(&id).map(change);
+    fn change(&mut self, id: usize, change: impl FnOnce(&mut Host)) {
+        self.record(&format!("the scenario changes h{id}"));
+        change(&mut self.hosts[id]);
     }
 
     /// Sets the only member at which requests may fail.
-    fn expect_failures_at(&mut self, id: u64) {
-        self.shared.lock().faulty_member = Some(id);
+    fn expect_failures_at(&mut self, id: usize) {
+        self.shared().faulty_member = Some(id);
     }
 
-    fn stall(&mut self, id: u64, part: Part) {
+    fn stall(&mut self, id: usize, part: Part) {
         self.expect_failures_at(id);
         let until = self.now + FOR_EVER;
-        self.change(id, |machine| match part {
-            Part::Log => machine.stalled_until = until,
-            Part::Store => machine.store_stalled_until = until,
+        self.change(id, |host| match part {
+            Part::Log => host.delays.stalled_until = until,
+            Part::Store => host.delays.store_stalled_until = until,
         });
     }
 
     /// Checks that one election brings an expected leader in time, and that it stays.
-    fn expect_handover(&mut self, is_expected: impl Fn(u64) -> bool) -> Result<(), Violation> {
+    fn expect_handover(&mut self, is_expected: impl Fn(usize) -> bool) -> Result<(), Violation> {
         let (before, term) = self.current_leader()?;
-        self.run_until(self.now + HANDOVER_TIME)?;
+        self.run_for(HANDOVER_TIME)?;
         let (leader, _) = self.current_leader()?;
         if !is_expected(leader) {
             return Err(format!(
-                "m{leader:x} leads five seconds after a change under m{before:x}"
+                "h{leader} leads five seconds after a change under h{before}"
             ));
         }
         self.expect_leader(leader, term + 1, QUIET_TIME)
     }
 
-    fn expect_leader(&mut self, id: u64, term: u64, time: Nanos) -> Result<(), Violation> {
-        self.run_until(self.now + time)?;
+    fn expect_leader(&mut self, id: usize, term: u64, time: Nanos) -> Result<(), Violation> {
+        self.run_for(time)?;
         match self.current_leader()? {
             found if found == (id, term) => Ok(()),
             (other, later) => Err(format!(
-                "m{other:x} leads in term {later}, expected m{id:x} in term {term}"
+                "h{other} leads in term {later}, expected h{id} in term {term}"
             )),
         }
     }
 
-    fn expect_lagging(&self, lagging: Option<u64>) -> Result<(), Violation> {
-        for id in 1..=self.config.members {
+    fn expect_lagging(&self, lagging: Option<usize>) -> Result<(), Violation> {
+        for id in 0..self.config.members {
             let health = self.node(id)?.raft().health();
             if health.is_lagging != (lagging == Some(id)) {
-                return Err(format!("m{id:x} has {health:?}, but {lagging:?} should lag"));
+                return Err(format!("h{id} has {health:?}, but {lagging:?} should lag"));
             }
         }
         Ok(())
     }
 
-    fn recover_from_stall(&mut self, id: u64, part: Part) -> Result<(), Violation> {
+    fn recover_from_stall(&mut self, id: usize, part: Part) -> Result<(), Violation> {
         self.expect_lagging((part == Part::Store).then_some(id))?;
         self.heal();
-        self.run_until(self.now + 3 * SECOND)?;
+        self.run_for(3 * SECOND)?;
         self.expect_lagging(None)
     }
 }

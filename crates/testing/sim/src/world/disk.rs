@@ -120,8 +120,8 @@ impl Disk {
         self.files.clone()
     }
 
-    /// Flips one durable bit in a random file. Returns its position.
-    pub fn flip_bit(&self, rng: &mut Rng) -> Option<String> {
+    /// Chooses a bit in a random file.
+    pub fn choose_bit(&self, rng: &mut Rng) -> Option<Flip> {
         let mut files = self.files.list().ok()?;
         files.retain(|name| name != "synced.tmp");
         if files.is_empty() {
@@ -129,14 +129,33 @@ impl Disk {
         }
         files.sort();
         let name = rng.pick(&files);
-        let mut content = self.files.read(name)?;
+        let content = self.files.read(name)?;
         // Segments are preallocated with zeros: a bit after the last other byte is outside the log.
         let used = content.iter().rposition(|byte| *byte != 0)? as u64 + 1;
         // Recovery treats a corrupt last record as a torn write and truncates the log there, correctly.
-        let at = rng.below(used.checked_sub(TAIL)?) as usize;
-        content[at] ^= 1 << rng.below(8);
-        self.files.write(name, content);
-        Some(format!("{name} at offset {at}"))
+        let offset = rng.below(used.checked_sub(TAIL)?) as usize;
+        Some(Flip {
+            name: name.clone(),
+            offset,
+            bit: rng.index(8),
+        })
+    }
+}
+
+/// A bit of a file.
+#[derive(Clone, Debug)]
+pub struct Flip {
+    pub name: String,
+    pub offset: usize,
+    pub bit: usize,
+}
+
+impl Flip {
+    pub fn apply(&self, files: &MemoryDir) {
+        if let Some(mut bytes) = files.read(&self.name) {
+            bytes[self.offset] ^= 1 << self.bit;
+            files.write(&self.name, bytes);
+        }
     }
 }
 

@@ -2,8 +2,8 @@
 
 pub mod bit_rot;
 pub mod disk;
-pub mod machine;
 pub mod net;
+pub mod process;
 pub mod rng;
 pub mod store;
 pub mod time;

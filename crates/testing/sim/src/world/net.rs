@@ -12,15 +12,15 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Default)]
 pub struct Net {
     /// Pairs (from, to) of members between which messages are lost.
-    cut: BTreeSet<(u64, u64)>,
+    cut: BTreeSet<(usize, usize)>,
     /// Members that clients cannot reach.
-    unreachable: BTreeSet<u64>,
+    unreachable: BTreeSet<usize>,
     /// Time at which the connection between two members was last established.
-    since: BTreeMap<(u64, u64), Nanos>,
+    since: BTreeMap<(usize, usize), Nanos>,
     /// Delivery time of the last message on each ordered stream. Later messages must not arrive before it.
     last: BTreeMap<(Endpoint, Endpoint), Nanos>,
     /// Time until which raft messages from and to a member are lost.
-    resets: BTreeMap<u64, Nanos>,
+    resets: BTreeMap<usize, Nanos>,
     /// Capacity of each direction between two members, if it is limited.
     pub bytes_per_second: Option<u64>,
     /// Time at which each such link has carried all its entries.
@@ -41,18 +41,18 @@ pub enum DeliveryOutcome {
 
 impl Net {
     /// Drops all messages from one member to another.
-    pub fn cut(&mut self, from: u64, to: u64) {
+    pub fn cut(&mut self, from: usize, to: usize) {
         self.changed();
         self.cut.insert((from, to));
     }
 
     /// Drops the raft messages from and to a member until a time.
-    pub fn reset(&mut self, member: u64, until: Nanos) {
+    pub fn reset(&mut self, member: usize, until: Nanos) {
         self.resets.insert(member, until);
     }
 
     /// Cuts a member off from all clients.
-    pub fn cut_off_clients(&mut self, member: u64) {
+    pub fn cut_off_clients(&mut self, member: usize) {
         self.unreachable.insert(member);
     }
 
@@ -89,7 +89,7 @@ impl Net {
     }
 
     /// Returns the time since which two members are connected in both directions, or `None` if they are not.
-    pub fn connected_since(&self, one: u64, two: u64) -> Option<Nanos> {
+    pub fn connected_since(&self, one: usize, two: usize) -> Option<Nanos> {
         if self.cut.contains(&(one, two)) || self.cut.contains(&(two, one)) {
             return None;
         }
@@ -102,7 +102,7 @@ impl Net {
     }
 
     /// Resets the connections of a member whose process has started.
-    pub fn reconnect(&mut self, member: u64, others: impl Iterator<Item = u64>, now: Nanos) {
+    pub fn reconnect(&mut self, member: usize, others: impl Iterator<Item = usize>, now: Nanos) {
         self.changed();
         for other in others {
             self.since.insert((member.min(other), member.max(other)), now);
@@ -139,15 +139,15 @@ impl Net {
         rng: &mut Rng,
     ) -> DeliveryOutcome {
         let cut = match (envelope.from, envelope.to) {
-            (Endpoint::Member(from), Endpoint::Member(to)) => self.cut.contains(&(from, to)),
-            (Endpoint::Member(member), Endpoint::Clients) | (Endpoint::Clients, Endpoint::Member(member)) => {
+            (Endpoint::Host(from), Endpoint::Host(to)) => self.cut.contains(&(from, to)),
+            (Endpoint::Host(member), Endpoint::Clients) | (Endpoint::Clients, Endpoint::Host(member)) => {
                 self.unreachable.contains(&member)
             }
-            (Endpoint::Clients, Endpoint::Clients) => false,
+            _ => true,
         };
         let raft = matches!(envelope.message, Message::Raft(_));
         let members_only = envelope.from != Endpoint::Clients && envelope.to != Endpoint::Clients;
-        let is_reset = |end| matches!(end, Endpoint::Member(id) if self.resets.get(&id) > Some(&now));
+        let is_reset = |end| matches!(end, Endpoint::Host(id) if self.resets.get(&id) > Some(&now));
         let is_reset = raft && (is_reset(envelope.from) || is_reset(envelope.to));
         if cut || is_reset || (self.noisy && members_only && rng.chance(config.loss_ppm)) {
             return DeliveryOutcome::Lost;

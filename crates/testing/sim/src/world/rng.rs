@@ -7,6 +7,11 @@ use support::SplitMix64;
 pub struct Rng(SplitMix64);
 
 impl Rng {
+    /// Returns a position in a list of this length.
+    pub fn index(&mut self, length: usize) -> usize {
+        self.below(length as u64) as usize
+    }
+
     /// Creates a generator. Different seeds give unrelated sequences.
     pub fn new(seed: u64) -> Rng {
         let mut rng = Rng(SplitMix64(seed ^ 0x5851_f42d_4c95_7f2d));

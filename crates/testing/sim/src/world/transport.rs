@@ -16,7 +16,9 @@ use tokio::sync::oneshot;
 /// Sender or receiver of a message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Endpoint {
-    /// A member, by ID.
+    /// A host, by number.
+    Host(usize),
+    /// A member, by ID. The network looks for its host.
     Member(u64),
     /// All clients.
     Clients,
@@ -178,8 +180,8 @@ impl Outbox {
 
 /// Transport of one member.
 pub struct SimTransport {
-    /// Member ID.
-    pub member: u64,
+    /// Number of its host.
+    pub host: usize,
     /// Outgoing messages.
     pub outbox: Outbox,
     /// Requests without a response yet.
@@ -199,14 +201,14 @@ pub struct PendingRequests {
 
 impl SimTransport {
     /// Creates the transport of a member that has just started.
-    pub fn new(member: u64, outbox: Outbox, incarnation: u64) -> Arc<SimTransport> {
+    pub fn new(host: usize, outbox: Outbox, incarnation: u64) -> Arc<SimTransport> {
         let pending = PendingRequests {
             // Separates the numbers of different incarnations, so that late responses are dropped.
             next: incarnation << 32,
             ..PendingRequests::default()
         };
         Arc::new(SimTransport {
-            member,
+            host,
             outbox,
             pending: Mutex::new(pending),
             connected: Mutex::default(),
@@ -231,7 +233,7 @@ impl SimTransport {
             number
         };
         self.outbox.put(
-            Endpoint::Member(self.member),
+            Endpoint::Host(self.host),
             Endpoint::Member(to.0),
             Message::PeerRequest(number, request),
         );
@@ -250,12 +252,12 @@ fn wrong_type<T>() -> Result<T> {
 
 impl Transport for SimTransport {
     fn send(&self, to: u64, messages: Vec<Bytes>) {
-        let (from, to) = (Endpoint::Member(self.member), Endpoint::Member(to));
+        let (from, to) = (Endpoint::Host(self.host), Endpoint::Member(to));
         self.outbox.put(from, to, Message::Raft(messages));
     }
 
     fn send_snapshot(&self, to: u64, message: Bytes, checkpoint: Checkpoint) {
-        let (from, to) = (Endpoint::Member(self.member), Endpoint::Member(to));
+        let (from, to) = (Endpoint::Host(self.host), Endpoint::Member(to));
         self.outbox.put(from, to, Message::Snapshot(message, checkpoint));
     }
 }

@@ -2,13 +2,13 @@
 
 #[cfg(feature = "bugs")]
 use seeded_bugs::SeededBug;
-use sim::{CrashReport, FaultKinds, SECOND, Scenario, SimConfig, crash_points};
+use sim::{FaultKinds, Plot, SECOND, Scenario, SimConfig, Totals, crash_points};
 
 /// Returns a configuration that exercises everything stored on disk: puts, deletes, transactions, compactions, leases,
 /// locks, membership changes, small segments, flushes and snapshots.
 ///
 /// The only fault is the isolation of the leader, in clusters of several members.
-fn busy(seed: u64, members: u64) -> SimConfig {
+fn busy(seed: u64, members: usize) -> SimConfig {
     SimConfig {
         members,
         snapshot_count: if members == 1 { 40 } else { 10 },
@@ -18,7 +18,7 @@ fn busy(seed: u64, members: u64) -> SimConfig {
         clients: 6,
         keys: 40,
         think_time: SECOND / 50,
-        faults_for: 10 * SECOND,
+        faults_for: 18 * SECOND,
         fault_interval: SECOND,
         faults: FaultKinds {
             members: members == 1,
@@ -36,22 +36,26 @@ fn busy(seed: u64, members: u64) -> SimConfig {
         alarms: false,
         corruption_checks: false,
         priorities: false,
-        scenario: (members > 1).then_some(Scenario::IsolatedLeader),
+        plot: if members > 1 {
+            Plot::Scenario(Scenario::IsolatedLeader)
+        } else {
+            Plot::Faults
+        },
         faulty_member: None,
         ..SimConfig::of(seed)
     }
 }
 
-fn check(seeds: std::ops::Range<u64>, members: u64, patterns: usize) -> CrashReport {
-    let mut sum = CrashReport::default();
+fn check(seeds: std::ops::Range<u64>, members: usize, patterns: usize) -> Totals {
+    let mut sum = Totals::default();
     for seed in seeds {
         let report = crash_points(seed, busy(seed, members), patterns);
         let report = report.unwrap_or_else(|failure| panic!("{failure}"));
-        sum.add(&report);
+        sum.add(&report.totals);
     }
     println!(
         "{} successful calls, {} snapshots, {} crash points, {} restarts, {} entries replayed",
-        sum.totals.answered, sum.totals.snapshots, sum.points, sum.restarts, sum.replayed
+        sum["answered"], sum["snapshots"], sum["crash points"], sum["restarts"], sum["replayed"]
     );
     sum
 }
@@ -61,18 +65,15 @@ fn check(seeds: std::ops::Range<u64>, members: u64, patterns: usize) -> CrashRep
 #[test]
 fn single_member_recovers_all_acknowledged_writes() {
     let report = check(support::seeds(1..2), 1, 3);
-    assert!(
-        report.totals.answered + report.totals.rejected >= 1900,
-        "{report:?}"
-    );
+    assert!(report["answered"] + report["rejected"] >= 1900, "{report:?}");
 }
 
 /// Catches votes and append responses that are not durable, and half-installed snapshots.
 #[test]
 fn members_recover_votes_and_reported_log() {
     let report = check(support::seeds(5..6), 3, 3);
-    assert!(report.totals.answered >= 500, "{report:?}");
-    assert!(report.totals.snapshots > 0, "{report:?}");
+    assert!(report["answered"] >= 500, "{report:?}");
+    assert!(report["snapshots"] > 0, "{report:?}");
 }
 
 /// Catches crash points that detect nothing.

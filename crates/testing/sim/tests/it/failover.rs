@@ -1,6 +1,6 @@
 //! With one faulty member, no request at the others fails.
 
-use sim::{FaultKinds, SECOND, Scenario, SimConfig, Totals, run_seed};
+use sim::{FaultKinds, SECOND, SimConfig, Totals, run_seed};
 
 /// Runs seeds in which only one member has these faults. The simulator checks each response of the others.
 fn run(seeds: std::ops::Range<u64>, faults: FaultKinds) -> Totals {
@@ -32,7 +32,7 @@ fn healthy_members_serve_all_requests() {
         ..FaultKinds::default()
     };
     let totals = run(0..10, faults);
-    assert!(totals.kills > 10 && totals.leaders > 30, "{totals:?}");
+    assert!(totals["kills"] > 10 && totals["leaders"] > 30, "{totals:?}");
 }
 
 #[test]
@@ -43,31 +43,7 @@ fn healthy_members_serve_all_requests_beside_slow_and_stalled_disks() {
         ..FaultKinds::default()
     };
     let totals = run(0..8, faults);
-    assert!(totals.pauses > 30 && totals.leaders > 16, "{totals:?}");
-}
-
-#[test]
-fn membership_change_that_is_lost_with_the_leader_fails_before_its_timeout() {
-    for seed in 0..2 {
-        if let Err(failure) = run_seed(seed, Some(Scenario::ChangeLostWithLeader.config(seed)), false) {
-            panic!("{failure}");
-        }
-    }
-}
-
-#[test]
-fn reads_renewals_and_removals_wait_for_nothing_unnecessary() {
-    for scenario in [
-        Scenario::ReadsAfterTransfer,
-        Scenario::RenewalsBesideStalledStores,
-        Scenario::LeaderRemovedByFollower,
-    ] {
-        for seed in 0..4 {
-            if let Err(failure) = run_seed(seed, Some(scenario.config(seed)), false) {
-                panic!("{scenario:?}: {failure}");
-            }
-        }
-    }
+    assert!(totals["pauses"] > 30 && totals["leaders"] > 16, "{totals:?}");
 }
 
 #[test]
@@ -76,5 +52,5 @@ fn wrong_suspicion_deposes_no_leader() {
         suspicion: true,
         ..FaultKinds::default()
     };
-    assert_eq!(run(0..4, faults).leaders, 4);
+    assert_eq!(run(0..4, faults)["leaders"], 4);
 }

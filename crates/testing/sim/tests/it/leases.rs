@@ -23,7 +23,7 @@ fn paused_leader_does_not_expire_renewed_leases() {
             ..SimConfig::of(seed)
         };
         match run_seed(seed, Some(config), false) {
-            Ok(report) => expired += report.totals.expired,
+            Ok(report) => expired += report.totals["expired"],
             Err(failure) => panic!("{failure}"),
         }
     }

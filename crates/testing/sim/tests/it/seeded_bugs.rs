@@ -1,24 +1,32 @@
-//! Checks that the simulator detects every seeded bug.
+//! Checks that the simulator detects every seeded bug, and that ordinary runs detect nine in ten.
 
-use seeded_bugs::SeededBug;
-use sim::find_seeded_bug;
+use sim::{Bug, run_seeds, threads};
+use std::ops::ControlFlow;
+
+const ORDINARY_SEEDS: u64 = 8000;
 
 #[test]
 fn every_seeded_bug_is_detected() {
-    let mut missed = Vec::new();
-    for bug in SeededBug::ALL {
-        let outcome = find_seeded_bug(*bug, 0..1000, false);
-        println!(
-            "{:?}: detected by seed {:?}",
-            outcome.bug,
-            outcome.first.as_ref().map(|first| first.seed)
-        );
-        if let Some(failure) = outcome.failure_without_bug {
-            panic!("violation without a seeded bug: {failure}");
+    let (bugs, mut directed, mut missed) = (Bug::all(), Vec::new(), Vec::new());
+    let find = |number| {
+        let bug = bugs[number as usize];
+        (
+            bug.name(),
+            bug.find(0..ORDINARY_SEEDS).ok_or_else(|| bug.find_directed()),
+        )
+    };
+    run_seeds(0..bugs.len() as u64, threads(), find, |_, (name, found)| {
+        match found {
+            Ok(failure) => println!("{name}: seed {}", failure.seed),
+            Err(Some(_)) => directed.push(name),
+            Err(None) => missed.push(name),
         }
-        if outcome.first.is_none() {
-            missed.push(outcome.bug);
-        }
-    }
+        ControlFlow::Continue(())
+    });
+    println!(
+        "of {} bugs, these need settings of their own: {directed:?}",
+        bugs.len()
+    );
     assert!(missed.is_empty(), "not detected: {missed:?}");
+    assert!(10 * directed.len() <= bugs.len());
 }

@@ -295,6 +295,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "sim",
         &[
+            "lineage",
             "archive",
             "archive-source",
             "restore",

@@ -2,10 +2,10 @@
 //! happened before, each has one right outcome.
 
 use super::initial_cluster;
-use crate::operator::error::text;
-use crate::operator::host::{Flags, VOTERS};
-use crate::operator::site::Site;
+use crate::host::{Flags, VOTERS};
+use crate::operator::steps::Operator;
 use crate::oracle::Violation;
+use crate::oracle::text;
 use crate::world::time::SECOND;
 use node::Environment;
 
@@ -13,12 +13,12 @@ fn others(host: usize) -> impl Iterator<Item = usize> {
     (0..VOTERS).filter(move |other| *other != host)
 }
 
-impl Site {
+impl Operator<'_> {
     /// Returns whether the cluster is undisturbed. Its members then do not crash, which would be an outage.
     fn is_calm(&mut self) -> Result<bool, Violation> {
         let is_calm = self.is_undisturbed();
         if is_calm {
-            self.hosts.iter().for_each(|host| host.crashes.plan(None));
+            self.sim.hosts.iter().for_each(|host| host.crashes.plan(None));
             self.run_for(SECOND)?;
         }
         Ok(is_calm && self.is_undisturbed())
@@ -26,7 +26,7 @@ impl Site {
 
     fn await_service(&mut self, host: usize) -> Result<bool, Violation> {
         self.start(host);
-        self.run_until(8 * SECOND, |site| site.hosts[host].serving().is_some())
+        self.run_until(8 * SECOND, |run| run.sim.hosts[host].serving().is_some())
     }
 
     /// Founds an empty cluster of one with another token. Returns whether it serves.
@@ -38,9 +38,9 @@ impl Site {
             token: "another".to_owned(),
             ..Flags::default()
         };
-        let usual = std::mem::replace(&mut self.hosts[host].flags, flags);
+        let usual = std::mem::replace(&mut self.sim.hosts[host].flags, flags);
         let serves = self.await_service(host)?;
-        self.hosts[host].flags = usual;
+        self.sim.hosts[host].flags = usual;
         // The rest of the run expects the usual settings at every member.
         self.stop(host);
         Ok(self.await_service(host)? && serves)
@@ -48,8 +48,8 @@ impl Site {
 
     fn restore_alone(&mut self, host: usize) -> Result<bool, Violation> {
         let (snapshot, token) = (
-            self.rng.pick(&self.snapshots).clone(),
-            *self.rng.pick(&["first", "second"]),
+            self.sim.rng.pick(&self.snapshots).clone(),
+            *self.sim.rng.pick(&["first", "second"]),
         );
         self.restore_on(host, &[host], (&snapshot, token, 0))?;
         self.await_service(host)
@@ -57,10 +57,12 @@ impl Site {
 
     /// Expects that either `host` or the two others serve, and that the other side has yielded.
     fn expect_winner(&mut self, what: &str, host: usize, wins: bool) -> Result<(), Violation> {
-        self.expect(what, 15 * SECOND, |site| {
+        self.expect(what, 15 * SECOND, |run| {
             (0..VOTERS).all(|other| match (other == host) == wins {
-                true => site.hosts[other].serving().is_some(),
-                false => site.hosts[other].volume.yielded_at.is_some() && site.hosts[other].node().is_none(),
+                true => run.sim.hosts[other].serving().is_some(),
+                false => {
+                    run.sim.hosts[other].volume.yielded_at.is_some() && run.sim.hosts[other].node().is_none()
+                }
             })
         })
     }
@@ -68,13 +70,13 @@ impl Site {
     /// One machine is restored or started empty while the others work, and cannot reach it.
     pub(super) fn begin_beside_quorum(&mut self, host: usize) -> Result<(), Violation> {
         let (host, is_calm) = (host % VOTERS, self.is_calm()?);
-        self.cut = 1 << host;
+        self.cut_off(1 << host);
         self.run_for(4 * SECOND)?;
-        let serves = match self.rng.percent(50) {
+        let serves = match self.sim.rng.percent(50) {
             true => self.restore_alone(host)?,
             false => self.found_alone(host)?,
         };
-        let pause = self.rng.within(0, 5 * SECOND);
+        let pause = self.sim.rng.within(0, 5 * SECOND);
         self.run_for(pause)?;
         self.heal();
         match is_calm && serves {
@@ -87,23 +89,24 @@ impl Site {
     pub(super) fn replace_lost_cluster(&mut self, host: usize) -> Result<(), Violation> {
         let (host, is_calm) = (host % VOTERS, self.is_calm()?);
         self.stop_others(host)?;
-        match self.rng.percent(50) {
+        match self.sim.rng.percent(50) {
             true => drop(self.restore_alone(host)?),
             false => {
                 self.begin_force(host);
                 self.await_service(host)?;
-                self.hosts[host].flags.force = false;
+                self.sim.hosts[host].flags.force = false;
             }
         }
         self.run_for(2 * SECOND)?;
-        self.cut = u32::from(self.rng.percent(50)) << host;
+        let hosts = u32::from(self.sim.rng.percent(50)) << host;
+        self.cut_off(hosts);
         others(host).for_each(|other| self.start(other));
         self.run_for(3 * SECOND)?;
         self.heal();
         if is_calm {
             self.expect_winner("the stop of the old members", host, true)?;
         }
-        if is_calm && self.rng.percent(50) {
+        if is_calm && self.sim.rng.percent(50) {
             self.keep_history((host + 1) % VOTERS)?;
             self.expect_winner("the return to the old members", host, false)?;
         }
@@ -123,13 +126,13 @@ impl Site {
         if !is_calm || !serves {
             return Ok(());
         }
-        self.expect("the report of a split brain", 10 * SECOND, |site| {
-            (0..VOTERS).all(|host| site.hosts[host].serving().is_some() && site.reports_other_history(host))
+        self.expect("the report of a split brain", 10 * SECOND, |run| {
+            (0..VOTERS).all(|host| run.sim.hosts[host].serving().is_some() && run.reports_other_history(host))
         })?;
-        let kept = self.rng.below(VOTERS as u64) as usize;
+        let kept = self.sim.rng.below(VOTERS as u64) as usize;
         self.keep_history(kept)?;
         self.expect_winner("the stop of the dropped side", host, kept == host)?;
-        if self.rng.percent(50) {
+        if self.sim.rng.percent(50) {
             self.keep_history(if kept == host { (host + 1) % VOTERS } else { host })?;
             self.expect_winner("the reversal of a choice", host, kept != host)?;
         }
@@ -139,14 +142,14 @@ impl Site {
     /// Runs `quorateutl history keep`.
     pub(in crate::operator) fn keep_history(&mut self, host: usize) -> Result<(), Violation> {
         let (dir, now) = (
-            &self.hosts[host].volume.dir,
-            self.clock.time_of_day().as_millis() as u64,
+            &self.sim.hosts[host].volume.dir,
+            self.sim.clock.time_of_day().as_millis() as u64,
         );
         if dir.join("member").exists() && startup::keep_history(dir, now).map_err(text)?.is_some() {
-            self.hosts[host].crashes.settle();
-            self.record(&format!("the history of h{host} is kept"));
+            self.sim.hosts[host].crashes.settle();
+            self.sim.record(&format!("the history of h{host} is kept"));
             self.checks.acts.has_chosen = true;
-            self.checks.acts.kept = self.hosts[host].volume.founding;
+            self.checks.acts.kept = self.sim.hosts[host].volume.founding;
             self.checks.volume_changes += 1;
         }
         Ok(())
@@ -180,7 +183,7 @@ impl Site {
         if !self.announce_successor(host, new)? {
             return Ok(());
         }
-        self.cut = 1 << behind;
+        self.cut_off(1 << behind);
         self.await_service(new)?;
         self.run_for(4 * SECOND)?;
         self.stop(host);

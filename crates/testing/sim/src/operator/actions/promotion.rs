@@ -1,8 +1,8 @@
 //! The promotion of the standby site, and the rules for the history that it begins.
 
 use super::standby::STANDBY;
-use crate::operator::host::VOTERS;
-use crate::operator::site::Site;
+use crate::host::VOTERS;
+use crate::operator::steps::Operator;
 use crate::oracle::Violation;
 use crate::world::time::SECOND;
 use model::pb::etcdserverpb as pb;
@@ -19,16 +19,12 @@ const STANDBY_BITS: u32 = 0b11000;
 /// The key that each revision has written. Each write has a key of its own.
 type Revisions = BTreeMap<i64, Vec<u8>>;
 
-fn all_keys() -> pb::RangeRequest {
-    pb::RangeRequest {
-        key: b"\0".as_slice().into(),
-        range_end: b"\0".as_slice().into(),
-        ..Default::default()
-    }
-}
-
 fn revisions(node: &Handle) -> Revisions {
-    let found = node.view().range(&all_keys()).unwrap_or_default().kvs;
+    let found = node
+        .view()
+        .range(&crate::host::writes::range())
+        .unwrap_or_default()
+        .kvs;
     let kvs = found.into_iter().filter_map(|kv| KeyValue::decode(kv).ok());
     kvs.map(|kv| (kv.mod_revision, kv.key.to_vec())).collect()
 }
@@ -36,7 +32,7 @@ fn revisions(node: &Handle) -> Revisions {
 /// Returns the first response after the creation of a watch that has seen `revision`.
 async fn resume_watch(node: Handle, revision: i64) -> node::Result<Option<pb::WatchResponse>> {
     let (control, mut responses) = node.watch_hub().open(watch::StreamOptions::default());
-    let pb::RangeRequest { key, range_end, .. } = all_keys();
+    let pb::RangeRequest { key, range_end, .. } = crate::host::writes::range();
     control.create(&pb::WatchCreateRequest {
         key,
         range_end,
@@ -47,11 +43,11 @@ async fn resume_watch(node: Handle, revision: i64) -> node::Result<Option<pb::Wa
     Ok(std::future::poll_fn(|cx| responses.poll_next(cx)).await)
 }
 
-impl Site {
+impl Operator<'_> {
     /// Runs `site promote` for the replica with the longest log. Returns that one, unless it has refused.
     fn promote(&mut self, force: bool, may_crash: bool) -> Result<Option<usize>, Violation> {
         let state = |host: usize| {
-            let node = self.hosts[host].serving()?;
+            let node = self.sim.hosts[host].serving()?;
             let state = node.site_state(&node.root()).ok()?;
             Some((state.last_term, state.last_index, host, node.member_id().0))
         };
@@ -62,10 +58,10 @@ impl Site {
         };
         let mut request = PromoteRequest::default();
         (request.replicas, request.force) = (states.iter().map(|it| it.3).collect(), force);
-        let before = self.hosts[newest].node().and_then(Handle::founding);
-        self.record(&format!("h{newest} is promoted"));
-        match self.only_crash {
-            Some(crash) => STANDBY.for_each(|host| self.hosts[host].crashes.plan(Some(crash))),
+        let before = self.sim.hosts[newest].node().and_then(Handle::founding);
+        self.sim.record(&format!("h{newest} is promoted"));
+        match self.sim.config.crash {
+            Some(crash) => STANDBY.for_each(|host| self.sim.hosts[host].crashes.plan(Some(crash))),
             None => STANDBY
                 .filter(|_| may_crash)
                 .for_each(|host| self.plan_crash(host)),
@@ -74,8 +70,8 @@ impl Site {
         self.call(newest, async move |node| {
             Ok(node.promote_site(&request, &node.root()).await)
         })?;
-        let is_promoted = |site: &Site| {
-            site.hosts[newest]
+        let is_promoted = |run: &Operator| {
+            run.sim.hosts[newest]
                 .serving()
                 .is_some_and(|it| it.founding() != before && it.is_leader())
         };
@@ -84,16 +80,16 @@ impl Site {
 
     /// Returns the newest history of the first site.
     fn old_history(&self) -> Revisions {
-        let histories = (0..VOTERS).filter_map(|host| self.hosts[host].node().map(revisions));
+        let histories = (0..VOTERS).filter_map(|host| self.sim.hosts[host].node().map(revisions));
         histories.max_by_key(BTreeMap::len).unwrap_or_default()
     }
 
     /// Checks the history of a promoted member against the old one, and against the watchers of that.
     fn check_new_history(&mut self, host: usize, old: &Revisions) -> Result<(), Violation> {
-        let Some(node) = self.hosts[host].serving() else {
+        let Some(node) = self.sim.hosts[host].serving() else {
             return Ok(());
         };
-        let (new, compacted) = (revisions(node), node.view().compacted().0);
+        let (new, end) = (revisions(node), old.keys().next_back().copied().unwrap_or(0));
         if let Some((revision, _)) = new
             .iter()
             .find(|(at, key)| old.get(at).is_some_and(|it| it != *key))
@@ -103,15 +99,15 @@ impl Site {
             ));
         }
         // Writes after the end of the old history were not answered there.
-        let kept = new.range(..=compacted).next_back().map_or(0, |(at, _)| *at);
+        let kept = new.range(..=end).next_back().map_or(0, |(at, _)| *at);
         if let Some((revision, _)) = old.range(..=kept).find(|(at, _)| !new.contains_key(at)) {
             return Err(format!(
                 "the history of h{host} has a hole at the revision {revision}"
             ));
         }
-        for seen in [kept, old.keys().next_back().copied().unwrap_or(kept)] {
+        for seen in [kept, end] {
             let response = self.call(host, async move |node| resume_watch(node, seen).await)?;
-            if self.hosts[host].serving().is_some()
+            if self.sim.hosts[host].serving().is_some()
                 && response.flatten().is_none_or(|it| it.compact_revision == 0)
             {
                 return Err(format!(
@@ -123,8 +119,8 @@ impl Site {
     }
 
     fn expect_old_site_to_stop(&mut self, what: &str) -> Result<(), Violation> {
-        self.expect(what, 15 * SECOND, |site| {
-            (0..VOTERS).all(|it| site.hosts[it].serving().is_none())
+        self.expect(what, 15 * SECOND, |run| {
+            (0..VOTERS).all(|it| run.sim.hosts[it].serving().is_none())
         })
     }
 
@@ -135,44 +131,47 @@ impl Site {
             return Ok(());
         }
         if !is_undisturbed {
-            self.cut = STANDBY_BITS;
+            self.cut_off(STANDBY_BITS);
             self.run_for(SECOND)?;
             return self.promote(false, true).map(drop);
         }
-        if self.only_crash.is_none() && self.rng.percent(30) && self.promote(false, true)?.is_some() {
+        if self.sim.config.crash.is_none() && self.sim.rng.percent(30) && self.promote(false, true)?.is_some()
+        {
             return Err("the standby was promoted beside a quorum".to_owned());
         }
         // One replica can be behind the other.
-        self.cut = 1 << (STANDBY.start + host % STANDBY.len());
+        self.cut_off(1 << (STANDBY.start + host % STANDBY.len()));
         self.run_for(SECOND / 2)?;
-        self.cut = STANDBY_BITS;
+        self.cut_off(STANDBY_BITS);
         self.run_for(2 * SECOND)?;
-        let (old, is_down) = (self.old_history(), self.rng.percent(50));
+        let (old, is_down) = (self.old_history(), self.sim.rng.percent(50));
         (0..VOTERS).filter(|_| is_down).for_each(|it| self.stop(it));
         // The event that has hit the first site may have restarted the replicas too.
         for replica in STANDBY {
-            if self.only_crash.is_none() && self.rng.percent(30) {
+            if self.sim.config.crash.is_none() && self.sim.rng.percent(30) {
                 self.stop(replica);
                 self.start(replica);
             }
         }
-        self.expect("the restart of the replicas", 10 * SECOND, |site| {
-            STANDBY.into_iter().all(|it| site.hosts[it].serving().is_some())
+        self.expect("the restart of the replicas", 10 * SECOND, |run| {
+            STANDBY
+                .into_iter()
+                .all(|it| run.sim.hosts[it].serving().is_some())
         })?;
         let Some(promoted) = self.promote(false, true)? else {
             return match STANDBY
                 .into_iter()
-                .any(|it| self.hosts[it].started_at + 9 * SECOND > self.now)
+                .any(|it| self.sim.hosts[it].started_at + 9 * SECOND > self.sim.now)
             {
                 false => Err("the promotion does not finish".to_owned()),
                 true => Ok(()),
             };
         };
-        self.count("promotions of the standby");
+        self.sim.count("promotions of the standby");
         // Before time passes, in which the promoted member can crash.
-        let founding = self.hosts[promoted].node().and_then(Handle::founding);
+        let founding = self.sim.hosts[promoted].node().and_then(Handle::founding);
         if !is_down
-            && self.hosts[promoted]
+            && self.sim.hosts[promoted]
                 .flags
                 .backup
                 .as_ref()
@@ -180,21 +179,22 @@ impl Site {
         {
             self.expect_old_site_to_stop("the stop of the old site through the backup")?;
         }
-        let follows = |site: &Site, host: usize| {
-            let node = site.hosts[host].serving();
+        let follows = |run: &Operator, host: usize| {
+            let node = run.sim.hosts[host].serving();
             node.is_some_and(|node| node.founding() == founding && node.leader().is_some())
         };
         // The other replica stops if the old site reaches it first, and sends it further entries.
-        let is_healed = self.rng.percent(50);
+        let is_healed = self.sim.rng.percent(50);
         if is_healed {
             self.heal();
         }
-        let has_stopped =
-            |site: &Site, host: usize| is_healed && !is_down && site.hosts[host].volume.yielded_at.is_some();
-        self.expect("the start of the other replica", 15 * SECOND, |site| {
+        let has_stopped = |run: &Operator, host: usize| {
+            is_healed && !is_down && run.sim.hosts[host].volume.yielded_at.is_some()
+        };
+        self.expect("the start of the other replica", 15 * SECOND, |run| {
             STANDBY
                 .into_iter()
-                .all(|it| follows(site, it) || has_stopped(site, it))
+                .all(|it| follows(run, it) || has_stopped(run, it))
         })?;
         if STANDBY.into_iter().all(|it| follows(self, it)) && !self.switch_to(STANDBY, 20)? {
             return Err("the promoted site does not grow".to_owned());
@@ -216,8 +216,8 @@ impl Site {
                 promoted..promoted + 1
             },
         )?;
-        self.expect("the return of the old site as a standby", 15 * SECOND, |site| {
-            site.serves_as_replica(0)
+        self.expect("the return of the old site as a standby", 15 * SECOND, |run| {
+            run.serves_as_replica(0)
         })
     }
 
@@ -227,12 +227,12 @@ impl Site {
         if !self.add_replicas()? {
             return Ok(());
         }
-        self.checks.quiet_until = self.now + SECOND * self.rng.below(2) * 4;
+        self.sim.quiet_until = self.sim.now + SECOND * self.sim.rng.below(2) * 4;
         self.run_for(SECOND / 2)?;
         // Without the hold, it is like one that has restarted since.
-        let is_held = self.only_crash.is_none() && self.rng.percent(50);
+        let is_held = self.sim.config.crash.is_none() && self.sim.rng.percent(50);
         for host in STANDBY.filter(|_| is_held) {
-            self.hosts[host].crashes.plan(None);
+            self.sim.hosts[host].crashes.plan(None);
             let mut request = PromoteRequest::default();
             request.hold = true;
             self.call(host, async move |node| {
@@ -244,17 +244,21 @@ impl Site {
         };
         self.expect_old_site_to_stop("the stop of the old site")?;
         self.run_for(3 * SECOND)?;
-        let has_yielded = |it: usize| self.hosts[it].volume.yielded_at.is_some();
+        let has_yielded = |it: usize| self.sim.hosts[it].volume.yielded_at.is_some();
         if is_held && STANDBY.into_iter().any(has_yielded) {
             return Err("a replica that has held its log does not follow".to_owned());
         }
         // The other replica follows if its log allows that, and otherwise keeps its data.
-        let has_outcome =
-            |it: usize| self.hosts[it].serving().is_some() || self.hosts[it].volume.yielded_at.is_some();
+        let has_outcome = |it: usize| {
+            self.sim.hosts[it].serving().is_some() || self.sim.hosts[it].volume.yielded_at.is_some()
+        };
         let is_calm = STANDBY.into_iter().all(|it| {
-            self.hosts[it].volume.yielded_at.is_some() || self.hosts[it].started_at + 2 * SECOND < self.now
+            self.sim.hosts[it].volume.yielded_at.is_some()
+                || self.sim.hosts[it].started_at + 2 * SECOND < self.sim.now
         });
-        match is_calm && (self.hosts[promoted].serving().is_none() || !STANDBY.into_iter().all(has_outcome)) {
+        match is_calm
+            && (self.sim.hosts[promoted].serving().is_none() || !STANDBY.into_iter().all(has_outcome))
+        {
             true => Err("the standby does not serve after a forced promotion".to_owned()),
             false => Ok(()),
         }

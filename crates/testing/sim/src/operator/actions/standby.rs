@@ -2,8 +2,8 @@
 
 use super::initial_cluster;
 use crate::call::switch_site;
-use crate::operator::host::VOTERS;
-use crate::operator::site::{HOSTS, Site};
+use crate::host::VOTERS;
+use crate::operator::steps::{HOSTS, Operator};
 use crate::oracle::Violation;
 use crate::world::time::SECOND;
 use std::ops::Range;
@@ -11,24 +11,26 @@ use std::sync::atomic::Ordering;
 
 pub(super) const STANDBY: Range<usize> = VOTERS..HOSTS;
 
-impl Site {
+impl Operator<'_> {
     /// Returns whether the first machines are the only members, and nothing keeps them from working.
     pub(super) fn is_undisturbed(&self) -> bool {
-        let size = self.hosts[0].node().map(|node| node.cluster().members().len());
-        (self.cut == 0 && size == Some(VOTERS) && self.checks.volume_changes == 0)
-            && (0..VOTERS).all(|host| self.is_working_voter(0, host) && !self.hosts[host].flags.force)
+        let size = self.sim.hosts[0]
+            .node()
+            .map(|node| node.cluster().members().len());
+        (!self.sim.net.is_cut() && size == Some(VOTERS) && self.checks.volume_changes == 0)
+            && (0..VOTERS).all(|host| self.is_working_voter(0, host) && !self.sim.hosts[host].flags.force)
     }
 
     pub(super) fn serves_as_replica(&self, host: usize) -> bool {
-        let node = self.hosts[host].serving();
+        let node = self.sim.hosts[host].serving();
         node.is_some_and(|node| node.is_replica() && node.leader().is_some())
     }
 
     /// Starts a machine without data as a replica of the members at `seeds`.
     pub(super) fn start_replica(&mut self, host: usize, seeds: Range<usize>) -> Result<(), Violation> {
-        self.record(&format!("h{host} starts as a replica"));
+        self.sim.record(&format!("h{host} starts as a replica"));
         self.wipe(host)?;
-        let flags = &mut self.hosts[host].flags;
+        let flags = &mut self.sim.hosts[host].flags;
         (flags.name, flags.initial_cluster) = (format!("h{host}"), initial_cluster(seeds));
         (flags.is_replica, flags.is_existing, flags.force) = (true, false, false);
         self.start(host);
@@ -37,20 +39,18 @@ impl Site {
 
     /// Starts the replicas, unless they run. Returns whether they serve. In an undisturbed cluster, they must.
     pub(super) fn add_replicas(&mut self) -> Result<bool, Violation> {
-        for host in &self.hosts {
-            host.outbox.has_replicas.store(true, Ordering::Relaxed);
-        }
+        self.sim.outbox.has_replicas.store(true, Ordering::Relaxed);
         let must_serve = self.is_undisturbed();
         for host in STANDBY {
-            if !self.hosts[host].flags.is_replica {
+            if !self.sim.hosts[host].flags.is_replica {
                 self.start_replica(host, 0..2)?;
             }
         }
-        let do_serve = self.run_until(15 * SECOND, |site| {
-            STANDBY.into_iter().all(|it| site.serves_as_replica(it))
+        let do_serve = self.run_until(15 * SECOND, |run| {
+            STANDBY.into_iter().all(|it| run.serves_as_replica(it))
         })?;
         match do_serve {
-            true => self.count("replicas that have added themselves"),
+            true => self.sim.count("replicas that have added themselves"),
             false if must_serve => return Err("the replicas do not add themselves".to_owned()),
             false => {}
         }
@@ -63,12 +63,12 @@ impl Site {
         if !self.add_replicas()? {
             return Ok(());
         }
-        let id = |site: &Site| site.hosts[replica].node().map(node::Handle::member_id);
+        let id = |run: &Operator| run.sim.hosts[replica].node().map(node::Handle::member_id);
         let before = id(self);
         self.run_for(SECOND)?;
         self.wipe(replica)?;
         self.start(replica);
-        let has_returned = self.run_until(15 * SECOND, |site| site.serves_as_replica(replica))?;
+        let has_returned = self.run_until(15 * SECOND, |run| run.serves_as_replica(replica))?;
         match must_return && (!has_returned || id(self) == before) {
             true => Err(format!("h{replica} does not return under a new ID")),
             false => Ok(()),
@@ -77,18 +77,18 @@ impl Site {
 
     /// Runs `site switch` for at most this number of steps. Returns whether the members at `to` are then the voters.
     pub(super) fn switch_to(&mut self, to: Range<usize>, steps: u64) -> Result<bool, Violation> {
-        let has_member = |site: &Site| to.clone().all(|it| site.hosts[it].node().is_some());
+        let has_member = |run: &Operator| to.clone().all(|it| run.sim.hosts[it].node().is_some());
         if !self.run_until(10 * SECOND, has_member)? {
             return Ok(false);
         }
         let voters: Vec<u64> = to
             .clone()
-            .filter_map(|it| Some(self.hosts[it].node()?.member_id().0))
+            .filter_map(|it| Some(self.sim.hosts[it].node()?.member_id().0))
             .collect();
         for _ in 0..steps {
-            let founding = self.hosts[to.start].node().and_then(node::Handle::founding);
+            let founding = self.sim.hosts[to.start].node().and_then(node::Handle::founding);
             let leader = (0..HOSTS).find(|it| {
-                let node = self.hosts[*it].serving();
+                let node = self.sim.hosts[*it].serving();
                 node.is_some_and(|node| node.is_leader() && node.founding() == founding)
             });
             let voters = voters.clone();
@@ -108,13 +108,13 @@ impl Site {
         if !self.add_replicas()? {
             return Ok(());
         }
-        let steps = *self.rng.pick(&[1, 3, 5, 40, 40]);
+        let steps = *self.sim.rng.pick(&[1, 3, 5, 40, 40]);
         let has_switched = self.switch_to(STANDBY, steps)?;
         self.restart(host)?;
         if has_switched && is_undisturbed {
-            self.count("switches of the site");
-            self.expect("the start of the demoted members", 15 * SECOND, |site| {
-                (0..VOTERS).all(|it| site.serves_as_replica(it))
+            self.sim.count("switches of the site");
+            self.expect("the start of the demoted members", 15 * SECOND, |run| {
+                (0..VOTERS).all(|it| run.serves_as_replica(it))
             })?;
         }
         match self.switch_to(0..VOTERS, 40)? || !is_undisturbed {
@@ -130,17 +130,18 @@ impl Site {
             return Ok(());
         }
         let (lost, other) = (host % VOTERS, (host + 1) % VOTERS);
-        self.run_for(3 * SECOND)?;
-        let since = self.now;
+        // The voters need up to six seconds to learn that a learner is a replica.
+        self.run_for(7 * SECOND)?;
+        let since = self.sim.now;
         self.stop(STANDBY.start);
         self.wipe(lost)?;
         self.start(lost);
         self.run_for(10 * SECOND)?;
         // A voter that has restarted does not know that the absent learner is a replica.
-        let knows = (0..VOTERS).all(|it| it == lost || self.hosts[it].started_at + 3 * SECOND < since);
+        let knows = (0..VOTERS).all(|it| it == lost || self.sim.hosts[it].started_at + 6 * SECOND < since);
         let is_changed = |it: &usize| self.listed(other, *it).is_none_or(|it| !it.is_learner);
         match STANDBY.into_iter().find(is_changed) {
-            Some(replica) if is_undisturbed && knows && self.hosts[other].serving().is_some() => Err(
+            Some(replica) if is_undisturbed && knows && self.sim.hosts[other].serving().is_some() => Err(
                 format!("automatic replacement has changed the replica h{replica}"),
             ),
             _ => Ok(()),

@@ -1,7 +1,7 @@
 //! The opposite of the check for forks: a member stops for good only after an act of the operator that means this. The
 //! check knows what the operator has done and when, and nothing of the evidence that members use.
 
-use crate::operator::site::{HOSTS, Site};
+use crate::operator::steps::{HOSTS, Operator};
 use crate::oracle::Violation;
 use crate::world::time::{Nanos, SECOND};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,26 +31,62 @@ impl Acts {
     }
 }
 
-impl Site {
+impl Operator<'_> {
     pub(super) fn note_quorums(&mut self) {
         let led = (0..HOSTS).filter_map(|host| {
-            let leader = self.hosts[host].node().filter(|node| node.is_leader())?;
-            let reached = (0..HOSTS).filter(|other| self.reaches(host, *other));
-            let nodes = reached.filter_map(|other| self.hosts[other].node());
+            let leader = self.sim.hosts[host].node().filter(|node| node.is_leader())?;
+            let reached = (0..HOSTS).filter(|other| self.sim.reaches(host, *other));
+            let nodes = reached.filter_map(|other| self.sim.hosts[other].node());
             let voters = nodes.filter(|node| node.founding() == leader.founding() && !node.is_learner());
             (voters.count() > leader.cluster().voters().count() / 2).then_some(leader.founding()?)
         });
         let led = led.collect();
-        self.checks.acts.quorums.insert(self.now, led);
+        self.checks.acts.quorums.insert(self.sim.now, led);
+    }
+
+    /// Checks that a voter of a working quorum stops only for a command that the manual names, or for its own files.
+    pub(in crate::operator) fn check_quorum_stays(
+        &self,
+        host: usize,
+        outcome: &str,
+    ) -> Result<(), Violation> {
+        let has_cause = [
+            "removed",
+            "corrupt",
+            "replaced",
+            "old site",
+            "usurper",
+            "dropped",
+            "promotion",
+        ]
+        .iter()
+        .any(|cause| outcome.ends_with(cause));
+        let is_working =
+            |other: &usize| self.sim.reaches(host, *other) && self.is_working_voter(host, *other);
+        let voters = self.sim.hosts[host]
+            .node()
+            .map_or(0, |node| node.cluster().voters().count());
+        // After a split, the members of one leader can have different data.
+        let is_in_quorum = !self.sim.hosts[host].volume.is_split
+            && is_working(&host)
+            && (0..HOSTS).filter(is_working).count() > voters / 2;
+        match is_in_quorum && !has_cause {
+            true => Err(format!("h{host} {outcome}, although it is in a working quorum")),
+            false => Ok(()),
+        }
     }
 
     pub(in crate::operator) fn check_authority(&self, host: usize, outcome: &str) -> Result<(), Violation> {
-        let (acts, volume) = (&self.checks.acts, &self.hosts[host].volume);
+        let (acts, volume) = (&self.checks.acts, &self.sim.hosts[host].volume);
         let Some((own, since)) = volume.founding.zip(volume.served_since) else {
             return Ok(());
         };
         // A copy knows nothing of the time in which its original has worked.
-        let is_copy = self.checks.rolled_back.contains(&Some(own));
+        let is_copy = self
+            .sim
+            .hosts
+            .iter()
+            .any(|host| host.volume.is_copy && host.volume.founding == Some(own));
         let was_lost =
             |time: &Nanos| is_copy || acts.quorums_around(*time).any(|quorums| !quorums.contains(&own));
         let is_meant = match outcome {

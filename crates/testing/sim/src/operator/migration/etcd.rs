@@ -1,7 +1,7 @@
 //! A model of how etcd reads and writes its files. It has its own code for the log, so that it can disagree with ours.
 
-use crate::operator::host::volume::Volume;
-use crate::operator::writes::Writes;
+use crate::host::volume::Volume;
+use crate::host::writes::{Writes, number};
 use backup::BboltReader;
 use bytes::Bytes;
 use membership::{Cluster, Member};
@@ -245,10 +245,6 @@ impl Etcd {
         contents.extend(record);
         Ok(fs::write(path, [&contents[..], &[0; 64]].concat())?)
     }
-}
-
-fn number(key: &[u8]) -> Option<u32> {
-    key.try_into().ok().map(u32::from_be_bytes)
 }
 
 /// Returns the applied index and the writes. bbolt initializes a file that is missing or empty.

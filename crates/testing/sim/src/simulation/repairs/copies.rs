@@ -3,14 +3,12 @@
 //! One copy has every write that clients have seen. So the checks of every run apply: the cluster must serve again, and
 //! must lose none of those writes.
 
-use super::overlaps::without_faults;
-use super::{DamagedMember, RepairReport, Run, run, text};
-use crate::config::SimConfig;
-use crate::oracle::Violation;
+use super::Run;
+use crate::host::volume::end_of;
+use crate::oracle::{Check, Violation, text};
 use crate::world::disk::Disk;
 use crate::world::store::Stores;
 use crate::world::time::{MILLI, SECOND};
-use startup::repair::ShortLog;
 use std::sync::Arc;
 use wal::{Dir, MemoryDir, Record, Wal};
 
@@ -22,154 +20,105 @@ struct EarlyCopy {
     stores: Stores,
 }
 
-/// Runs a seed in which all members stop, and some or all of them start from copies. The report counts the logs that have
-/// begun again after their stores.
-pub fn run_with_copies(seed: u64) -> Result<RepairReport, Violation> {
-    let config = SimConfig {
-        // A persist record that is two segments ahead shows no loss.
-        segment_bytes: 64 << 10,
-        pre_vote: seed % 7 != 6,
-        ..without_faults(seed, [3, 5, 2, 3, 1][seed as usize % 5])
-    };
-    run(seed, config, |run| run.return_from_copies(seed % 3 == 1))
-}
-
-/// Runs a seed in which a member starts with a store that was copied long before its log. The report counts the stores
-/// that end before the snapshot marker.
-pub fn run_with_old_stores(seed: u64) -> Result<RepairReport, Violation> {
-    let config = SimConfig {
-        // No segment is released meanwhile, and no follower needs a snapshot.
-        segment_bytes: 4 << 20,
-        // The marker moves often.
-        snapshot_count: 20,
-        catch_up_entries: 5,
-        flush_age: SECOND,
-        ..without_faults(seed, 1)
-    };
-    run(seed, config, Run::return_with_old_stores)
-}
-
-impl Run {
-    fn return_with_old_stores(&mut self) -> Result<(), Violation> {
-        let ids = Vec::from_iter(self.simulation.machines.keys().copied());
-        for id in ids {
-            self.run_for(3 * SECOND)?;
-            let machine = &self.simulation.machines[&id];
-            let (stores, (_, copied_at)) = (machine.stores.crashed(0), last_entry(&machine.disk.files())?);
-            self.run_for(8 * SECOND)?;
-            self.simulation.crash(id, false);
-            let machine = self.simulation.machines.get_mut(&id).ok_or("no machine")?;
-            machine.stores = Arc::new(stores);
-            let log = Wal::inspect(&machine.disk.files())
-                .map_err(text)?
-                .ok_or("no log")?;
-            self.report.stores += u64::from(copied_at < log.recovered.marker.index);
-            self.start_copies(&[id], 0)?;
+impl Run<'_> {
+    pub(super) fn return_with_old_store(&mut self) -> Check {
+        let volume = &self.sim.hosts[0].volume;
+        let (stores, (_, copied_at)) = (volume.stores.crashed(0), end_of(&volume.log()?));
+        self.run_for(8 * SECOND)?;
+        self.sim.crash(0, false);
+        self.sim.hosts[0].volume.stores = Arc::new(stores);
+        if copied_at < self.sim.hosts[0].volume.log()?.marker.index {
+            self.sim.count("stores that end before their logs begin");
         }
-        Ok(())
+        self.start_copies(&[0], 0)
     }
 
-    fn return_from_copies(&mut self, loses_machines: bool) -> Result<(), Violation> {
-        let mut ids = Vec::from_iter(self.simulation.machines.keys().copied());
-        let mut copies = Vec::new();
-        self.run_for(3 * SECOND)?;
-        for id in &ids {
-            let log = self.simulation.machines[id].disk.files().crash(0);
-            if self.rng.percent(70) {
+    pub(super) fn return_from_copies(&mut self) -> Check {
+        let (mut hosts, mut copies, mut ends) =
+            (Vec::from_iter(0..self.sim.hosts.len()), Vec::new(), Vec::new());
+        for host in hosts.clone() {
+            let log = self.sim.hosts[host].volume.disk.files().crash(0);
+            if self.sim.rng.percent(70) {
                 self.run_for(400 * MILLI)?;
-                let store = self.simulation.machines[id].stores.open(&self.store(*id));
-                store.and_then(|store| store.flush()).map_err(text)?;
+                self.sim.hosts[host]
+                    .volume
+                    .current_store()?
+                    .flush()
+                    .map_err(text)?;
             }
-            let stores = self.simulation.machines[id].stores.crashed(0);
+            let stores = self.sim.hosts[host].volume.stores.crashed(0);
             copies.push(EarlyCopy { log, stores });
             self.run_for(400 * MILLI)?;
         }
-        let mut ends = Vec::new();
-        for id in &ids {
-            self.simulation.crash(*id, false);
-            self.allow_start(*id, false);
+        for host in hosts.clone() {
+            self.sim.crash(host, false);
             ends.push((
-                last_entry(&self.simulation.machines[id].disk.files())?,
-                self.rng.below(100),
-                *id,
+                end_of(&self.sim.hosts[host].volume.log()?),
+                self.sim.rng.below(100),
+                host,
             ));
         }
         let ((_, last_index), _, best) = ends.into_iter().max().ok_or("no members")?;
-        for (id, copy) in ids.iter().zip(copies) {
-            if self.rng.percent(85) {
-                self.restore(*id, (*id != best).then_some(copy))?;
+        for (host, copy) in copies.into_iter().enumerate() {
+            if self.sim.rng.percent(85) {
+                self.restore(host, (host != best).then_some(copy))?;
             }
         }
-        ids.sort_by_key(|id| *id != best);
-        if loses_machines {
-            self.start_copies(&ids[..=ids.len() / 2], last_index + 1)?;
+        hosts.sort_by_key(|host| *host != best);
+        if self.sim.rng.percent(33) {
+            // The other machines are lost.
+            self.start_copies(&hosts[..=hosts.len() / 2], last_index + 1)?;
         } else {
             // The operator's consent is left over from an earlier loss.
-            self.start_copies(&ids[1..], 1)?;
-            self.run_for(8 * self.simulation.config.election)?;
+            self.start_copies(&hosts[1..], 1)?;
+            self.run_for(8 * self.sim.config.election)?;
             self.start_copies(&[best], 1)?;
         }
-        let limit = self.simulation.now + 30 * self.simulation.config.election;
-        while self.simulation.leader().is_none() {
-            if self.simulation.now > limit {
-                return Err("the copies elect no leader".to_owned());
-            }
-            self.step()?;
-        }
-        self.start_copies(&ids, 0)
+        self.expect(
+            "the election among copies",
+            30 * self.sim.config.election,
+            |run| run.sim.leader().is_some(),
+        )?;
+        self.start_copies(&hosts, 0)
     }
 
     /// Replaces the files of a stopped member by `early`. Its store or its persist record was copied later than its segments.
-    fn restore(&mut self, id: u64, early: Option<EarlyCopy>) -> Result<(), Violation> {
-        let machine = self.simulation.machines.get_mut(&id).ok_or("no machine")?;
-        let record = later_record(&machine.disk.files(), self.simulation.config.segment_bytes)?;
+    fn restore(&mut self, host: usize, early: Option<EarlyCopy>) -> Check {
+        let volume = &mut self.sim.hosts[host].volume;
+        let record = later_record(
+            &volume.disk.files(),
+            end_of(&volume.log()?),
+            self.sim.config.segment_bytes,
+        )?;
         if let Some(early) = early {
-            machine.disk = Disk::with_files(early.log);
-            machine.stores = Arc::new(early.stores);
+            volume.change_log(|disk| *disk = Disk::with_files(early.log))?;
+            volume.stores = Arc::new(early.stores);
         }
-        let files = machine.disk.files();
-        let short_log = ShortLog::find(&self.site(id, &DamagedMember::default())).map_err(text)?;
-        if short_log.is_none() || self.rng.percent(20) {
-            files.write(PERSIST_RECORD, record);
+        let (_, end) = end_of(&volume.log()?);
+        volume.is_cut = volume.stores.state().is_some_and(|(applied, _)| applied > end);
+        if !volume.is_cut || self.sim.rng.percent(20) {
+            volume.change_log(|disk| disk.files().write(PERSIST_RECORD, record))?;
         }
-        self.simulation.record(&format!(
-            "m{id:x} is a copy that ends at {:?}",
-            last_entry(&files)?
-        ));
-        self.report.logs += u64::from(short_log.is_some());
-        short_log
-            .map_or(Ok(()), ShortLog::continue_from_store)
-            .map_err(text)
-    }
-
-    fn start_copies(&mut self, ids: &[u64], accepted_loss: u64) -> Result<(), Violation> {
-        for id in ids {
-            self.allow_start(*id, true);
-            self.step()?;
-            let process = self.simulation.machines[id].process.as_ref();
-            process
-                .ok_or("a copy does not start")?
-                .node
-                .raft()
-                .accept_log_loss(accepted_loss);
-        }
+        self.sim
+            .totals
+            .count("logs that end before their stores", volume.is_cut.into());
+        self.sim.record(&format!("h{host} is a copy that ends at {end}"));
         Ok(())
     }
-}
 
-/// Returns the term and the index of the last entry.
-fn last_entry(files: &MemoryDir) -> Result<(u64, u64), Violation> {
-    let log = Wal::inspect(files).map_err(text)?.ok_or("no log")?.recovered;
-    Ok(log
-        .entries
-        .last()
-        .map_or((log.marker.term, log.marker.index), |last| {
-            (last.term, last.index)
-        }))
+    fn start_copies(&mut self, hosts: &[usize], accepted_loss: u64) -> Check {
+        for host in hosts {
+            self.sim.hosts[*host].flags.accepted_log_loss = accepted_loss;
+            self.sim.start_in(*host, 0);
+        }
+        self.expect("the start of the copies", 30 * SECOND, |run| {
+            hosts.iter().all(|host| run.sim.hosts[*host].process.is_some())
+        })
+    }
 }
 
 /// Returns the persist record that a log would have after one more entry.
-fn later_record(files: &MemoryDir, segment_bytes: u64) -> Result<Vec<u8>, Violation> {
+fn later_record(files: &MemoryDir, end: (u64, u64), segment_bytes: u64) -> Result<Vec<u8>, Violation> {
     let later = MemoryDir::new();
     for name in files.list().map_err(text)? {
         later.write(&name, files.read(&name).unwrap_or_default());
@@ -179,7 +128,7 @@ fn later_record(files: &MemoryDir, segment_bytes: u64) -> Result<Vec<u8>, Violat
         background: false,
         fsync: true,
     };
-    let (term, index) = last_entry(files)?;
+    let (term, index) = end;
     let (mut wal, _) = Wal::open_in(Arc::new(later.clone()), options).map_err(text)?;
     let entry = Record::Entry {
         kind: 0,

@@ -30,7 +30,7 @@ impl Simulation {
         &mut self,
         limit: Nanos,
         what: &str,
-        id: u64,
+        id: usize,
         request: impl FnOnce(Handle) -> F,
     ) -> Result<T, Violation>
     where
@@ -39,26 +39,26 @@ impl Simulation {
         let (deadline, mut response) = (self.now + limit, self.send(id, request)?);
         self.wake(id, self.now);
         while self.now < deadline {
-            self.run_until(self.now + MILLI)?;
+            self.run_for(MILLI)?;
             if let Ok(result) = response.try_recv() {
-                return result.map_err(|error| format!("{what} at m{id:x} has failed: {error}"));
+                return result.map_err(|error| format!("{what} at h{id} has failed: {error}"));
             }
         }
         Err(format!(
-            "{what} at m{id:x} takes more than {} ms\n{}",
+            "{what} at h{id} takes more than {} ms\n{}",
             limit / MILLI,
             self.states()
         ))
     }
 
-    fn grant_lease(&mut self, id: u64, ttl: i64) -> Result<(), Violation> {
+    fn grant_lease(&mut self, id: usize, ttl: i64) -> Result<(), Violation> {
         let grant = pb::LeaseGrantRequest { ttl, id: LEASE.0 };
         self.within(3 * SECOND, "the grant", id, async move |node| {
             node.lease_grant(grant, &node.root()).await.map(drop)
         })
     }
 
-    fn renew_within(&mut self, limit: Nanos, id: u64) -> Result<(), Violation> {
+    fn renew_within(&mut self, limit: Nanos, id: usize) -> Result<(), Violation> {
         let renew = async |node: Handle| node.keep_alive(LEASE, &node.root()).await;
         match self.within(limit, "a renewal", id, renew)? {
             0 => Err("a lease has ended although it was renewed".to_owned()),
@@ -66,18 +66,18 @@ impl Simulation {
         }
     }
 
-    fn read_within(&mut self, limit: Nanos, id: u64) -> Result<(), Violation> {
+    fn read_within(&mut self, limit: Nanos, id: usize) -> Result<(), Violation> {
         self.within(limit, "a read", id, async |node| node.read_barrier().await)
     }
 
-    pub(super) fn play_hanging_log(&mut self, id: u64) -> Result<(), Violation> {
+    pub(super) fn play_hanging_log(&mut self, id: usize) -> Result<(), Violation> {
         // Like TCP, the network keeps the order of messages.
         self.net.noisy = false;
         self.stall(id, Part::Log);
-        self.expect_failures_at(0);
+        self.expect_failures_at(crate::config::NOBODY);
         self.within(SECOND, "the first write", id, |node| put(node, 0, 20))?;
-        self.run_until(self.now + 2 * SECOND)?;
-        let snapshots = self.totals.snapshots;
+        self.run_for(2 * SECOND)?;
+        let snapshots = self.totals["snapshots"];
         // More appends than raft sends without an acknowledgement.
         const WRITES: u64 = 700;
         let mut slow = 0;
@@ -93,33 +93,34 @@ impl Simulation {
         // The healthy disks have rare slow syncs too, so one of a hundred requests may be slow.
         if slow > 2 * WRITES / 100 {
             return Err(format!(
-                "{slow} writes with their reads at m{id:x} take more than 100 ms"
+                "{slow} writes with their reads at h{id} take more than 100 ms"
             ));
         }
         self.expect_lagging(None)?;
-        if self.totals.snapshots > snapshots {
-            return Err(format!("m{id:x} got a snapshot of entries that it has"));
+        if self.totals["snapshots"] > snapshots {
+            return Err(format!("h{id} got a snapshot of entries that it has"));
         }
         self.expect_failures_at(id);
         if self.rng.percent(50) {
             self.crash(id, true);
+            self.restart(id);
         }
         Ok(())
     }
 
     pub(super) fn play_hanging_logs(
         &mut self,
-        leader: u64,
-        follower: u64,
-        working: Option<u64>,
+        leader: usize,
+        follower: usize,
+        working: Option<usize>,
     ) -> Result<(), Violation> {
         let term = self.current_leader()?.1;
         self.grant_lease(leader, 3)?;
-        self.run_until(self.now + 200 * MILLI)?;
-        for id in (1..=self.config.members).filter(|id| Some(*id) != working) {
+        self.run_for(200 * MILLI)?;
+        for id in (0..self.config.members).filter(|id| Some(*id) != working) {
             self.stall(id, Part::Log);
         }
-        self.shared.lock().faulty_member = None;
+        self.shared().faulty_member = None;
         let mut write = self.send(follower, |node| put(node, 0, 20))?;
         for id in [leader, follower].repeat(15) {
             self.expect_leader(leader, term, SECOND)?;
@@ -134,7 +135,7 @@ impl Simulation {
         }
     }
 
-    pub(super) fn play_slow_links(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+    pub(super) fn play_slow_links(&mut self, leader: usize, follower: usize) -> Result<(), Violation> {
         let (term, near) = (self.current_leader()?.1, self.config.peer_delay);
         self.net.noisy = false;
         self.config.peer_delay = self.rng.within(310 * MILLI, 500 * MILLI);
@@ -154,7 +155,7 @@ impl Simulation {
     }
 
     /// One second of data is always on its way.
-    pub(super) fn play_narrow_links(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+    pub(super) fn play_narrow_links(&mut self, leader: usize, follower: usize) -> Result<(), Violation> {
         const WRITERS: u64 = 10;
         const ROUNDS: u64 = 6;
         const VALUE_BYTES: usize = 20_000;
@@ -172,15 +173,15 @@ impl Simulation {
                 }
                 Ok(())
             })?);
-            self.run_until(self.now + 20 * MILLI)?;
+            self.run_for(20 * MILLI)?;
         }
         // The first writes were granted before the queue showed.
-        self.run_until(self.now + SECOND)?;
+        self.run_for(SECOND)?;
         let limit = 4 * self.config.peer_delay + 100 * MILLI;
         while written.load(Ordering::Relaxed) < WRITERS * ROUNDS {
             if self.now - began > (ROUNDS + 1) * SECOND {
                 return Err(format!(
-                    "only {written:?} writes at m{writer:x} have passed the link"
+                    "only {written:?} writes at h{writer} have passed the link"
                 ));
             }
             for id in [leader, follower] {
@@ -191,7 +192,11 @@ impl Simulation {
         self.expect_leader(leader, term, 0)
     }
 
-    pub(super) fn play_leader_after_follower(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+    pub(super) fn play_leader_after_follower(
+        &mut self,
+        leader: usize,
+        follower: usize,
+    ) -> Result<(), Violation> {
         for number in 0..10 {
             self.within(SECOND, "a write", follower, |node| put(node, number, 20))?;
             let acknowledged = self.node(follower)?.header().revision;
@@ -207,8 +212,8 @@ impl Simulation {
         self.net.noisy = false;
         let write = self.send(follower, |node| put(node, 10, 20))?;
         self.wake(follower, self.now);
-        self.run_until(self.now + self.config.peer_delay)?;
-        (1..=self.config.members).for_each(|id| self.net.cut(id, leader));
+        self.run_for(self.config.peer_delay)?;
+        (0..self.config.members).for_each(|id| self.net.cut(id, leader));
         self.receive("the last write", write, 100 * MILLI)?;
         let snapshot = async |node: Handle| Ok(node.snapshot_with_warning(&node.root()).await?.1);
         let warning = self.within(2 * SECOND, "a snapshot", leader, snapshot)?;

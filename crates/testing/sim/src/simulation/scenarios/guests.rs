@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 impl Simulation {
     /// Sends a request, and checks that no other entry follows it for a while.
-    fn expect_one_entry(&mut self, member: u64, request: Request) -> Result<(), Violation> {
+    fn expect_one_entry(&mut self, member: usize, request: Request) -> Result<(), Violation> {
         let before = self.node(member)?.applied().0;
         let propose = async |node: Handle| node.propose(request, &node.root()).await;
         self.receive(
@@ -20,14 +20,14 @@ impl Simulation {
         )?;
         match self.node(member)?.applied().0 - before {
             1 => Ok(()),
-            entries => Err(format!("one request at m{member:x} has led to {entries} entries")),
+            entries => Err(format!("one request at h{member} has led to {entries} entries")),
         }
     }
 
-    pub(super) fn play_small_quotas(&mut self, leader: u64) -> Result<(), Violation> {
+    pub(super) fn play_small_quotas(&mut self, leader: usize) -> Result<(), Violation> {
         let replica = *self.add_replicas(leader)?.last().ok_or("there is no replica")?;
         // The lease of the first write expires.
-        self.run_until(self.now + 4 * SECOND)?;
+        self.run_for(4 * SECOND)?;
         let put = |value: &'static str| {
             Request::Put(pb::PutRequest {
                 key: "compact_rev_key".into(),
@@ -45,27 +45,27 @@ impl Simulation {
         self.expect_one_entry(leader, put("at the leader"))?;
         self.expect_one_entry(replica, put("at the replica"))?;
         if !*self.node(replica)?.lag_watch().borrow() {
-            return Err(format!("m{replica:x} stays ready beyond its quota"));
+            return Err(format!("h{replica} stays ready beyond its quota"));
         }
 
         self.record("the leader has a small quota beside etcd");
         self.outbox.has_etcd.store(true, Ordering::Relaxed);
         self.node(leader)?.inherit_quota(Some(1000));
         self.expect_one_entry(leader, put("beside etcd"))?;
-        self.expect_one_entry(leader, alarm(leader))?;
-        self.expect_one_entry(leader, alarm(replica))?;
+        self.expect_one_entry(leader, alarm(self.hosts[leader].member_id))?;
+        self.expect_one_entry(leader, alarm(self.hosts[replica].member_id))?;
 
         self.record("only the replica lacks space, and the leader clears both alarms");
         self.node(leader)?.inherit_quota(None);
         self.outbox.has_etcd.store(false, Ordering::Relaxed);
-        self.run_until(self.now + 3 * SECOND)?;
-        if self.shared.lock().checker.kv_model.compacted > 0 {
+        self.run_for(3 * SECOND)?;
+        if self.shared().checker.kv_model.compacted > 0 {
             return Err("the history is compacted, although the voters have space".to_owned());
         }
         self.node(replica)?.inherit_quota(None);
         self.expect_one_entry(replica, put("with space"))?;
         match *self.node(replica)?.lag_watch().borrow() {
-            true => Err(format!("m{replica:x} keeps sending its clients away")),
+            true => Err(format!("h{replica} keeps sending its clients away")),
             false => Ok(()),
         }
     }

@@ -27,8 +27,8 @@ async fn read(node: Handle) -> node::Result<()> {
 }
 
 impl Simulation {
-    fn others(&self, except: &[u64]) -> Vec<u64> {
-        (1..=self.config.members)
+    fn others(&self, except: &[usize]) -> Vec<usize> {
+        (0..self.config.members)
             .filter(|id| !except.contains(id))
             .collect()
     }
@@ -39,7 +39,7 @@ impl Simulation {
         for _ in 0..21 {
             let (sent, mut pending) = (self.now, send(self)?);
             while !matches!(pending.try_recv(), Ok(Ok(()))) && self.now - sent < SECOND {
-                self.run_until(self.now + MILLI)?;
+                self.run_for(MILLI)?;
             }
             durations.push(self.now - sent);
         }
@@ -47,7 +47,7 @@ impl Simulation {
         Ok(durations[durations.len() / 2])
     }
 
-    pub(super) fn play_one_round_trip(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+    pub(super) fn play_one_round_trip(&mut self, leader: usize, follower: usize) -> Result<(), Violation> {
         let round_trip = 2 * self.config.peer_delay;
         if self.median(|it| it.send(follower, add_role))? < 2 * round_trip {
             return Err("a follower acknowledges a new role before the leader has it".to_owned());
@@ -78,7 +78,7 @@ impl Simulation {
     }
 
     /// The followers' acknowledgements are lost, so that only they commit a revocation.
-    pub(super) fn play_early_revocation(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+    pub(super) fn play_early_revocation(&mut self, leader: usize, follower: usize) -> Result<(), Violation> {
         let grant = pb::LeaseGrantRequest { ttl: 60, id: 2 };
         let granted = self.send(leader, async move |node| {
             node.lease_grant(grant, &node.root()).await
@@ -87,7 +87,7 @@ impl Simulation {
         let renew = async |node: Handle| node.keep_alive(LeaseId(2), &node.root()).await;
         // The leader then renews for a while without asking the others.
         let renewed = self.send(leader, renew)?;
-        self.run_until(self.now + 3 * self.config.peer_delay)?;
+        self.run_for(3 * self.config.peer_delay)?;
         drop(renewed);
         let mut revoked = self.send(follower, async |node| {
             node.lease_revoke(LeaseId(2), &node.root()).await
@@ -95,10 +95,10 @@ impl Simulation {
         self.others(&[leader])
             .into_iter()
             .for_each(|id| self.cut_after_sending(id, leader));
-        self.run_until(self.now + 4 * self.config.peer_delay)?;
+        self.run_for(4 * self.config.peer_delay)?;
         let has_ended = matches!(revoked.try_recv(), Ok(Ok(_)));
         let mut renewed = self.send(leader, renew)?;
-        self.run_until(self.now + 5 * SECOND)?;
+        self.run_for(5 * SECOND)?;
         match renewed.try_recv() {
             Ok(Ok(ttl)) if has_ended && ttl > 0 => Err("a revoked lease was renewed".to_owned()),
             _ => Ok(()),
@@ -106,30 +106,29 @@ impl Simulation {
     }
 
     /// Cuts one direction once the sender's pending requests are on their way.
-    fn cut_after_sending(&mut self, from: u64, to: u64) {
-        self.run_process(from);
-        self.deliver_outbox();
+    fn cut_after_sending(&mut self, from: usize, to: usize) {
+        self.turn(from);
         self.net.cut(from, to);
     }
 
     /// Slow followers apply what is committed without waiting for their disks. They must not take a grant for that.
     pub(super) fn play_grants_to_stalled_followers(
         &mut self,
-        leader: u64,
-        older: u64,
+        leader: usize,
+        older: usize,
     ) -> Result<(), Violation> {
         let followers = self.others(&[leader]);
         self.node(older)?.raft().set_one_round_trip(false);
         for id in &followers {
-            self.change(*id, |machine| machine.slow_down(Part::Log, 12 * MILLI));
+            self.change(*id, |host| host.slow_down(Part::Log, 12 * MILLI));
         }
         self.median(|it| it.send(leader, write))?;
         let until = self.now + SECOND / 2;
         for id in &followers {
-            self.change(*id, |machine| machine.stalled_until = until);
+            self.change(*id, |host| host.delays.stalled_until = until);
         }
         let mut pending = vec![self.send(leader, write)?];
-        self.run_until(self.now + 2 * self.config.peer_delay)?;
+        self.run_for(2 * self.config.peer_delay)?;
         for id in followers {
             pending.push(self.send(id, read)?);
         }
@@ -137,16 +136,16 @@ impl Simulation {
     }
 
     /// The others elect a successor at once. A follower stays with the old leader, and reaches all but the successor.
-    pub(super) fn play_deposed_leader(&mut self, leader: u64, follower: u64) -> Result<(), Violation> {
+    pub(super) fn play_deposed_leader(&mut self, leader: usize, follower: usize) -> Result<(), Violation> {
         let first = self.send(leader, read)?;
         self.receive("a read", first, 200 * MILLI)?;
         let majority = self.others(&[leader, follower]);
         self.separate(&[leader, follower], &majority);
-        self.run_until(self.now + 2 * self.config.peer_delay)?;
+        self.run_for(2 * self.config.peer_delay)?;
         for id in &majority {
-            self.node(*id)?.raft().report_down(leader);
+            self.node(*id)?.raft().report_down(self.hosts[leader].member_id);
         }
-        self.run_until(self.now + 300 * MILLI)?;
+        self.run_for(300 * MILLI)?;
         let (successor, _) = self.current_leader()?;
         if successor == leader {
             return Ok(());
@@ -157,16 +156,16 @@ impl Simulation {
         self.separate(&[leader], &majority);
         self.separate(&[follower], &[successor]);
         let mut reads = [self.send(leader, read)?, self.send(follower, read)?];
-        self.run_until(self.now + 200 * MILLI)?;
+        self.run_for(200 * MILLI)?;
         match reads.iter_mut().any(|read| matches!(read.try_recv(), Ok(Ok(())))) {
             true => Err(format!(
-                "m{leader:x} confirms a read after m{successor:x} has committed a write"
+                "h{leader} confirms a read after h{successor} has committed a write"
             )),
             false => Ok(()),
         }
     }
 
-    fn separate(&mut self, some: &[u64], others: &[u64]) {
+    fn separate(&mut self, some: &[usize], others: &[usize]) {
         for (one, other) in some
             .iter()
             .flat_map(|one| others.iter().map(move |other| (*one, *other)))

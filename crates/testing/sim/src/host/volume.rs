@@ -1,14 +1,17 @@
 //! A data directory that an operator can put aside, copy and mount elsewhere.
 
-use crate::operator::error::text;
-use crate::operator::writes::Writes;
+use crate::host::writes::Writes;
 use crate::oracle::Violation;
+use crate::oracle::text;
 use crate::world::bit_rot;
+use crate::world::disk::{Disk, Flip};
 use crate::world::store::Stores;
 use startup::data_dir::{self, NewMember, StoreOpener};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
+use wal::Dir;
 
 pub const SEGMENT_BYTES: u64 = 16 << 10;
 
@@ -26,12 +29,16 @@ const OWN_FILES: [&[&str]; 2] = [
 pub struct BeforeRepair {
     /// ID of the simulated store.
     pub store: String,
-    pub log: wal::Recovered,
+    /// `None` if too little of it is left.
+    pub log: Option<wal::Recovered>,
     pub is_log_damaged: bool,
     pub completed_repairs: u64,
+    /// The highest commit index in its cluster.
+    pub committed: u64,
 }
 
 /// A file system with a data directory and a log, and what the checks know about it.
+#[derive(Clone, Default)]
 pub struct Volume {
     pub root: PathBuf,
     /// The data directory.
@@ -39,6 +46,22 @@ pub struct Volume {
     /// The directory of the log.
     pub wal: PathBuf,
     pub stores: Arc<Stores>,
+    /// The log of a running node. Starts and tools use the real files in `wal` instead.
+    pub disk: Disk,
+    pub has_node: bool,
+    /// The root of the volume that this one was copied from, or its own.
+    pub original: PathBuf,
+    /// The number of its history in the simulation, and its founding at the end of its last process.
+    pub history: Option<usize>,
+    pub last_founding: Option<startup::founding::FoundingId>,
+    /// Whether an old copy has led its history back.
+    pub is_split: bool,
+    /// Whether its original ran too. Both can then have had a quorum, even in one term.
+    pub is_forked: bool,
+    pub flipped: Option<Flip>,
+    pub is_cut: bool,
+    /// The applied index at which each write was first seen.
+    pub shown_at: BTreeMap<u32, u64>,
     /// The writes that a process on it has shown last.
     pub writes: Writes,
     /// Whether a process on it has had a quorum.
@@ -79,41 +102,99 @@ impl Volume {
         fs::write(dir.join(bit_rot::ENABLED), "")?;
         Ok(Volume {
             wal: root.join(log_dir).components().collect(),
+            original: root.clone(),
             root,
             dir,
-            stores: Arc::default(),
-            writes: Writes::default(),
-            has_served: false,
-            served_since: None,
-            has_joined: false,
-            has_founded: false,
-            has_force_flag: false,
-            is_copy: false,
-            was_removed: false,
-            address: None,
-            forced_from: None,
-            founding: None,
-            yielded_at: None,
-            lacks_placeholder: false,
-            etcd_log_end: None,
-            before_repair: None,
-            has_operators_files: false,
+            ..Volume::default()
         })
     }
 
     /// Returns a copy as a disk snapshot makes it: the state after a crash.
     pub fn copy_to(&self, root: PathBuf) -> io::Result<Volume> {
+        self.save_log()?;
         copy_tree(&self.root, &root)?;
         let log_dir = self.wal.strip_prefix(&self.root).map_err(io::Error::other)?;
-        Ok(Volume {
+        let mut copy = Volume {
             dir: root.join("data"),
             wal: root.join(log_dir).components().collect(),
             root,
-            before_repair: self.before_repair.clone(),
             stores: Arc::new(self.stores.crashed(0)),
-            writes: self.writes.clone(),
-            ..*self
-        })
+            disk: Disk::new(),
+            has_node: false,
+            ..self.clone()
+        };
+        copy.forget_unlogged_writes();
+        Ok(copy)
+    }
+
+    /// A member shows committed writes before its own log has them.
+    pub fn forget_unlogged_writes(&mut self) {
+        if !self.writes.is_empty()
+            && let Ok(log) = self.log()
+        {
+            self.writes.retain(|write| self.shown_at[write] <= end_of(&log).1);
+        }
+    }
+
+    fn real_log(&self) -> BTreeMap<String, Vec<u8>> {
+        let entries = fs::read_dir(&self.wal).into_iter().flatten().flatten();
+        entries
+            .filter_map(|entry| {
+                entry
+                    .file_name()
+                    .into_string()
+                    .ok()
+                    .zip(fs::read(entry.path()).ok())
+            })
+            .collect()
+    }
+
+    fn simulated_log(&self) -> BTreeMap<String, Vec<u8>> {
+        let (files, names) = (self.disk.files(), self.disk.list().unwrap_or_default());
+        names
+            .iter()
+            .filter_map(|name| Some((name.clone(), files.read(name)?)))
+            .collect()
+    }
+
+    /// Moves the log to the simulated disk. If it is unchanged since a kill, its last writes are still not durable.
+    pub fn load_log(&mut self) {
+        let real = self.real_log();
+        if real != self.simulated_log() {
+            self.disk = Disk::with_files(in_memory(real));
+        }
+        self.has_node = true;
+    }
+
+    /// Brings the real files of the log up to date.
+    pub fn save_log(&self) -> io::Result<()> {
+        if !self.has_node {
+            return Ok(());
+        }
+        fs::create_dir_all(&self.wal)?;
+        self.real_log()
+            .keys()
+            .try_for_each(|name| fs::remove_file(self.wal.join(name)))?;
+        self.simulated_log()
+            .iter()
+            .try_for_each(|(name, bytes)| fs::write(self.wal.join(name), bytes))
+    }
+
+    /// Changes the log, whether a node runs or not.
+    pub fn change_log<T>(&mut self, change: impl FnOnce(&mut Disk) -> T) -> Result<T, Violation> {
+        let has_node = self.has_node;
+        if !has_node {
+            self.load_log();
+        }
+        let result = change(&mut self.disk);
+        self.save_log().map_err(text)?;
+        self.has_node = has_node;
+        Ok(result)
+    }
+
+    pub fn flip(&mut self, flip: Flip) -> Result<(), Violation> {
+        self.flipped = Some(flip.clone());
+        self.change_log(|disk| flip.apply(&disk.files()))
     }
 
     pub fn is_damaged(&self) -> bool {
@@ -121,6 +202,11 @@ impl Volume {
         self.store_dir().join(bit_rot::ROTTEN).exists()
             || repair.is_some_and(|it| it.is_pending())
             || self.before_repair.is_some()
+            || self.is_cut
+            || self
+                .flipped
+                .as_ref()
+                .is_some_and(|flip| self.disk.open(&flip.name).is_ok())
     }
 
     /// Returns the path of the store: the link, or the directory that a file in its place names.
@@ -139,14 +225,14 @@ impl Volume {
         self.stores.open(&self.store_path()?).map_err(text)
     }
 
-    /// Reads a copy of the log, because a process may have locked it.
+    /// Reads the log as it would be without a flipped bit.
     pub fn log(&self) -> Result<wal::Recovered, Violation> {
-        let copy = wal::MemoryDir::new();
-        for entry in fs::read_dir(&self.wal).map_err(text)?.flatten() {
-            if let (Ok(name), Ok(bytes)) = (entry.file_name().into_string(), fs::read(entry.path())) {
-                copy.write(&name, bytes);
-            }
-        }
+        let copy = in_memory(if self.has_node {
+            self.simulated_log()
+        } else {
+            self.real_log()
+        });
+        self.flipped.iter().for_each(|flip| flip.apply(&copy));
         let log = wal::Wal::inspect(&copy).map_err(text)?;
         Ok(log.ok_or("the volume has no log")?.recovered)
     }
@@ -159,6 +245,9 @@ impl Volume {
     /// Adds the operator's files to the directories of a running member.
     pub fn add_operators_files(&mut self) -> io::Result<()> {
         self.has_operators_files = true;
+        for name in OWN_FILES[1] {
+            self.disk.files().write(name, "the operator's".into());
+        }
         self.operators_files()
             .try_for_each(|path| fs::write(path, "the operator's"))
     }
@@ -205,6 +294,20 @@ impl Volume {
         member.create_log(&self.wal, options)?;
         Ok(())
     }
+}
+
+fn in_memory(files: BTreeMap<String, Vec<u8>>) -> wal::MemoryDir {
+    let dir = wal::MemoryDir::new();
+    files
+        .into_iter()
+        .for_each(|(name, bytes)| dir.write(&name, bytes));
+    dir
+}
+
+/// Returns the term and the index of the last entry.
+pub fn end_of(log: &wal::Recovered) -> (u64, u64) {
+    let last = log.entries.last().map(|entry| (entry.term, entry.index));
+    last.unwrap_or((log.marker.term, log.marker.index))
 }
 
 fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {

@@ -3,7 +3,8 @@
 //! A scenario replaces the random faults of a run. Clients and all other checks stay, and no request may fail at a member
 //! whose disks have not stalled.
 
-use crate::config::{FaultKinds, SimConfig};
+use super::Plot;
+use crate::config::{FaultKinds, NOBODY, SimConfig};
 use crate::world::time::{MILLI, SECOND};
 
 /// The part of a member that is slow.
@@ -30,7 +31,7 @@ pub enum Scenario {
     Priority,
     /// The leader's log stalls. It applies further writes at once, then loses power and restarts.
     PowerFailureAheadOfLog,
-    /// The leader is slow, and the members with even IDs report nothing, like etcd. One of them takes over.
+    /// The leader is slow, and the members on odd hosts report nothing, like etcd. One of them takes over.
     SlowLeaderAmongOlder,
     /// The log of the leader hangs. After the handover, it serves its clients in time, and then loses power.
     BusyLeaderWithoutLog,
@@ -59,7 +60,7 @@ pub enum Scenario {
     /// A follower removes the leader, with the shortest election timeout.
     LeaderRemovedByFollower,
     /// With this many distant members, reads at a follower take one round trip. With three, writes do too.
-    OneRoundTrip(u64),
+    OneRoundTrip(usize),
     /// A follower confirms a revocation that the leader has not committed. The leader does not renew the lease.
     RevocationAheadOfLeader,
     /// The followers' logs stall while they have a grant. They commit nothing until they have recovered.
@@ -79,9 +80,50 @@ pub enum Scenario {
 }
 
 impl Scenario {
+    /// Returns all scenarios.
+    pub fn all() -> Vec<Scenario> {
+        use Scenario::*;
+        let mut all = vec![
+            OneRoundTrip(3),
+            OneRoundTrip(5),
+            Priority,
+            PowerFailureAheadOfLog,
+            SlowLeaderAmongOlder,
+            BusyLeaderWithoutLog,
+            BusyFollowerWithoutLog,
+            AllLogsHang,
+            MostLogsHang,
+            RenewalsWithoutCommits,
+            SlowLinks,
+            NarrowLinks,
+            LeaderAfterFollower,
+            ChangeLostWithLeader,
+            ReadsAfterTransfer,
+            RenewalsBesideStalledStores,
+            LeaderRemovedByFollower,
+            RevocationAheadOfLeader,
+            GrantsToStalledFollowers,
+            DeposedLeaderWithFollower,
+            CutOffReplica,
+            MuteReplica,
+            Switch,
+            SmallQuotas,
+        ];
+        for scenario in [
+            SlowLeader,
+            StalledLeader,
+            StalledFollower,
+            AllSlow,
+            StalledReplicas,
+        ] {
+            all.extend([Part::Log, Part::Store].map(scenario));
+        }
+        all
+    }
+
     /// Returns the configuration in which a seed plays this scenario.
     pub fn config(self, seed: u64) -> SimConfig {
-        let distant = |members: u64| SimConfig {
+        let distant = |members: usize| SimConfig {
             members,
             peer_delay: 10 * MILLI,
             faulty_member: None,
@@ -132,9 +174,9 @@ impl Scenario {
     fn nearby(self, seed: u64) -> SimConfig {
         let config = SimConfig::of(seed).with_one_faulty_member();
         SimConfig {
-            scenario: Some(self),
+            plot: Plot::Scenario(self),
             // No request may fail until the scenario names a member.
-            faulty_member: Some(0),
+            faulty_member: Some(NOBODY),
             heartbeat: 100 * MILLI,
             election: if self == Scenario::LeaderRemovedByFollower {
                 SECOND / 2

@@ -1,20 +1,22 @@
 //! A machine with an address, flags and a volume. It plays the part of the crate `member` and of a service manager.
 
 pub mod backup;
+pub mod crashes;
 pub mod environment;
 mod flags;
-pub mod stops;
+pub mod journal;
 pub mod volume;
+pub mod writes;
 
 pub use flags::Flags;
 
+use self::crashes::Crashes;
 use self::environment::{Requests, Surroundings};
 use self::volume::Volume;
-use super::crashes::Crashes;
 use crate::config::SimConfig;
-use crate::world::machine::{Machine, Process};
+use crate::world::process::{NodeSetup, Process};
 use crate::world::rng::Rng;
-use crate::world::time::{Nanos, SECOND, SkewedClock};
+use crate::world::time::{Nanos, SkewedClock};
 use crate::world::transport::Outbox;
 use archive::Archive;
 use membership::ReplacementPolicy;
@@ -30,8 +32,24 @@ use tokio::runtime::{Builder, Runtime};
 
 /// The `--target-voters` of runs with automatic replacement, and the size that the operator maintains.
 pub const VOTERS: usize = 3;
-/// The `--max-learners` of all members.
-const LEARNERS_MAX: usize = 2;
+/// The ways in which a host is slow.
+#[derive(Default)]
+pub struct Delays {
+    /// The process is stopped (SIGSTOP) until this time.
+    pub paused_until: Nanos,
+    /// Duration of a pause that begins as soon as a background task has queued something for the raft engine.
+    pub freeze: Option<Nanos>,
+    /// Disk writes do not complete before this time.
+    pub stalled_until: Nanos,
+    /// Duration of disk writes in percent of the normal time, if it differs.
+    pub disk_percent: Option<u64>,
+    /// Time added to each write of the log.
+    pub sync_delay: Nanos,
+    /// Time added to each turn of the applier.
+    pub apply_delay: Nanos,
+    /// Nothing is applied before this time.
+    pub store_stalled_until: Nanos,
+}
 
 pub struct Host {
     pub url: String,
@@ -47,8 +65,18 @@ pub struct Host {
     pub was_blank: bool,
     pub crashes: Crashes,
     pub requests: Requests,
-    pub outbox: Outbox,
-    pub machine: Machine,
+    pub clock: Arc<SkewedClock>,
+    pub delays: Delays,
+    pub priority: u16,
+    /// Disk faults were injected: the process may stop, or fail to start.
+    pub may_fail: bool,
+    /// Number of ended processes.
+    pub incarnation: u64,
+    /// Time of its next turn, so that at most one is due.
+    pub next_turn: Option<Nanos>,
+    /// The member that has run here last.
+    pub member_id: u64,
+    pub process: Option<Process>,
     pub starting: Option<Starting>,
     pub member: Option<Member>,
 }
@@ -75,12 +103,14 @@ pub struct Member {
     pub was_empty: bool,
     /// Whether the checks have seen it serve.
     pub has_served: bool,
-    /// Whether the checks have seen its state.
-    pub was_seen: bool,
 }
 
 pub fn url_of(host: usize) -> String {
     format!("http://h{host}:2380")
+}
+
+pub fn initial_cluster(hosts: impl IntoIterator<Item = usize>) -> String {
+    Vec::from_iter(hosts.into_iter().map(|host| format!("h{host}={}", url_of(host)))).join(",")
 }
 
 impl Host {
@@ -95,18 +125,21 @@ impl Host {
             was_blank: false,
             crashes: Crashes::default(),
             requests: Requests::default(),
-            outbox: Outbox::default(),
-            machine: Machine {
-                clock: Arc::new(SkewedClock::new(0, rng)),
-                ..Machine::blank()
-            },
+            clock: Arc::new(SkewedClock::new(0, rng)),
+            delays: Delays::default(),
+            priority: raft_engine::DEFAULT_LEADER_PRIORITY,
+            may_fail: false,
+            incarnation: 0,
+            next_turn: None,
+            member_id: 0,
+            process: None,
             starting: None,
             member: None,
         }
     }
 
     pub fn process(&self) -> Option<&Process> {
-        self.machine.process.as_ref()
+        self.process.as_ref()
     }
 
     pub fn node(&self) -> Option<&Handle> {
@@ -120,7 +153,7 @@ impl Host {
         (is_cleared && ready(node.ready()).or(ready(node.stranded())).is_some()).then_some(node)
     }
 
-    fn settings(&self) -> Settings {
+    pub fn settings(&self, config: &SimConfig) -> Settings {
         let mut settings = Settings::default();
         settings.name.clone_from(&self.flags.name);
         settings.peer_urls = vec![self.url.clone()];
@@ -132,24 +165,24 @@ impl Host {
         settings.force_new_cluster = self.flags.force;
         settings.restore_on_start = self.flags.backup.as_ref().is_some_and(|it| it.restore_on_start);
         settings.target_voters = self.flags.replaces.then_some(VOTERS);
-        (settings.is_replica, settings.learners_max) = (self.flags.is_replica, LEARNERS_MAX);
+        (settings.is_replica, settings.learners_max) = (self.flags.is_replica, config.learners_max());
         (settings.auto_repair, settings.campaigns_early) = (true, true);
         settings
     }
 
     /// Starts the process.
-    pub fn begin(&mut self, now: Nanos) -> std::io::Result<()> {
+    pub fn begin(&mut self, now: Nanos, config: &SimConfig) -> std::io::Result<()> {
         self.crashes.follow(&self.volume.root)?;
         let mut surroundings = Surroundings {
             url: self.url.clone(),
             flags: self.flags.clone(),
             open_store: self.volume.opener(),
             crashes: self.crashes.clone(),
-            clock: self.machine.clock.clone(),
+            clock: self.clock.clone(),
             requests: self.requests.clone(),
             lobby: Arc::default(),
         };
-        let settings = self.settings();
+        let settings = self.settings(config);
         self.started_at = now;
         let is_decided = self.volume.dir.join("member/restoring/decided").exists();
         self.was_blank = !is_decided && !wal::Wal::exists(&self.volume.wal).unwrap_or(true);
@@ -176,7 +209,7 @@ impl Host {
             ..
         } = self.starting.as_mut()?;
         let passed = Duration::from_nanos(now - std::mem::replace(before, now));
-        self.machine.clock.set(now);
+        self.clock.set(now);
         let result = runtime.block_on(async {
             tokio::time::advance(passed).await;
             tokio::task::yield_now().await;
@@ -186,19 +219,42 @@ impl Host {
         Some(result)
     }
 
-    /// Starts the node, as the crate `member` does.
-    pub fn run(&mut self, mut started: Started, now: Nanos, config: &SimConfig) -> Result<(), Error> {
+    pub fn set_priority(&mut self, priority: u16) {
+        self.priority = priority;
+        self.node()
+            .inspect(|node| node.raft().set_leader_priority(priority));
+    }
+
+    pub fn prepare_node(&mut self, number: usize, started: &Started) -> NodeSetup {
         self.crashes.settle();
-        let machine = &mut self.machine;
-        (machine.id, machine.bootstrap) = (started.identity.member.0, Bootstrap::of(&started));
-        (machine.dir, machine.stores) = (self.volume.dir.clone(), self.volume.stores.clone());
+        self.volume.load_log();
+        self.member_id = started.identity.member.0;
+        NodeSetup {
+            host: number,
+            incarnation: self.incarnation,
+            bootstrap: Bootstrap::of(started),
+            dir: self.volume.dir.clone(),
+            disk: self.volume.disk.clone(),
+            stores: self.volume.stores.clone(),
+            clock: self.clock.clone(),
+        }
+    }
+
+    /// Starts the node, as the crate `member` does.
+    pub fn run(
+        &mut self,
+        setup: &NodeSetup,
+        mut started: Started,
+        now: Nanos,
+        config: &SimConfig,
+        outbox: &Outbox,
+    ) -> Result<(), Error> {
         let mut archive = None;
-        let running = machine.start_with(now, config, &self.outbox, |options| {
-            (options.wal_files, options.wal_dir) = (None, Some(self.volume.wal.clone()));
+        let running = setup.start(now, config, outbox, |options| {
             options.name.clone_from(&self.flags.name);
             options.client_urls = vec![self.url.replace("2380", "2379")];
             options.force_new_cluster = started.is_forced;
-            options.learners_max = LEARNERS_MAX;
+
             archive = self
                 .flags
                 .backup
@@ -206,18 +262,22 @@ impl Host {
                 .and_then(|_| Archive::new(&options.registry).ok().map(Arc::new));
             options.archive = archive.clone().map(archive_source::log_archive);
         });
-        running.map_err(|error| Error::Failed(error.to_string()))?;
+        let process = &*self
+            .process
+            .insert(running.map_err(|error| Error::Failed(error.to_string()))?);
+        self.volume
+            .save_log()
+            .map_err(|error| Error::Failed(error.to_string()))?;
         started.directory.record_log()?;
-        let Some(process) = &machine.process else {
-            return Ok(());
-        };
+        process.node.raft().set_leader_priority(self.priority);
+        process.node.raft().accept_log_loss(self.flags.accepted_log_loss);
         if self.flags.is_replica {
             process.node.serve_as_replica();
         }
         let policy = ReplacementPolicy {
             target_voters: VOTERS,
             replace_after: Duration::from_secs(6),
-            learners_max: LEARNERS_MAX,
+            learners_max: config.learners_max(),
         };
         let replacer = process.within(|| {
             if !self.flags.is_earlier {
@@ -243,7 +303,6 @@ impl Host {
             routes: BTreeMap::new(),
             since: now,
             has_served: false,
-            was_seen: false,
         });
         Ok(())
     }
@@ -252,7 +311,8 @@ impl Host {
     pub fn outcome(&self) -> Option<Error> {
         let (process, member) = self.process().zip(self.member.as_ref())?;
         match process.outcome() {
-            Some(Ok(())) => Some(Error::Removed),
+            Some(_) if process.node.is_removed() => Some(Error::Removed),
+            Some(Ok(())) => Some(Error::Failed("the node stopped without an error".to_owned())),
             Some(Err(_)) if process.node.damage().is_some() => {
                 Some(Error::Failed("the store is corrupt".to_owned()))
             }
@@ -264,31 +324,35 @@ impl Host {
         }
     }
 
-    /// Ends the process after an error. The service manager starts it again, unless it was removed.
-    pub fn fail(&mut self, error: &Error, now: Nanos, kept: usize) -> Result<bool, Error> {
-        let damage = self.node().and_then(Handle::damage);
-        self.kill(kept);
-        self.crashes.settle();
-        self.start_at = match error {
-            Error::Removed => None,
-            Error::Restart => Some(now),
-            _ => Some(now + SECOND),
-        };
-        startup::begin_repair(
-            &self.settings(),
-            &self.volume.opener(),
-            (damage, &error.to_string()),
-            0,
-        )
-    }
-
-    /// Ends the process. Its store keeps `kept` batches after the last flush.
-    pub fn kill(&mut self, kept: usize) {
-        (self.starting, self.member, self.machine.process) = (None, None, None);
-        self.volume.stores.crash(kept);
-        self.volume.stores.take_applied_digests();
+    /// Ends the process. With `power`, unsynced data in the page cache is lost as well.
+    pub fn kill(&mut self, power: bool, rng: &mut Rng) -> std::io::Result<()> {
+        let (volume, delays) = (&mut self.volume, &mut self.delays);
+        if let Some(member) = self.member.take() {
+            volume.last_founding = member.started.supervisor.stage().borrow().id();
+        }
+        (self.starting, self.process, self.start_at) = (None, None, None);
+        self.incarnation += 1;
+        (
+            delays.paused_until,
+            delays.freeze,
+            delays.stalled_until,
+            delays.store_stalled_until,
+        ) = (0, None, 0, 0);
+        volume
+            .stores
+            .crash(if rng.percent(33) { 0 } else { rng.index(70) });
         self.requests.0.lock().clear();
-        self.outbox.take();
+        if volume.has_node {
+            volume.disk = if power {
+                volume.disk.after_power_failure(rng)
+            } else {
+                volume.disk.after_kill()
+            };
+            volume.save_log()?;
+            volume.forget_unlogged_writes();
+            volume.has_node = false;
+        }
+        Ok(())
     }
 }
 

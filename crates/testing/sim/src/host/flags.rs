@@ -14,6 +14,7 @@ pub struct Flags {
     pub force: bool,
     pub replaces: bool,
     pub is_replica: bool,
+    pub accepted_log_loss: u64,
     /// Whether the program is etcd or a version without foundings, which has no supervisor.
     pub is_earlier: bool,
     pub backup: Option<Backup>,

@@ -1,105 +1,104 @@
 //! Delivers requests and Raft messages by address. This file plays the part of the crate `peer`.
 
-use super::damage::Delivery;
-use super::host::environment::Request;
-use super::site::{HOSTS, Site};
-use crate::world::transport::{Endpoint, Envelope, Message};
+use super::repairs::Delivery;
+use super::{Event, Simulation};
+use crate::host::environment::Request;
+use crate::world::time::MILLI;
 use model::{MemberId, Rejection};
-use startup::founding::Stage;
 use startup::{Addition, Answer, Caller, Fetched, Profile};
-use std::collections::BTreeMap;
 
-impl Site {
-    /// Tells each transport which members it is connected to.
-    pub(super) fn connect(&mut self) {
-        for from in 0..HOSTS {
-            let Some(cluster) = self.hosts[from].node().map(node::Handle::cluster) else {
-                continue;
-            };
-            let members = cluster
-                .members()
-                .filter(|member| self.route(from, member.id).is_some());
-            // Changes of the members wait for connections that have lasted five seconds, which would only lengthen the runs.
-            let since: BTreeMap<u64, u64> = members.map(|it| (it.id.0, 0)).collect();
-            if let Some(process) = &mut self.hosts[from].machine.process {
-                process.set_connected(0, since);
-            }
+impl Simulation {
+    pub fn reaches(&self, from: usize, to: usize) -> bool {
+        self.net.connected_since(from, to).is_some()
+    }
+
+    pub fn host_at(&self, urls: &[String]) -> Option<usize> {
+        self.hosts.iter().position(|host| urls.contains(&host.url))
+    }
+
+    /// Tells the transport of a host which members it is connected to.
+    pub(super) fn connect(&mut self, from: usize) {
+        // Admissions change without an event of the network.
+        let version = self.net.version() + self.now / (100 * MILLI);
+        let Some(process) = self.hosts[from]
+            .process()
+            .filter(|process| process.network_version() != Some(version))
+        else {
+            return;
+        };
+        let since = |id| {
+            let since = self.net.connected_since(from, self.route(from, id)?)?;
+            // Changes of the members wait for connections that have lasted five seconds. An operator makes many.
+            Some((id, if self.config.has_operator() { 0 } else { since }))
+        };
+        let connected = process
+            .node
+            .cluster()
+            .members()
+            .filter_map(|member| since(member.id.0))
+            .collect();
+        if let Some(process) = &mut self.hosts[from].process {
+            process.set_connected(version, connected);
         }
     }
 
     /// Returns the host that accepts the messages of `from` for a member.
-    fn route(&self, from: usize, to: MemberId) -> Option<usize> {
+    pub(super) fn route(&self, from: usize, to: u64) -> Option<usize> {
         let (sender, node) = self.hosts[from].member.as_ref().zip(self.hosts[from].node())?;
-        let cluster = node.cluster();
+        let (cluster, own, id) = (node.cluster(), &sender.started, node.member_id());
         let listed = cluster
-            .member(to)
-            .or_else(|| sender.started.members.iter().find(|it| it.id == to));
+            .members()
+            .chain(&own.members)
+            .find(|member| member.id.0 == to);
         let dialed = listed.and_then(|member| self.host_at(&member.peer_urls));
+        let sent = (*own.supervisor.stage().borrow(), own.supervisor.process());
+        let (stage, process) = (!self.hosts[from].flags.is_earlier).then_some(sent).unzip();
+        let accepts = |host: &usize| {
+            let host = &self.hosts[*host];
+            host.member
+                .as_ref()
+                .zip(host.node())
+                .is_some_and(|(receiver, other)| {
+                    let supervisor = &receiver.started.supervisor;
+                    (other.cluster_id(), host.member_id) == (node.cluster_id(), to)
+                        && (host.flags.is_earlier
+                            || (supervisor.accepts(id, stage, process) && !supervisor.denies(id)))
+                        && !other.cluster().is_removed(id)
+                })
+        };
         // Without a connection of its own, a member answers on the one that the other member has opened.
-        let mut hosts = dialed.into_iter().chain(sender.routes.get(&to.0).copied());
-        hosts.find(|host| {
-            let Some(receiver) = self.hosts[*host].member.as_ref().filter(|_| *host != from) else {
-                return false;
-            };
-            let (own, other) = (&sender.started, &receiver.started);
-            let sent = (*own.supervisor.stage().borrow(), own.supervisor.process());
-            let (stage, process) = (!self.hosts[from].flags.is_earlier).then_some(sent).unzip();
-            let is_accepted = other.supervisor.stage().borrow().accepts(stage)
-                && other.supervisor.admits(own.identity.member, process)
-                && !other.supervisor.denies(own.identity.member);
-            (self.reaches(from, *host)
-                && (other.identity.cluster, other.identity.member) == (own.identity.cluster, to))
-                && (is_accepted || self.hosts[*host].flags.is_earlier)
-                && self.hosts[*host]
-                    .node()
-                    .is_some_and(|node| !node.cluster().is_removed(own.identity.member))
-        })
+        let hosts = dialed.into_iter().chain(sender.routes.get(&to).copied());
+        hosts
+            .filter(|host| *host != from && accepts(host))
+            .min_by_key(|host| !self.reaches(from, *host))
     }
 
-    /// Delivers everything that was sent, and marks the hosts that have something to do then.
-    pub(super) fn deliver(&mut self, is_due: &mut [bool; HOSTS]) {
-        for from in 0..HOSTS {
-            for envelope in self.hosts[from].outbox.take() {
-                if let Some(to) = self.deliver_message(from, envelope) {
-                    is_due[to] = true;
-                }
-            }
-            for (url, request) in std::mem::take(&mut *self.hosts[from].requests.0.clone().lock()) {
-                if let Some(to) = self.host_at(&[url]).filter(|to| self.reaches(from, *to)) {
-                    self.deliver_request(from, to, request);
-                    (is_due[from], is_due[to]) = (true, true);
-                }
+    pub(super) fn send_requests(&mut self, from: usize) {
+        let requests = std::mem::take(&mut *self.hosts[from].requests.0.lock());
+        for (url, request) in requests {
+            if let Some(to) = self.host_at(&[url]) {
+                let round_trip = self.rng.within(MILLI / 5, 2 * MILLI) + 2 * self.config.peer_delay;
+                self.schedule(self.now + round_trip, Event::Request(from, to, Box::new(request)));
             }
         }
     }
 
-    fn deliver_message(&mut self, from: usize, envelope: Envelope) -> Option<usize> {
-        let (Endpoint::Member(sender), Endpoint::Member(id)) = (envelope.from, envelope.to) else {
-            return None;
-        };
-        let Some(to) = self.route(from, MemberId(id)) else {
-            let process = self.hosts[from].process()?;
-            match envelope.message {
-                Message::Snapshot(..) => process.node.raft().report_snapshot(id, false),
-                _ => process.unreachable(id),
-            }
-            return None;
-        };
-        let host = &mut self.hosts[to];
-        host.member.as_mut()?.routes.insert(sender, from);
-        let process = host.machine.process.as_mut()?;
-        process.receive(
-            id,
-            envelope.from,
-            envelope.message,
-            &host.volume.dir,
-            &host.outbox,
-        );
-        Some(to)
+    pub(super) fn deliver_request(&mut self, from: usize, to: usize, request: Box<Request>) {
+        let paused_until = self.hosts[to].delays.paused_until;
+        if paused_until > self.now {
+            self.schedule(paused_until, Event::Request(from, to, request));
+        } else if self.reaches(from, to) {
+            self.answer(from, to, *request);
+            self.wake(to, self.now);
+            self.wake(from, self.now);
+        }
     }
 
-    fn deliver_request(&mut self, from: usize, to: usize, request: Request) {
-        let loses_response = self.rng.percent(2);
+    fn answer(&mut self, from: usize, to: usize, request: Request) {
+        let loses_response = self.net.noisy
+            && self.config.faulty_member.is_none()
+            && self.config.loss_ppm > 0
+            && self.rng.percent(3);
         let delivery = match &request {
             Request::Fetch(_, request, _) => self.delivery(to, request),
             _ => Delivery::Intact,
@@ -157,11 +156,8 @@ impl Site {
                 });
             }
             Request::Fetch((cluster, id, stage), request, response) => {
-                let stage: Option<Stage> = stage;
-                let engine = self.hosts[from].outbox.peer_engine();
-                let is_accepted = cluster == node.cluster_id()
-                    && supervisor.stage().borrow().accepts(stage)
-                    && supervisor.admits(id, None);
+                let engine = self.outbox.peer_engine();
+                let is_accepted = cluster == node.cluster_id() && supervisor.accepts(id, stage, None);
                 process.spawn(async move {
                     let fetched = match is_accepted {
                         false => Fetched::Failed("another history".to_owned()),
@@ -213,7 +209,7 @@ impl Site {
     }
 
     /// Lets each learner with automatic replacement ask its leader for a vote.
-    pub(super) fn request_promotions(&self) {
+    pub fn request_promotions(&self) {
         for (from, host) in self
             .hosts
             .iter()
@@ -224,7 +220,12 @@ impl Site {
                 let node = host
                     .node()
                     .filter(|node| node.is_learner() && !node.is_replica())?;
-                let (id, leader) = (node.member_id(), &self.hosts[self.route(from, node.leader()?)?]);
+                let (id, leader) = (
+                    node.member_id(),
+                    &self.hosts[self
+                        .route(from, node.leader()?.0)
+                        .filter(|to| self.reaches(from, *to))?],
+                );
                 let replacer = leader.member.as_ref()?.replacer.clone()?;
                 leader
                     .process()?

@@ -1,8 +1,8 @@
-//! The surroundings of a starting member: its requests go into a queue, which the site answers.
+//! The surroundings of a starting member: its requests go into a queue, which the simulation delivers.
 
 use super::flags::Flags;
 use super::volume::SEGMENT_BYTES;
-use crate::operator::crashes::Crashes;
+use crate::host::crashes::Crashes;
 use crate::world::time::SkewedClock;
 use async_trait::async_trait;
 use membership::{Cluster, InitialCluster, Member};

@@ -1,14 +1,15 @@
-//! Simulated machine: disk, clocks, and at times the process of a member.
+//! The node of a member, on a runtime whose time the simulation advances.
 
 use crate::call::{Call, User, serve};
 use crate::config::SimConfig;
+use crate::plot::{Plot, Scenario};
 use crate::world::disk::Disk;
 use crate::world::store::Stores;
 use crate::world::time::{MILLI, Nanos, SECOND, SkewedClock};
 use crate::world::transport::{Endpoint, Message, Outbox, PeerRequest, SimTransport, VERSION, serve_peer};
 use bytes::Bytes;
+use model::LogIndex;
 use model::pb::etcdserverpb as pb;
-use model::{LogIndex, MemberId};
 use node::{Bootstrap, CorruptionChecks, Handle, Options, SingleThreadedNode};
 use raft_engine::Checkpoint;
 use std::collections::BTreeMap;
@@ -24,46 +25,18 @@ use tokio::task::AbortHandle;
 /// Maximum number of rounds within one event. Remaining work continues in the next turn.
 const ROUNDS_MAX: usize = 16;
 
-/// Machine: everything that outlives its process.
-pub struct Machine {
-    /// Member ID.
-    pub id: u64,
-    /// Bootstrap options of the member.
+/// The parts of a host that a node starts with.
+#[derive(Clone)]
+pub struct NodeSetup {
+    pub host: usize,
+    pub incarnation: u64,
     pub bootstrap: Bootstrap,
     /// Directory for real files: checkpoints, and the IDs of the stores.
     pub dir: PathBuf,
     /// Disk of the raft log.
     pub disk: Disk,
-    /// The stores.
     pub stores: Arc<Stores>,
-    /// Clocks and random numbers.
     pub clock: Arc<SkewedClock>,
-    /// Running process, if any.
-    pub process: Option<Process>,
-    /// Number of starts and crashes, which identifies a process.
-    pub incarnation: u64,
-    /// The process is stopped (SIGSTOP) until this time.
-    pub paused_until: Nanos,
-    /// Duration of a pause that begins as soon as a background task has queued something for the raft engine.
-    pub freeze: Option<Nanos>,
-    /// Disk writes do not complete before this time.
-    pub stalled_until: Nanos,
-    /// Duration of disk writes, in percent of the normal time.
-    pub disk_percent: u64,
-    /// Time added to each write of the log.
-    pub sync_delay: Nanos,
-    /// Time added to each turn of the applier.
-    pub apply_delay: Nanos,
-    /// Nothing is applied before this time.
-    pub store_stalled_until: Nanos,
-    /// Leader priority.
-    pub priority: u16,
-    /// A fault has corrupted the disk: the member may refuse to start.
-    pub corrupted: bool,
-    /// Disk faults were injected: the process may stop, or fail to start.
-    pub may_fail: bool,
-    /// The member was removed from the cluster and has stopped.
-    pub removed: bool,
 }
 
 /// Running member.
@@ -93,54 +66,21 @@ pub struct TurnResult {
     pub write: bool,
     /// Entries are being applied.
     pub apply: bool,
-    /// The process has stopped by itself.
-    pub ended: bool,
     /// A background task has queued something that the raft engine has not yet seen: the moment to pause.
     pub frozen: bool,
 }
 
-impl Machine {
-    /// Returns a machine with ID 0 and an empty disk.
-    pub fn blank() -> Machine {
-        Machine {
-            id: 0,
-            bootstrap: bootstrap(0, 0),
-            dir: PathBuf::new(),
-            disk: Disk::new(),
-            stores: Arc::default(),
-            clock: Arc::new(SkewedClock::new(0, crate::world::rng::Rng::new(0))),
-            process: None,
-            incarnation: 0,
-            paused_until: 0,
-            freeze: None,
-            stalled_until: 0,
-            disk_percent: 100,
-            sync_delay: 0,
-            apply_delay: 0,
-            store_stalled_until: 0,
-            priority: raft_engine::DEFAULT_LEADER_PRIORITY,
-            corrupted: false,
-            may_fail: false,
-            removed: false,
-        }
-    }
-
-    /// Starts the process.
-    pub fn start(&mut self, now: Nanos, config: &SimConfig, outbox: &Outbox) -> node::Result<()> {
-        self.start_with(now, config, outbox, |_| {})
-    }
-
+impl NodeSetup {
     /// Starts the process with options that `adapt` has changed.
-    pub fn start_with(
-        &mut self,
+    pub fn start(
+        &self,
         now: Nanos,
         config: &SimConfig,
         outbox: &Outbox,
         adapt: impl FnOnce(&mut Options),
-    ) -> node::Result<()> {
-        self.incarnation += 1;
+    ) -> node::Result<Process> {
         let local = self.clock.set(now);
-        let transport = SimTransport::new(self.id, outbox.clone(), self.incarnation);
+        let transport = SimTransport::new(self.host, outbox.clone(), self.incarnation);
         let runtime = Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -149,8 +89,8 @@ impl Machine {
         let stores = self.stores.clone();
         let mut options = Options {
             wal_files: Some(Arc::new(self.disk.clone())),
-            name: format!("m{}", self.id),
-            client_urls: vec![format!("http://m{}:2379", self.id)],
+            name: format!("h{}", self.host),
+            client_urls: vec![format!("http://h{}:2379", self.host)],
             heartbeat: Duration::from_nanos(config.heartbeat),
             election_timeout: Duration::from_nanos(config.election),
             pre_vote: config.pre_vote,
@@ -171,7 +111,7 @@ impl Machine {
                 ..watch::Options::default()
             },
             lease_checkpoints: config.lease_checkpoints,
-            learners_max: config.replicas.max(1) as usize,
+            learners_max: config.learners_max(),
             version: VERSION.to_owned(),
             wal: wal::Options {
                 segment_bytes: config.segment_bytes,
@@ -182,8 +122,12 @@ impl Machine {
             environment: self.clock.clone(),
             ..Options::for_tests(self.dir.clone(), self.bootstrap.clone(), transport.clone())
         };
-        if config.scenario == Some(crate::Scenario::SmallQuotas) {
-            options.quota_bytes = Some(if self.id > config.members { 1000 } else { 1 << 30 });
+        if config.plot == Plot::Scenario(Scenario::SmallQuotas) {
+            options.quota_bytes = Some(if self.host >= config.members {
+                1000
+            } else {
+                1 << 30
+            });
             options.space.alarm_clear_delay = Some(Duration::from_secs(1));
         }
         let started = {
@@ -192,12 +136,7 @@ impl Machine {
             Handle::start_single_threaded(options)
         };
         let (node, parts) = started?;
-        node.raft().set_leader_priority(self.priority);
-        if config.replicas > 0 && self.id > config.members {
-            node.serve_as_replica();
-        }
-        let is_older = config.older_members && self.id.is_multiple_of(2);
-        node.raft().set_one_round_trip(!is_older);
+        node.raft().set_one_round_trip(!config.is_older(self.host));
         if config.corruption_checks {
             let _guard = runtime.enter();
             node.start_corruption_checks(CorruptionChecks {
@@ -205,7 +144,7 @@ impl Machine {
                 compactions: Some(Duration::from_millis(700)),
             });
         }
-        self.process = Some(Process {
+        Ok(Process {
             runtime,
             runtime_at: local,
             node,
@@ -214,21 +153,7 @@ impl Machine {
             watches: BTreeMap::new(),
             received: 0,
             network_version: None,
-        });
-        Ok(())
-    }
-
-    /// Sets the leader priority of this process and of later ones.
-    pub fn set_priority(&mut self, priority: u16) {
-        self.priority = priority;
-        if let Some(process) = &self.process {
-            process.node.raft().set_leader_priority(priority);
-        }
-    }
-
-    /// Returns whether a process is running and not paused.
-    pub fn is_awake(&self, now: Nanos) -> bool {
-        self.process.is_some() && self.paused_until <= now
+        })
     }
 }
 
@@ -272,7 +197,6 @@ impl Process {
             frozen,
             write: self.parts.engine.begin_write(),
             apply: self.parts.engine.begin_apply(),
-            ended: self.outcome().is_some(),
         }
     }
 
@@ -322,7 +246,7 @@ impl Process {
     }
 
     /// Handles an incoming message.
-    pub fn receive(&mut self, id: u64, from: Endpoint, message: Message, dir: &Path, outbox: &Outbox) {
+    pub fn receive(&mut self, id: usize, from: Endpoint, message: Message, dir: &Path, outbox: &Outbox) {
         match message {
             Message::Raft(messages) => {
                 // The messages are lost if the inbox is full or the member has stopped.
@@ -330,7 +254,11 @@ impl Process {
             }
             Message::Snapshot(message, checkpoint) => {
                 let arrived = self.receive_snapshot(message, &checkpoint, dir);
-                outbox.put(Endpoint::Member(id), from, Message::SnapshotReport(id, arrived));
+                outbox.put(
+                    Endpoint::Host(id),
+                    from,
+                    Message::SnapshotReport(self.node.member_id().0, arrived),
+                );
             }
             Message::SnapshotReport(member, ok) => {
                 self.node.raft().report_snapshot(member, ok);
@@ -358,32 +286,42 @@ impl Process {
         }
     }
 
-    fn serve_peer_request(&self, id: u64, from: Endpoint, number: u64, request: PeerRequest, outbox: Outbox) {
+    fn serve_peer_request(
+        &self,
+        id: usize,
+        from: Endpoint,
+        number: u64,
+        request: PeerRequest,
+        outbox: Outbox,
+    ) {
         let node = self.node.clone();
         self.runtime.spawn(async move {
             let response = serve_peer(&node, request).await;
-            outbox.put(
-                Endpoint::Member(id),
-                from,
-                Message::PeerResponse(number, response),
-            );
+            outbox.put(Endpoint::Host(id), from, Message::PeerResponse(number, response));
         });
     }
 
-    fn call(&self, id: u64, number: u64, call: Call, user: &User, outbox: Outbox) {
+    fn call(&self, id: usize, number: u64, call: Call, user: &User, outbox: Outbox) {
         let node = self.node.clone();
         let caller = user.caller(&node);
         self.runtime.spawn(async move {
             let response = serve(&node, call, &caller).await;
             outbox.put(
-                Endpoint::Member(id),
+                Endpoint::Host(id),
                 Endpoint::Clients,
                 Message::Response(number, response),
             );
         });
     }
 
-    fn watch(&mut self, id: u64, number: u64, request: &pb::WatchCreateRequest, delay: u64, outbox: Outbox) {
+    fn watch(
+        &mut self,
+        id: usize,
+        number: u64,
+        request: &pb::WatchCreateRequest,
+        delay: u64,
+        outbox: Outbox,
+    ) {
         let (control, mut responses) = self.node.watch_hub().open(watch::StreamOptions::default());
         control.create(request);
         let node = self.node.clone();
@@ -397,7 +335,7 @@ impl Process {
                 };
                 let ended = next.is_none();
                 outbox.put(
-                    Endpoint::Member(id),
+                    Endpoint::Host(id),
                     Endpoint::Clients,
                     Message::WatchResponse(number, next),
                 );
@@ -479,25 +417,6 @@ pub fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
         std::fs::copy(entry.path(), to.join(entry.file_name()))?;
     }
     Ok(())
-}
-
-/// Returns the bootstrap options of a new cluster with members 1 to `count`.
-pub fn bootstrap(member: u64, count: u64) -> Bootstrap {
-    Bootstrap::New {
-        member: MemberId(member),
-        cluster: crate::config::CLUSTER,
-        members: (1..=count).map(first_member).collect(),
-    }
-}
-
-fn first_member(id: u64) -> pb::Member {
-    pb::Member {
-        id,
-        name: format!("m{id}"),
-        peer_urls: vec![format!("http://m{id}:2380")],
-        client_urls: Vec::new(),
-        is_learner: false,
-    }
 }
 
 /// Returns the duration of a write with fsync.

@@ -1,6 +1,6 @@
 //! Crashes of a host after a given number of disk operations of its start, its supervisor or a tool.
 //!
-//! Only a start or a tool loses power. The log and the store of a running node do so in the runs without an operator.
+//! Only a start or a tool loses power here. The log and the store of a running node have faults of their own.
 
 use super::journal::{Journal, Loss};
 use crate::world::rng::Rng;

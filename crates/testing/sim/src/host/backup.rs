@@ -1,8 +1,7 @@
 //! The backup settings of a member, and its access to their destination.
 
 use super::volume::Volume;
-use crate::operator::error::text;
-use crate::operator::writes::{Writes, writes_of};
+use crate::oracle::text;
 use crate::world::time::SkewedClock;
 use archive::{Archive, Key, Location, MemoryDestination, Reader, Target, Uploader};
 use archive_source::{DestinationMarks, NodeSource};
@@ -94,8 +93,8 @@ impl Backup {
             .map_err(refusal)
     }
 
-    /// Does the work of `quorateutl restore --latest`. Returns the writes of the result.
-    pub fn restore_latest(&self, volume: &Volume) -> Result<Writes, String> {
+    /// Does the work of `quorateutl restore --latest`.
+    pub fn restore_latest(&self, volume: &Volume) -> Result<Arc<mvcc::View>, String> {
         let open_store = volume.opener();
         self.read(|reader| {
             let context = restore::Context {
@@ -105,8 +104,7 @@ impl Backup {
                 progress: startup::data_dir::log_progress,
                 report: &|_| {},
             };
-            restore::restore(&context, &restore::Request::new(Target::Latest))
-                .map(|replay| writes_of(&*replay.view()))
+            restore::restore(&context, &restore::Request::new(Target::Latest)).map(|replay| replay.view())
         })
     }
 }
