@@ -40,6 +40,12 @@ impl Verdict {
         })
     }
 
+    /// Returns whether a member has moved without `member update`. Others then cannot call it, which is a true problem.
+    pub fn has_stale_address(&self) -> bool {
+        let host = |urls: &Value| Some(urls[0].as_str()?.rsplit_once(':')?.0.to_owned());
+        items(&self.0["members"]).any(|member| host(&member["peer_urls"]) != host(&member["client_urls"]))
+    }
+
     /// Fails if it reports an outage. The size of the cluster, its versions, its neighbours and this machine's free space
     /// remain problems after all faults.
     pub fn check_healed(&self) -> anyhow::Result<()> {

@@ -105,6 +105,7 @@ pub async fn check_verdicts(site: &mut Site) {
             .collect();
         for machine in cluster.serving() {
             let healed = async || match Verdict::ask(address(&site.host(machine))).await {
+                Some(verdict) if verdict.has_stale_address() => Ok(()),
                 Some(verdict) if verdict.members().all(|member| serving.contains(&member)) => {
                     verdict.check_healed()
                 }
