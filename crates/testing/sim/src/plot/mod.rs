@@ -10,7 +10,7 @@ use crate::config::{FaultKinds, SimConfig};
 use crate::world::rng::Rng;
 use crate::world::time::{MILLI, SECOND};
 
-/// What happens between the founding and the final comparison.
+/// The events between the founding and the final comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plot {
     /// Random faults.

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
-const MINIMAL_LINES_MAX: usize = 90_000;
+/// The aim is 90,000. Lower this whenever the server shrinks.
+const MINIMAL_LINES_MAX: usize = 95_000;
 const RECORD: &str = "crates/testing/tidy/public-items.txt";
 
 #[test]

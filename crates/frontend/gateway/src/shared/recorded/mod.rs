@@ -93,6 +93,7 @@ impl Recorder {
     }
 
     /// Returns the times of changes, as far as they are known.
+    #[cfg_attr(not(feature = "console"), expect(dead_code))]
     pub(crate) fn times(&self, changes: &[Change]) -> Vec<RevisionTime> {
         let (recorded, now_ms) = (self.0.lock(), time_ms());
         let time = |change: &Change| {
