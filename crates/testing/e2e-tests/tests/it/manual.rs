@@ -179,7 +179,7 @@ fn the_page_on_tls_works() {
         &[],
         &[
             ("quoratectl endpoint health", "eventually {}"),
-            ("certificate node1", "{}…"),
+            ("./certificate node1", "{}…"),
             // The client ends with an error when the server closes the connection.
             ("openssl s_client", "(set +o pipefail; {})…"),
             ("ETCDCTL_ENDPOINTS=", "fails env {}"),
