@@ -11,7 +11,8 @@ use prost::Message;
 pub fn failure(error: client::Error) -> Failure {
     if error.is_unimplemented() {
         return Failure::error(
-            "the server does not have this service. It needs Quorate with --enable-console; etcd does not have it",
+            "the server does not have this service. It needs Quorate with --enable-console; etcd does not have it, \
+             nor does a build without the feature `console`. `quoratectl console` works with all of them",
         );
     }
     let text = crate::advice::without_transport_errors(&error.to_string());

@@ -70,14 +70,14 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         local: true,
         ..Default::default()
     };
-    let plain = match client.overview(request).await {
-        Ok(_) => None,
+    let has_service = match client.overview(request).await {
+        Ok(_) => true,
         Err(error) if error.is_unimplemented() => {
             client.status(StatusRequest {}).await?;
             print_error!(
                 "The cluster does not have Quorate's console service: load, events and sizes are missing."
             );
-            Some(Plain::new(client.clone(), context.options()))
+            false
         }
         Err(error) => return Err(console::failure(error)),
     };
@@ -91,7 +91,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     let guard = Guard::new(rand::random());
     let address = listener.local_addr().map_err(Failure::io)?;
     let url = format!("http://{address}/{}/console/", guard.secret());
-    let server = Arc::new(Server::new(client, plain, guard, context.user())?);
+    let plain = Plain::new(client.clone(), context.options());
+    let server = Arc::new(Server::new(client, plain, has_service, guard, context.user())?);
     let mut terminate = signal(SignalKind::terminate()).map_err(Failure::io)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::io)?;
     print_line(&url)?;

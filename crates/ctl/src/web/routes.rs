@@ -2,7 +2,7 @@
 
 use super::calls::{Reply, call};
 use super::guard::Guard;
-use super::json::{CallError, Codec, INVALID_ARGUMENT};
+use super::json::{CallError, Codec, INVALID_ARGUMENT, UNIMPLEMENTED};
 use super::plain::Plain;
 use super::watch;
 use crate::exit::Result;
@@ -31,7 +31,8 @@ const TEXT: &str = "text/plain; charset=utf-8";
 pub struct Server {
     client: Client,
     /// Replaces the console service, if the cluster does not have it.
-    plain: Option<Plain>,
+    plain: Plain,
+    has_service: bool,
     guard: Guard,
     codec: Codec,
     /// The first page.
@@ -40,11 +41,18 @@ pub struct Server {
 
 impl Server {
     /// Creates a server that acts as `client`. `user` is its login, if it has one.
-    pub fn new(client: Client, plain: Option<Plain>, guard: Guard, user: Option<&str>) -> Result<Server> {
+    pub fn new(
+        client: Client,
+        plain: Plain,
+        has_service: bool,
+        guard: Guard,
+        user: Option<&str>,
+    ) -> Result<Server> {
         let index = console_ui::index_with_login(&BASE64_STANDARD.encode(user.unwrap_or_default()));
         Ok(Server {
             client,
             plain,
+            has_service,
             guard,
             codec: Codec::new()?,
             index: index.into(),
@@ -116,10 +124,17 @@ impl Server {
             .await;
         let body = body.map_err(|error| CallError::new(INVALID_ARGUMENT, error))?;
         let body = body.to_bytes();
-        match (&self.plain, method.strip_prefix("console/")) {
-            (Some(plain), Some(method)) => plain.call(&self.codec, method, &body).await,
-            _ => call(client, &self.codec, method, &body).await,
+        let Some(query) = method.strip_prefix("console/") else {
+            return call(client, &self.codec, method, &body).await;
+        };
+        if self.has_service {
+            match call(client, &self.codec, method, &body).await {
+                // A minimal server has the overview, but no queries of keys.
+                Err(error) if error.code == UNIMPLEMENTED => {}
+                result => return result,
+            }
         }
+        self.plain.call(&self.codec, query, &body).await
     }
 
     fn upgrade(&self, request: Request<Incoming>) -> Response<Body> {

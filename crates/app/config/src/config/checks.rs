@@ -7,21 +7,28 @@ use crate::settings::{Settings, SettingsError};
 
 const ELECTION_MS_MAX: u64 = 50_000;
 
-/// Rejects the settings of parts that were left out of this build.
-fn check_features(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
-    let (lacks_backup, lacks_console) = (!cfg!(feature = "backup"), !cfg!(feature = "console"));
-    let (flag, feature) = if lacks_backup && config.backup.is_some() {
-        ("backup-destination", "backup")
-    } else if lacks_console && config.console_descriptors.is_some() {
-        ("console-descriptors", "console")
-    } else if lacks_console && config.console && settings.is_set("enable-console") {
-        ("enable-console", "console")
-    } else {
-        return Ok(());
-    };
-    Err(SettingsError(format!(
-        "--{flag} needs the feature `{feature}`, which this build lacks; remove the setting, or build with --features {feature}"
-    )))
+/// Rejects the settings of parts that were left out of this build. A file may still spell out their defaults.
+pub(super) fn check_features(settings: &Settings) -> Result<(), SettingsError> {
+    let destination = &settings.values().backup_destination;
+    let is_cloud = ["s3:", "gs:", "az:"]
+        .iter()
+        .any(|scheme| destination.starts_with(scheme));
+    let missing = crate::flag::FLAGS.iter().filter_map(|flag| {
+        let feature = match flag.name.split_once('-')?.0 {
+            "backup" if !cfg!(feature = "backup") && is_cloud => "cloud",
+            "backup" if !cfg!(feature = "backup") => "backup",
+            "console" if !cfg!(feature = "console") => "console",
+            _ => return None,
+        };
+        let (name, key) = (flag.name, flag.key);
+        (!super::warnings::is_default(settings, flag)).then(|| format!(
+            "--{name} ({key}) is not in this build; remove the setting, or build with --features {feature}"
+        ))
+    });
+    match Vec::from_iter(missing).join("\n") {
+        errors if errors.is_empty() => Ok(()),
+        errors => Err(SettingsError(errors)),
+    }
 }
 
 /// Returns the first error. The messages are etcd's.
@@ -36,7 +43,6 @@ pub fn run(config: &Config, settings: &Settings) -> Result<(), SettingsError> {
     for address in bound.into_iter().flatten() {
         address.check_bindable()?;
     }
-    check_features(config, settings)?;
     check_certificates(config)?;
     config.audit.check()?;
     for (name, list) in [

@@ -249,6 +249,7 @@ impl Config {
 
     /// Parses and checks the settings.
     pub fn from_settings(settings: &Settings) -> Result<Config, SettingsError> {
+        checks::check_features(settings)?;
         let values = settings.values();
         let urls = derived::urls;
         let advertise_peer = urls(&values.initial_advertise_peer_urls)?;
@@ -345,8 +346,7 @@ impl Config {
             notices: settings.notices.clone(),
             name: values.name.clone(),
         };
-        checks::run(&config, settings)?;
-        Ok(config)
+        checks::run(&config, settings).map(|()| config)
     }
 }
 

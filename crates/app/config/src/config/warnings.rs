@@ -8,6 +8,11 @@ use crate::value;
 /// Request size above which etcd logs a warning.
 const REQUEST_BYTES_WARN: u64 = 10 << 20;
 
+pub(super) fn is_default(settings: &Settings, flag: &crate::flag::Flag) -> bool {
+    let (given, default) = (settings.text(flag), flag.default);
+    given == default || value::duration(given).is_some_and(|time| value::duration(default) == Some(time))
+}
+
 /// Returns the warnings about settings that are unknown, obsolete or without effect.
 pub fn collect(settings: &Settings, values: &Values) -> Vec<String> {
     let mut warnings = settings.warnings.clone();
@@ -45,9 +50,6 @@ pub fn collect(settings: &Settings, values: &Values) -> Vec<String> {
         .iter()
         .filter(|flag| flag.support != Support::Full && settings.is_set(flag.name))
     {
-        let (given, default) = (settings.text(flag), flag.default);
-        let is_default = given == default
-            || value::duration(given).is_some_and(|time| value::duration(default) == Some(time));
         warnings.push(match flag.name {
             "max-snapshots" => {
                 "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8".to_owned()
@@ -59,7 +61,7 @@ pub fn collect(settings: &Settings, values: &Values) -> Vec<String> {
             }
             // A replica presents this certificate when it adds itself.
             "client-cert-file" | "client-key-file" if values.replica => continue,
-            _ if is_default => continue,
+            _ if is_default(settings, flag) => continue,
             name => format!("flag --{name} has no effect in Quorate"),
         });
     }

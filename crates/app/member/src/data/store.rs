@@ -100,6 +100,6 @@ fn fjall(memory_bytes: u64, open_files_max: u16) -> anyhow::Result<StoreOpener> 
 #[cfg(not(feature = "fjall"))]
 fn fjall(_memory_bytes: u64, _open_files_max: u16) -> anyhow::Result<StoreOpener> {
     anyhow::bail!(
-        "this build has no fjall: set storage.backend to rocksdb, or build with `cargo build --release -p server`"
+        "this build has no fjall: set storage.backend to rocksdb, or build with --features fjall-engine"
     )
 }

@@ -42,7 +42,10 @@ fn a_missing_part_is_named() {
         ("gateway start", "proxies"),
         ("grpc-proxy start", "proxies"),
         ("check --backup-destination=/backup", "backup"),
-        ("check --enable-console", "console"),
+        ("check --backup-destination=s3://bucket", "cloud"),
+        ("check --backup-restore-on-start", "backup"),
+        ("check --backup-interval=7s", "backup"),
+        ("check --storage-backend=fjall", "fjall-engine"),
         ("check --console-descriptors=types", "console"),
     ] {
         let output = Command::new(binary())
@@ -55,4 +58,18 @@ fn a_missing_part_is_named() {
             "{arguments}: {text}"
         );
     }
+}
+
+#[needs(minimal_server)]
+#[test]
+fn the_file_with_all_defaults_is_accepted() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../config/node.yaml");
+    let output = Command::new(binary())
+        .args(["check", "--config-file", file])
+        .output()
+        .unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains("settings of member"),
+        "{output:?}"
+    );
 }
