@@ -106,5 +106,7 @@ pub use requests::patience::Patience;
 pub use requests::stats::RequestStats;
 pub use requests::traces::with_span;
 pub use space::quotas::{Quota, QuotaScope};
+#[doc(hidden)]
+pub use tasks::publish::ReadyBug;
 
 pub use mvcc::{FORMAT as STORE_FORMAT, downgrade as downgrade_store};

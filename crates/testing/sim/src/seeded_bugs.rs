@@ -103,6 +103,7 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "UnwatchedAddressUnused" => action("lose a member behind a partition"),
         "MinorityStops" => action("return after a new founding"),
         "DirectoryNotCompared" => action("wipe while others are down"),
+        "ReadyBug" => action("kill a slow founder"),
         "AcceptedIdDropped" => action("heal"),
         "IdOutlivesFounder" => action("interrupt a founding"),
         "RepairBug" => action("damage a store"),
@@ -124,7 +125,7 @@ impl Bug {
         macro_rules! add {
             ($($bugs:ty)*) => { $(paths.extend(<$bugs>::ALL.iter().map(|bug| bug.path()));)* };
         }
-        add!(wal::WalBug node::GuestBug node::IntegrityBug node::OverlapBug node::SiteBug);
+        add!(wal::WalBug node::GuestBug node::IntegrityBug node::OverlapBug node::ReadyBug node::SiteBug);
         add!(raft_engine::DelayBug raft_engine::EngineBug raft_engine::LearnerBug);
         add!(raft_engine::LogLossBug raft_engine::RoundTripBug);
         add!(startup::AuthorityBug startup::LinkBug startup::PromotionBug startup::StartBug);

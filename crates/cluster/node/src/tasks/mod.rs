@@ -3,7 +3,7 @@
 
 mod auto_compaction;
 mod member_lists;
-mod publish;
+pub(crate) mod publish;
 mod removal;
 mod store_format;
 mod traces;

@@ -8,10 +8,31 @@ use std::time::Duration;
 /// Interval between attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Interval between two looks at the log.
+const LOG_INTERVAL: Duration = Duration::from_millis(5);
+
+seeded_bugs::declare! {
+    /// Bugs that the simulator must find.
+    #[non_exhaustive]
+    pub enum ReadyBug {
+        /// A member is ready before its own log has an entry of a leader.
+        AheadOfLog,
+    }
+}
+
+#[seeded_bugs::seeded_bug(ReadyBug::AheadOfLog, node.store.held.written(applied) => applied)]
 pub(crate) async fn run(node: Arc<NodeInner>) {
     while !node.is_stopping() {
         match node.publish_attributes().await {
             Ok(_) => {
+                // A ready member records that it has a history. A log without one would look replaced after a crash.
+                let applied = node.applied_index.get().0;
+                while node.store.held.written(applied) < applied {
+                    if node.is_stopping() {
+                        return;
+                    }
+                    tokio::time::sleep(LOG_INTERVAL).await;
+                }
                 node.notifiers.ready.set();
                 return;
             }

@@ -104,6 +104,22 @@ impl Operator<'_> {
         self.run_for(5 * SECOND)
     }
 
+    /// The log of a founder hangs from its first moments, until it is killed. It must start again.
+    pub(super) fn kill_slow_founder(&mut self, host: usize) -> Result<(), Violation> {
+        let (host, is_first) = (
+            host % VOTERS,
+            self.checks.volume_changes == 0 && !self.sim.net.is_cut(),
+        );
+        self.found_again()?;
+        let has_started = self.run_until(10 * SECOND, |run| run.sim.hosts[host].process.is_some())?;
+        self.sim.hosts[host].delays.stalled_until = self.sim.now + 5 * SECOND;
+        self.run_for(4 * SECOND)?;
+        self.restart(host)?;
+        self.expect("the restart of a founder", 15 * SECOND, |run| {
+            !(is_first && has_started) || run.sim.hosts[host].serving().is_some()
+        })
+    }
+
     /// One machine finds its volume again after the others have founded a new cluster.
     pub(super) fn return_after_new_founding(&mut self, host: usize) -> Result<(), Violation> {
         self.found_again()?;
