@@ -417,6 +417,11 @@ impl Run<'_> {
         if let Entry::Join { url, .. } = &entry {
             self.environment.check_version(url).await.map_err(Error::Failed)?;
         }
+        if matches!(self.facts.restored, Some((_, Restored::Cluster(_)))) {
+            warn!(
+                "discarding the restored backup, because the others run without it; all members need --backup-restore-on-start"
+            );
+        }
         log_entry(settings, &entry, identity);
         warn_of_other_address(settings, &entry, identity.member, &history.members);
         self.lobby.close();
