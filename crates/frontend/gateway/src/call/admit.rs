@@ -78,3 +78,16 @@ pub(super) fn admit(
     let charge = connection.client.memory.start_call()?;
     Ok(Admitted { charge, delay })
 }
+
+/// Fault: any call passes a learner, or a member without a quorum, with the header of a status login.
+#[cfg(test)]
+#[test]
+fn only_a_login_with_the_header_needs_no_quorum() {
+    let mut headers = HeaderMap::new();
+    assert!(!AdmissionHeaders::of(Method::Authenticate, &headers).is_status_login);
+    headers.insert(api::status_login::HEADER, HeaderValue::from_static("true"));
+    for method in Method::ALL.iter().copied() {
+        let is_status_login = AdmissionHeaders::of(method, &headers).is_status_login;
+        assert_eq!(is_status_login, method == Method::Authenticate, "{method:?}");
+    }
+}
