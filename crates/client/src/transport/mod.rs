@@ -5,5 +5,6 @@ pub mod failover;
 pub mod failure;
 pub mod http1;
 pub mod link;
+#[cfg(feature = "full")]
 pub mod pool;
 pub mod tls;

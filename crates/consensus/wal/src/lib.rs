@@ -24,7 +24,9 @@ mod segment;
 mod wal;
 
 pub use bugs::{LeftoverBug, RewindBug, WalBug};
-pub use dir::{CrashPolicy, Dir, Disk, FaultyDir, File, MemoryDir};
+#[cfg(feature = "testing")]
+pub use dir::{CrashPolicy, FaultyDir, MemoryDir};
+pub use dir::{Dir, Disk, File};
 pub use error::{Error, Result};
 pub use inspect::Inspection;
 pub use options::{Options, Stats};

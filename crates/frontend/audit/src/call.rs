@@ -1,8 +1,9 @@
 //! A request on its way from its arrival to its record.
 
 use super::key_span::KeySpan;
-use super::parameters::{KvRequest, RecordsValue};
+use super::parameters::RecordsValue;
 use super::policy::{Keys, Level};
+use super::request::{KvRequest, find_request, request_descriptor};
 use super::{AuditLog, encode, reflect};
 use admission::client_identity::ClientIdentity;
 use api::methods::{Effect, Kind, Method, RequestType};
@@ -132,8 +133,8 @@ impl AuditedCall {
     fn describe_by_descriptor(&self, message: &[u8]) {
         let request_type = self.method.rules().audit;
         let descriptor = match self.state.lock().names {
-            Some((service, method)) => reflect::find_request(service, method),
-            None => reflect::request_descriptor(self.method),
+            Some((service, method)) => find_request(service, method),
+            None => request_descriptor(self.method),
         };
         let Some(descriptor) = descriptor else {
             // Health checks and reflection.

@@ -3,7 +3,7 @@
 use super::bugs::AuditBug;
 use super::encode;
 use super::key_span::KeySpan;
-use model::Request;
+use super::request::KvRequest;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::compare::TargetUnion;
 use model::pb::etcdserverpb::request_op::Request as Op;
@@ -12,28 +12,7 @@ use seeded_bugs::seeded_bug;
 /// Returns whether the value for these keys is recorded.
 pub(super) type RecordsValue<'a> = &'a dyn Fn(Option<KeySpan<'_>>) -> bool;
 
-/// A request for keys.
-#[derive(Clone, Copy)]
-pub enum KvRequest<'a> {
-    Range(&'a pb::RangeRequest),
-    Put(&'a pb::PutRequest),
-    DeleteRange(&'a pb::DeleteRangeRequest),
-    Txn(&'a pb::TxnRequest),
-    Watch(&'a pb::WatchCreateRequest),
-}
-
 impl<'a> KvRequest<'a> {
-    /// Returns the request of a log entry, if it is one for keys.
-    pub fn of(request: &'a Request) -> Option<KvRequest<'a>> {
-        match request {
-            Request::Range(range) => Some(KvRequest::Range(range)),
-            Request::Put(put) => Some(KvRequest::Put(put)),
-            Request::DeleteRange(delete) => Some(KvRequest::DeleteRange(delete)),
-            Request::Txn(txn) => Some(KvRequest::Txn(txn)),
-            _ => None,
-        }
-    }
-
     /// Returns all keys that the request visits.
     pub(super) fn spans(&self) -> Vec<KeySpan<'a>> {
         match *self {

@@ -2,9 +2,7 @@
 
 use super::encode;
 use super::key_span::KeySpan;
-use api::methods::Method;
-use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, ReflectMessage, Value};
-use std::sync::LazyLock;
+use prost_reflect::{DynamicMessage, Kind, ReflectMessage, Value};
 
 /// Fields that are recorded. All others could contain secrets, such as passwords.
 const FIELDS: &[&str] = &[
@@ -39,25 +37,6 @@ const FIELDS: &[&str] = &[
 
 /// Fields that are recorded with the values. The console searches for parts of values.
 const VALUES: &[&str] = &["value", "query"];
-
-/// Returns the type of the requests of a method with these names, if the descriptors contain it.
-pub(super) fn find_request(service: &str, method: &str) -> Option<MessageDescriptor> {
-    // The descriptors are compiled into the program.
-    static POOL: LazyLock<DescriptorPool> =
-        LazyLock::new(|| DescriptorPool::decode(api::DESCRIPTORS).unwrap_or_default());
-    let service = POOL.get_service_by_name(service)?;
-    let found = service.methods().find(|found| found.name() == method)?;
-    Some(found.input())
-}
-
-/// Returns the type of a method's requests, if the descriptors contain it.
-pub fn request_descriptor(method: Method) -> Option<MessageDescriptor> {
-    static REQUESTS: LazyLock<Vec<Option<MessageDescriptor>>> = LazyLock::new(|| {
-        let request = |method: &Method| find_request(method.service().name(), method.name());
-        Method::ALL.iter().map(request).collect()
-    });
-    REQUESTS.get(method as usize)?.clone()
-}
 
 /// Adds the keys that a request visits.
 pub(super) fn add_spans<'a>(message: &'a DynamicMessage, spans: &mut Vec<KeySpan<'a>>) {
@@ -140,6 +119,8 @@ fn encode_field(out: &mut Vec<u8>, name: &str, kind: &Kind, value: &Value, with_
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::request_descriptor;
+    use api::methods::Method;
     use model::pb::{authpb, etcdserverpb as pb, v3lockpb};
     use prost::Message;
 

@@ -14,10 +14,16 @@ pub(super) fn check_features(settings: &Settings) -> Result<(), SettingsError> {
         .iter()
         .any(|scheme| destination.starts_with(scheme));
     let missing = crate::flag::FLAGS.iter().filter_map(|flag| {
-        let feature = match flag.name.split_once('-')?.0 {
+        let name = flag.name.trim_start_matches("enable-");
+        let feature = match name.split('-').next()? {
+            "audit" if !cfg!(feature = "audit") => "audit",
             "backup" if !cfg!(feature = "backup") && is_cloud => "cloud",
             "backup" if !cfg!(feature = "backup") => "backup",
             "console" if !cfg!(feature = "console") => "console",
+            // A member without the service behaves as if it were disabled.
+            "discovery" if name == "discovery-service" => return None,
+            "discovery" if !cfg!(feature = "discovery") => "discovery",
+            "distributed" if !cfg!(feature = "otlp") => "otlp",
             _ => return None,
         };
         let (name, key) = (flag.name, flag.key);

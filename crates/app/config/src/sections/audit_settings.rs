@@ -1,5 +1,6 @@
 //! The section `audit` of a configuration file.
 
+#[cfg(feature = "otlp")]
 use crate::sections::audit_otlp::CollectorOutput;
 use gateway::audit::{Level, OpenOutput, Options, Policy, RequestType, Rule};
 use logging::rotation::{RotatingFile, Rotation};
@@ -75,6 +76,12 @@ impl AuditSettings {
                 "audit.rules has no effect without audit.output".to_owned(),
             ));
         }
+        if !cfg!(feature = "otlp") && self.output.contains("://") {
+            return Err(SettingsError(
+                "audit.output must be a file name or stdout in this build; for a collector, build with --features otlp".to_owned(),
+            ));
+        }
+        #[cfg(feature = "otlp")]
         if self.output.contains("://") && !self.collector().is_some_and(otlp::is_address) {
             return Err(SettingsError(format!(
                 "audit.output is {:?}, but must be a file name, stdout or otlp://HOST:PORT",
@@ -93,6 +100,7 @@ impl AuditSettings {
         let open: OpenOutput = match (&*self.output, self.collector()) {
             ("", _) => return None,
             ("stdout", _) => Arc::new(|| Ok(Box::new(io::stdout()))),
+            #[cfg(feature = "otlp")]
             (_, Some(address)) => {
                 let options = otlp::Options {
                     address: address.to_owned(),
@@ -101,7 +109,7 @@ impl AuditSettings {
                 };
                 Arc::new(move || Ok(Box::new(CollectorOutput::new(&options)?)))
             }
-            (path, None) => {
+            (path, _) => {
                 let (path, rotation) = (
                     path.to_owned(),
                     Rotation::by_size(self.max_file_megabytes, self.max_files),

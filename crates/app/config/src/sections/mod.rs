@@ -1,5 +1,6 @@
 //! The settings of single features, each with its own types and checks.
 
+#[cfg(feature = "otlp")]
 pub(crate) mod audit_otlp;
 pub(crate) mod audit_settings;
 pub mod discover;

@@ -70,7 +70,12 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
 
 /// Returns whether requests to the path can read or write keys.
 fn accesses_data(path: &str) -> bool {
-    path.starts_with("/v3/") || super::discovery::is_discovery_path(path)
+    path.starts_with("/v3/") || is_discovery_path(path)
+}
+
+/// Returns whether the discovery service handles the path.
+pub(super) fn is_discovery_path(path: &str) -> bool {
+    path == "/new" || path.starts_with("/discovery/")
 }
 
 /// Returns the requested host and port.

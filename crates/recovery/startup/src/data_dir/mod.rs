@@ -18,6 +18,7 @@
 //!
 //! [`NewMember`] creates a store and a log from a snapshot. With [`Staging`], a member does that for itself at its start.
 
+#[cfg(feature = "tools")]
 mod downgrade;
 mod etcd_members;
 mod import;
@@ -27,6 +28,7 @@ pub(crate) mod open;
 mod owner;
 pub(crate) mod placeholder;
 mod progress;
+#[cfg(feature = "tools")]
 mod revert;
 mod root_password;
 mod staging;
@@ -38,6 +40,7 @@ pub use crate::bugs::DataDirBug;
 pub use crate::files::disk::{Disk, Step};
 pub use crate::files::error::{Error, Result};
 pub use crate::files::layout::current_store;
+#[cfg(feature = "tools")]
 pub use downgrade::check_log_for_downgrade;
 pub use import::import_received_snapshot;
 pub use new_member::NewMember;

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
-/// The aim is 90,000. Lower this whenever the server shrinks.
-const MINIMAL_LINES_MAX: usize = 95_000;
+const MINIMAL_LINES_MAX: usize = 90_000;
 const RECORD: &str = "crates/testing/tidy/public-items.txt";
 
 #[test]
@@ -41,7 +40,7 @@ fn the_minimal_server_keeps_its_budget() {
         packages.len() - crates.len()
     );
     assert!(crates["node"] > 0 && lines <= MINIMAL_LINES_MAX);
-    for optional in ["archive", "console-ui", "ctl", "grpc-proxy"] {
+    for optional in ["archive", "console-ui", "ctl", "discovery", "grpc-proxy", "otlp"] {
         assert!(
             !crates.contains_key(optional),
             "the minimal server has {optional}"

@@ -51,11 +51,6 @@ const ID_BYTES_MAX: usize = 64;
 /// Time after which a waiting request gets an empty response, as in etcd's v2 API. Its clients then repeat the request.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// Returns whether this module handles the path.
-pub(super) fn is_discovery_path(path: &str) -> bool {
-    path == "/new" || path.starts_with("/discovery/")
-}
-
 /// Handles a discovery request.
 pub(super) async fn handle(connection: &Connection, request: Request<ClientBody>) -> Response<ResponseBody> {
     let shared = &connection.rpc_thread.shared;
