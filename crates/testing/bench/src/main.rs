@@ -9,6 +9,7 @@
 mod client;
 mod clock;
 mod error;
+mod floor;
 mod keys;
 mod load;
 mod options;
@@ -75,6 +76,8 @@ enum Action {
         #[arg(required = true, value_name = "LISTEN=TARGET", value_parser = relay_commands::route)]
         routes: Vec<(SocketAddr, SocketAddr)>,
     },
+    /// Run one process of the smallest program that makes a write durable on a quorum
+    Floor(floor::Options),
     /// Measure the error and the bandwidth of the relay against an echo server
     RelayCheck {
         /// Round trips in milliseconds
@@ -99,6 +102,7 @@ fn main() -> ExitCode {
             charts,
         } => report::report(&file, &ours, &theirs, charts.as_deref()).map(|text| print!("{text}")),
         Action::Relay { round_trip, routes } => relay_commands::serve(round_trip, &routes),
+        Action::Floor(options) => floor::serve(&options),
         Action::RelayCheck { round_trips } => round_trips.into_iter().try_for_each(relay_commands::check),
     };
     match done {
