@@ -13,8 +13,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Maximum time between flushes of the store. Bounds the part of the log that is replayed after a crash.
-const FLUSH_AGE: Duration = Duration::from_secs(60);
+/// Maximum time between flushes of a quiet store. A busy one is flushed every minute, which bounds the replay after a crash.
+const FLUSH_AGE: Duration = Duration::from_secs(600);
 
 pub fn start_settings(config: &Config) -> startup::Settings {
     let mut settings = startup::Settings::default();

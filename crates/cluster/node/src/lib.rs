@@ -94,6 +94,8 @@ pub use handle::{Handle, WeakHandle};
 pub use integrity::comparison::DataComparison;
 pub use integrity::hash_checks::CorruptionChecks;
 pub use integrity::{IntegrityBug, OverlapBug};
+#[doc(hidden)]
+pub use jobs::job::WakeupBug;
 pub use lease::Handover as LeaseHandover;
 pub use lifecycle::single_threaded::SingleThreadedNode;
 pub use options::environment::{Environment, SystemEnvironment};

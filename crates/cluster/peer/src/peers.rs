@@ -78,6 +78,7 @@ impl Peers {
             etcd: OnceLock::new(),
             founding: OnceLock::new(),
             warned_about_etcd: AtomicBool::new(false),
+            connections: watch::Sender::new(()),
             removed: watch::Sender::new(false),
             stopped: watch::Sender::new(false),
         };
@@ -137,6 +138,11 @@ impl Peers {
     /// Returns how long the member has been connected, or `None` if it is not.
     pub fn connected_for(&self, id: MemberId) -> Option<Duration> {
         self.shared.peer(id)?.connected_for()
+    }
+
+    /// Subscribes to new connections to other members.
+    pub fn connections(&self) -> watch::Receiver<()> {
+        self.shared.connections.subscribe()
     }
 
     /// Serves connections from other members until `stop` completes, [`Peers::stop`] is called, or `incoming` ends.

@@ -38,6 +38,8 @@ pub(crate) struct Shared {
     pub(crate) founding: OnceLock<Arc<dyn crate::Founding>>,
     /// Whether a request of a member that runs etcd was rejected and logged.
     pub(crate) warned_about_etcd: AtomicBool,
+    /// Changes with each new connection to a member.
+    pub(crate) connections: watch::Sender<()>,
     /// Another member has reported that this one was removed from the cluster.
     pub(crate) removed: watch::Sender<bool>,
     pub(crate) stopped: watch::Sender<bool>,

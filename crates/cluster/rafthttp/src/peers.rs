@@ -130,6 +130,11 @@ impl Peers {
         }
     }
 
+    /// Subscribes to new connections to members that run Quorate.
+    pub fn connections(&self) -> tokio::sync::watch::Receiver<()> {
+        self.quorate.connections()
+    }
+
     /// Returns how many members run etcd, as far as known.
     pub fn etcd_members(&self) -> usize {
         let Some(shared) = &self.mixed else { return 0 };

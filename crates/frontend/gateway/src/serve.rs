@@ -112,7 +112,14 @@ async fn monitor_leader(shared: Arc<Shared>, leaderless: watch::Sender<bool>) {
     let mut leaderless_checks = 0;
     let mut interval = tokio::time::interval(shared.node.election_timeout().max(Duration::from_millis(1)));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut leader = shared.node.leader_watch();
     loop {
+        if leaderless_checks == 0 && leader.borrow_and_update().is_some() {
+            // `shared` keeps the sender.
+            let _ = leader.wait_for(Option::is_none).await;
+            // etcd checks all the time, so its first check comes after half an interval on average.
+            interval.reset_after(interval.period() / 2);
+        }
         interval.tick().await;
         leaderless_checks = if shared.node.leader().is_none() {
             (leaderless_checks + 1).min(CHECKS_MAX)

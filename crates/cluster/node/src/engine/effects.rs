@@ -1,6 +1,7 @@
 //! Effects of applied entries on the rest of the node, and the one place that carries them out.
 
 use crate::AppliedEntry;
+use crate::jobs::job::{SOON, WakeupBug};
 use crate::requests::completion::{Completion, CompletionBatch};
 use crate::requests::pending::PendingRequest;
 use crate::requests::waiter::RequestResult;
@@ -10,12 +11,16 @@ use membership::Cluster;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, MemberId, Rejection, Request};
 use mvcc::{Read, RevisionChanges};
+use seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// Bytes applied since the last flush at which the next one is requested. More would lengthen recovery, which replays
 /// the log from the last flush on; less would create many small files.
 const FLUSH_BYTES: u64 = 64 << 20;
+
+/// Applied bytes after which the flush job looks whether the engine has flushed by itself.
+const FLUSH_CHECK_BYTES: u64 = 1 << 20;
 
 /// Effects of an applied batch.
 #[derive(Default)]
@@ -36,6 +41,8 @@ pub(crate) struct Effects {
     pub raise_no_space: bool,
     /// History can be removed.
     pub compact: bool,
+    /// Users or roles may have changed.
+    pub permissions: bool,
     /// The members, if they changed.
     pub members: Option<MemberList>,
 }
@@ -64,6 +71,7 @@ impl Effects {
         self.bytes += bytes;
         self.raise_no_space |= over_quota;
         self.compact |= matches!(request, Request::Compaction(_)) && result.is_ok();
+        self.permissions |= request.changes_permissions();
         if let Some(caller) = caller {
             let result = match result {
                 Ok(_) if over_quota => Err(Rejection::NoSpace),
@@ -111,6 +119,7 @@ impl EffectRunner {
 
     /// Carries out the effects of a committed batch. The results are sent last, so that a client that got a response can
     /// read its write. Returns empty effects that reuse the memory for the next batch.
+    #[seeded_bug(WakeupBug::GrantWakesNoJob, stats.leases_granted > 0 => false)]
     pub fn run(&mut self, effects: Effects) -> Effects {
         let Effects {
             mut entries,
@@ -121,6 +130,7 @@ impl EffectRunner {
             stats,
             raise_no_space,
             compact,
+            permissions,
             members,
         } = effects;
         let node = &self.node;
@@ -144,8 +154,19 @@ impl EffectRunner {
         if compact {
             node.wakeups.compaction.wake();
         }
-        if node.store.add_unflushed(bytes) >= FLUSH_BYTES {
+        if permissions {
+            node.wakeups.watch.wake();
+            node.wakeups.flush.wake();
+        }
+        // The time of a lease begins with the next turn of this job.
+        if stats.leases_granted > 0 && node.leadership.leading_term().is_some() {
+            node.wakeups.leases.wake_by(node.clock.now() + SOON);
+        }
+        let unflushed = node.store.add_unflushed(bytes);
+        if unflushed >= FLUSH_BYTES {
             node.wakeups.flush.request();
+        } else if unflushed % FLUSH_CHECK_BYTES < bytes {
+            node.wakeups.flush.wake_by(node.clock.now() + SOON);
         }
         if let Some(archive) = &node.options.archive {
             archive.append(

@@ -369,6 +369,16 @@ impl StateMachine for NodeStateMachine {
         self.node.hub.on_snapshot_installed();
         self.node.applied_index.advance(snapshot.index);
         self.effect_runner.announce(self.members());
+        // The snapshot has other users, no row cache, and perhaps history that its sender had not removed yet.
+        let wakeups = &self.node.wakeups;
+        for job in [
+            &wakeups.watch,
+            &wakeups.flush,
+            &wakeups.upkeep,
+            &wakeups.compaction,
+        ] {
+            job.wake();
+        }
         Ok(())
     }
 }

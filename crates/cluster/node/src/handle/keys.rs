@@ -1,6 +1,7 @@
 //! Key requests: writes are proposed, reads are served from a view.
 
 use super::Handle;
+use crate::jobs::job::SOON;
 use crate::{Caller, Error, ReadPermit, RequestStats, Result};
 use apply::{LeaseKeys, txn};
 use bytes::Bytes;
@@ -97,6 +98,10 @@ impl Handle {
             view: self.range_view(&request, caller).await?,
             memory: caller.memory.clone(),
         };
+        // That job indexes the history back to this revision, if it is from before the start.
+        if request.revision > 0 {
+            self.node.wakeups.upkeep.wake_by(started + SOON);
+        }
         let result = match is_short(&request) {
             true => read(&view, &request),
             false => self.node.blocking_read(move || read(&view, &request)).await?,

@@ -12,7 +12,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::{Backend, Trouble};
 
-/// Interval of checks. Engines record damage, but wake no thread.
+/// Interval of checks without a known problem. Engines record damage, but wake no thread.
+const QUIET_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval of checks while there is damage, or while the engine has stopped its writes.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// The state that was reported last.
@@ -153,7 +155,13 @@ impl Job for Monitor {
             .expire(now, node.options.election_timeout, connected_for);
         let Some(damage) = node.damage() else {
             self.reported = None;
-            return now + INTERVAL;
+            let (_, trouble) = self.counted;
+            return now
+                + if trouble.is_stalled {
+                    INTERVAL
+                } else {
+                    QUIET_INTERVAL
+                };
         };
         let reaction = self.reaction(damage.part);
         self.report(&damage, reaction);

@@ -94,7 +94,7 @@ impl Job for Verification {
             return due;
         }
         let pause = |time: Duration| {
-            node.wakeups.verification.wait(time);
+            node.wakeups.verification.wait(Duration::ZERO, time);
             !node.is_stopping()
         };
         let pace = Pace {

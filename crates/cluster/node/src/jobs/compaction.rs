@@ -2,15 +2,15 @@
 //!
 //! The thread keeps its normal priority: it writes, and would block the store's other writers while it waits for a core.
 
-use super::job::Job;
+use super::job::{Job, NEVER, SOON};
 use crate::state::shared::Shared;
 use model::Revision;
 use mvcc::{Progress, Read};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval of checks. An installed snapshot may contain history that its sender had not removed yet.
-const INTERVAL: Duration = Duration::from_millis(500);
+/// Wait after a step that could not run.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A step grows with the writes since the last one, so that compaction outpaces them, up to this many times its size.
 const STEP_GROWTH_MAX: usize = 16;
@@ -38,7 +38,7 @@ impl Job for Compaction {
     fn turn(&mut self, now: Duration) -> Duration {
         let node = &self.node;
         if node.store.held.is_full() {
-            return now + INTERVAL;
+            return now + RETRY_INTERVAL;
         }
         // etcd always computes this hash, and returns it as HashKV of the compacted revision.
         let needs_hash = node.options.compaction_hash || node.options.peers.has_etcd_members();
@@ -55,7 +55,7 @@ impl Job for Compaction {
             .compaction_step(records.min(batch.saturating_mul(STEP_GROWTH_MAX)));
         let ended = node.clock.now();
         match step {
-            Ok(Progress::Idle) => return ended + INTERVAL,
+            Ok(Progress::Idle) => return NEVER,
             Ok(Progress::More { .. }) => {
                 self.started_at.get_or_insert(now);
                 self.revision = Some(revision);
@@ -81,9 +81,10 @@ impl Job for Compaction {
                     "finished scheduled compaction"
                 );
             }
-            Err(mvcc::Error::Rejected(_)) => return ended + INTERVAL,
+            Err(mvcc::Error::Rejected(_)) => return ended + RETRY_INTERVAL,
             Err(error) => node.fail(format!("compaction: {error}")),
         }
+        node.wakeups.upkeep.wake_by(ended + SOON);
         ended + node.options.compaction_pause
     }
 }

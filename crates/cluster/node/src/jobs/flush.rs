@@ -1,12 +1,15 @@
 //! Flushes the store periodically, so that the log can be truncated. Also removes replaced stores and expired tokens.
 
-use super::job::Job;
+use super::job::{Job, NEVER};
 use crate::state::shared::Shared;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Maximum interval of checks.
+/// Interval of checks while there can be tokens, or while a replaced store waits for its removal.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// From this size of the unflushed entries on, they wait only for a tenth of the age in the options. Each flush creates and
+/// syncs several files, which is most of what a quiet member would write.
+const BUSY_BYTES: u64 = 4 << 20;
 /// Minimum interval between flushes. Each one creates files, and with a small `--snapshot-count` every few entries
 /// would request one.
 const FLUSH_INTERVAL_MIN: Duration = Duration::from_millis(200);
@@ -32,12 +35,19 @@ impl Job for Flush {
     /// Flushes if requested or if the last flush is too old.
     fn turn(&mut self, now: Duration) -> Duration {
         let node = &self.node;
-        node.store.remove_replaced(now);
+        let has_replaced = node.store.remove_replaced(now);
         node.options.tokens.remove_expired(now);
+        let next_check = match has_replaced || node.state.auth().is_enabled() {
+            true => now + INTERVAL,
+            false => NEVER,
+        };
         self.requested |= node.wakeups.flush.take_request();
         if node.applied_index.get().0 > node.store.durable_index() {
             match node.store.update_durable() {
-                Ok(true) => self.flushed_at = now,
+                Ok(true) => {
+                    self.flushed_at = now;
+                    node.wakeups.upkeep.wake();
+                }
                 Ok(false) => {}
                 Err(error) => node.fail(format!(
                     "failed to read the applied index of the last flush: {error}"
@@ -46,11 +56,12 @@ impl Job for Flush {
         }
         let age = match self.requested {
             true => FLUSH_INTERVAL_MIN,
+            false if node.store.unflushed() >= BUSY_BYTES => node.options.flush_age / 10,
             false => node.options.flush_age,
         };
         let due = self.flushed_at.saturating_add(age);
         if now < due {
-            return due.min(now + INTERVAL);
+            return due.min(next_check);
         }
         let applied = node.applied_index.get();
         if applied.0 > node.store.durable_index()
@@ -60,6 +71,7 @@ impl Job for Flush {
         }
         self.flushed_at = node.clock.now();
         self.requested = false;
-        self.flushed_at + INTERVAL.min(node.options.flush_age)
+        node.wakeups.upkeep.wake();
+        next_check.min(self.flushed_at.saturating_add(node.options.flush_age))
     }
 }

@@ -9,6 +9,18 @@ use std::time::Duration;
 /// A time that is never reached: the job waits for a wake-up.
 pub(crate) const NEVER: Duration = Duration::MAX;
 
+/// Delay of a turn for work that is not urgent.
+pub(crate) const SOON: Duration = Duration::from_millis(250);
+
+seeded_bugs::declare! {
+    /// Lost wake-ups that the simulator must find.
+    #[non_exhaustive]
+    pub enum WakeupBug {
+        /// The grant of a lease does not wake the job that ends leases.
+        GrantWakesNoJob,
+    }
+}
+
 /// A background job.
 pub(crate) trait Job: Send {
     /// Does a bounded amount of work. `now` is the time of the node's clock. Returns when to call again at the latest;
@@ -19,15 +31,30 @@ pub(crate) trait Job: Send {
 /// Wakes a job. A wake-up during a turn causes another turn.
 #[derive(Default)]
 pub(crate) struct Wakeup {
-    woken: Mutex<bool>,
+    times: Mutex<Times>,
     condition: Condvar,
     requested: AtomicBool,
 }
 
+#[derive(Default)]
+struct Times {
+    /// The earliest time for which a turn was asked for since the last one began.
+    due: Option<Duration>,
+    /// The time at which the job's thread wakes by itself. Zero while it runs.
+    sleeps_until: Duration,
+}
+
 impl Wakeup {
     pub fn wake(&self) {
-        let was_woken = std::mem::replace(&mut *self.woken.lock(), true);
-        if !was_woken {
+        self.wake_by(Duration::ZERO);
+    }
+
+    /// Asks for a turn at `time` or earlier. Frequent events share one turn in this way.
+    pub fn wake_by(&self, time: Duration) {
+        let mut times = self.times.lock();
+        times.due = Some(times.due.unwrap_or(NEVER).min(time));
+        if time < times.sleeps_until {
+            times.sleeps_until = time;
             self.condition.notify_one();
         }
     }
@@ -43,21 +70,28 @@ impl Wakeup {
         self.requested.swap(false, Ordering::AcqRel)
     }
 
-    pub(super) fn take(&self) -> bool {
-        std::mem::take(&mut *self.woken.lock())
+    /// Returns whether a turn must begin, which then serves all earlier wake-ups. The job itself wants one at `planned`.
+    pub(super) fn begins_turn(&self, now: Duration, planned: Duration) -> bool {
+        let mut times = self.times.lock();
+        let is_due = now >= times.due.unwrap_or(NEVER).min(planned);
+        if is_due {
+            times.due = None;
+        }
+        is_due
     }
 
-    /// Blocks until the job is woken, at most for `timeout`.
-    pub fn wait(&self, timeout: Duration) {
-        let mut woken = self.woken.lock();
-        if *woken || timeout.is_zero() {
-            return;
+    /// Blocks until `planned`, or until an earlier turn is asked for.
+    pub fn wait(&self, now: Duration, planned: Duration) {
+        let mut times = self.times.lock();
+        times.sleeps_until = times.due.unwrap_or(NEVER).min(planned);
+        match times.sleeps_until {
+            NEVER => self.condition.wait(&mut times),
+            until if until > now => {
+                self.condition.wait_for(&mut times, until - now);
+            }
+            _ => {}
         }
-        if timeout == NEVER {
-            self.condition.wait(&mut woken);
-        } else {
-            self.condition.wait_for(&mut woken, timeout);
-        }
+        times.sleeps_until = Duration::ZERO;
     }
 }
 
@@ -88,13 +122,13 @@ macro_rules! wakeups {
 }
 
 wakeups! {
-    /// This member's role changed, or its leadership was confirmed.
+    /// This member's role changed, its leadership was confirmed, or a lease was granted.
     leases,
-    /// Watchers need history or progress notifications.
+    /// Watchers need history or progress notifications, or permissions have changed.
     watch,
     /// There may be history to remove.
     compaction,
-    /// A flush is requested.
+    /// A flush is requested, the engine may have flushed by itself, or there may be tokens or a replaced store.
     flush,
     /// A write exceeded the quota.
     no_space,
@@ -107,5 +141,6 @@ wakeups! {
     space_warning,
     quota_usage,
     defragment,
+    /// History was compacted or read, or the store was flushed or replaced.
     upkeep,
 }

@@ -1,7 +1,7 @@
 //! Revokes expired leases on the leader, through the log, and replicates remaining TTLs if enabled. This job owns the
 //! lessor's role, so that a promotion, which visits every lease, does not delay the raft thread.
 
-use super::job::Job;
+use super::job::{Job, NEVER};
 use crate::state::inner::NodeInner;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Request};
@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-/// Maximum interval between checks for expired leases.
-const INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum interval between checks for due checkpoints. A renewal can make one due, and wakes no job.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum leases revoked in one batch. The next batch follows when most of this one is applied, because etcd's 500 per
 /// interval would take minutes if many leases expire at once. Far below the apply lag at which client requests are
 /// rejected ([`NodeInner::check_apply_lag`]).
@@ -87,7 +87,7 @@ impl LeaseExpiry {
         match self.primary_term {
             Some(term) => self.collect(now, term),
             None if leading_term.is_some() => now + self.node.options.heartbeat,
-            None => now + INTERVAL,
+            None => NEVER,
         }
     }
 
@@ -131,7 +131,10 @@ impl LeaseExpiry {
             (expired, checkpoints, lessor.next_wakeup(now))
         };
         if expired.is_empty() && checkpoints.is_empty() {
-            let latest = now + INTERVAL;
+            let latest = match node.options.lease_checkpoints {
+                true => now + CHECKPOINT_INTERVAL,
+                false => NEVER,
+            };
             return next.unwrap_or(latest).clamp(now + BATCH_INTERVAL_MIN, latest);
         }
         // A leader that was paused or partitioned may have been replaced long ago, and the new leader may have renewed

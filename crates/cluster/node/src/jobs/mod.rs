@@ -20,12 +20,16 @@ use job::{Job, NEVER, Wakeup};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Longest pause of a job whose lost wake-up clients would notice. The simulator runs without it, so that it finds one.
+const FALLBACK: Duration = Duration::from_secs(5);
+
 /// A job and its schedule.
 pub(crate) struct ScheduledJob {
     /// Name of the job's thread.
     pub name: &'static str,
     wakeup: Arc<Wakeup>,
     next_turn: Duration,
+    pause_max: Duration,
     job: Box<dyn Job>,
 }
 
@@ -35,13 +39,21 @@ impl ScheduledJob {
             name,
             wakeup: wakeup.clone(),
             next_turn: Duration::ZERO,
+            pause_max: NEVER,
             job: Box::new(job),
+        }
+    }
+
+    fn with_fallback(self) -> ScheduledJob {
+        ScheduledJob {
+            pause_max: FALLBACK,
+            ..self
         }
     }
 
     /// Runs one turn if it is due or the job was woken.
     pub fn run_if_due(&mut self, now: Duration) {
-        if self.wakeup.take() || now >= self.next_turn {
+        if self.wakeup.begins_turn(now, self.next_turn) {
             self.next_turn = self.job.turn(now);
         }
     }
@@ -50,11 +62,12 @@ impl ScheduledJob {
     pub fn run(mut self, node: &Shared) {
         while !node.is_stopping() {
             self.run_if_due(node.clock.now());
-            let wait = match self.next_turn {
-                NEVER => NEVER,
-                next => next.saturating_sub(node.clock.now()),
-            };
-            self.wakeup.wait(wait);
+            let now = node.clock.now();
+            self.next_turn = self.next_turn.min(now.saturating_add(self.pause_max));
+            // A stop wakes all jobs, and the turn may have taken that wake-up.
+            if !node.is_stopping() {
+                self.wakeup.wait(now, self.next_turn);
+            }
         }
     }
 }
@@ -67,10 +80,10 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
     let compaction = compaction::Compaction::new(shared.clone());
     let verification = Verification::new(shared.clone(), !node.single_threaded);
     let mut jobs = vec![
-        ScheduledJob::new("leases", &wakeups.leases, leases),
-        ScheduledJob::new("watch", &wakeups.watch, watch::WatchCatchUp::new(shared.clone())),
-        ScheduledJob::new("compaction", &wakeups.compaction, compaction),
-        ScheduledJob::new("flush", &wakeups.flush, flush::Flush::new(shared.clone())),
+        ScheduledJob::new("leases", &wakeups.leases, leases).with_fallback(),
+        ScheduledJob::new("watch", &wakeups.watch, watch::WatchCatchUp::new(shared.clone())).with_fallback(),
+        ScheduledJob::new("compaction", &wakeups.compaction, compaction).with_fallback(),
+        ScheduledJob::new("flush", &wakeups.flush, flush::Flush::new(shared.clone())).with_fallback(),
         ScheduledJob::new("upkeep", &wakeups.upkeep, upkeep::Upkeep::new(shared.clone())),
         ScheduledJob::new("integrity", &wakeups.integrity, Monitor::new(node.clone())),
         ScheduledJob::new("verification", &wakeups.verification, verification),
@@ -116,6 +129,19 @@ mod tests {
         for now in 1..=25 {
             if now == 5 {
                 Wakeup::wake(&wakeup);
+            }
+            job.run_if_due(Duration::from_secs(now));
+        }
+        assert_eq!(*turns.lock(), [1, 5, 15, 25]);
+    }
+
+    #[test]
+    fn wakeups_that_can_wait_share_a_turn() {
+        let (turns, wakeup) = (Arc::default(), Arc::<Wakeup>::default());
+        let mut job = ScheduledJob::new("test", &wakeup, Recorder(Arc::clone(&turns)));
+        for now in 1..=30 {
+            if [2, 3, 4, 14].contains(&now) {
+                wakeup.wake_by(Duration::from_secs(now + 3));
             }
             job.run_if_due(Duration::from_secs(now));
         }

@@ -1,13 +1,11 @@
 //! Fills the row cache, frees the space of compacted history, and lets the engine tidy its files.
 
-use super::job::Job;
+use super::job::{Job, SOON};
 use crate::state::shared::Shared;
 use mvcc::PurgeProgress;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval of checks for work.
-const INTERVAL: Duration = Duration::from_millis(250);
 const ENGINE_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -18,6 +16,8 @@ const FLUSH_OBSOLETE_BYTES: u64 = 16 << 20;
 pub(crate) struct Upkeep {
     node: Arc<Shared>,
     engine_due: Duration,
+    /// After an error, wake-ups wait until this time too.
+    retry_at: Duration,
 }
 
 impl Upkeep {
@@ -25,42 +25,48 @@ impl Upkeep {
         Upkeep {
             node,
             engine_due: Duration::ZERO,
+            retry_at: Duration::ZERO,
         }
     }
 
-    /// Returns whether there is more work at once.
-    fn step(&mut self, now: Duration) -> mvcc::Result<bool> {
+    /// Returns the time of the next step.
+    fn step(&mut self, now: Duration) -> mvcc::Result<Duration> {
         let node = &self.node;
         if now >= self.engine_due {
             self.engine_due = now + ENGINE_INTERVAL;
             node.store.backend().maintain()?;
         }
-        if !node.store.held.is_full() && node.state.store.cache_step()? {
-            return Ok(true);
+        let is_postponed = node.store.held.is_full();
+        if !is_postponed && node.state.store.cache_step()? {
+            return Ok(now);
         }
-        let progress = node.state.store.purge_step()?;
-        // The flush job would skip this on an idle member: the steps of a compaction apply no entry.
-        if let PurgeProgress::NeedsFlush { obsolete_bytes } = progress
-            && obsolete_bytes >= FLUSH_OBSOLETE_BYTES
-            && let Err(error) = node.store.flush(node.applied_index.get())
-        {
-            node.fail(format!("failed to flush the store: {error}"));
-        }
-        Ok(progress == PurgeProgress::More)
+        let soon = node.clock.now() + SOON;
+        Ok(match node.state.store.purge_step()? {
+            PurgeProgress::More => now,
+            // The flush job would skip this on an idle member: the steps of a compaction apply no entry.
+            PurgeProgress::NeedsFlush { obsolete_bytes } if obsolete_bytes >= FLUSH_OBSOLETE_BYTES => {
+                if let Err(error) = node.store.flush(node.applied_index.get()) {
+                    node.fail(format!("failed to flush the store: {error}"));
+                }
+                soon
+            }
+            PurgeProgress::Idle | PurgeProgress::NeedsFlush { .. } if !is_postponed => self.engine_due,
+            // Neither readers nor the engine report that they have finished.
+            _ => soon,
+        })
     }
 }
 
 impl Job for Upkeep {
     fn turn(&mut self, now: Duration) -> Duration {
-        let pause = match self.step(now) {
-            Ok(true) => Duration::ZERO,
-            Ok(false) => INTERVAL,
+        if now < self.retry_at {
+            return self.retry_at;
+        }
+        self.step(now).unwrap_or_else(|error| {
             // No request depends on this work. The engine records damage, and rejects writes after a failed one.
-            Err(error) => {
-                tracing::warn!(%error, "failed to load the row cache or to free space; will retry");
-                RETRY_INTERVAL
-            }
-        };
-        self.node.clock.now() + pause
+            tracing::warn!(%error, "failed to load the row cache or to free space; will retry");
+            self.retry_at = self.node.clock.now() + RETRY_INTERVAL;
+            self.retry_at
+        })
     }
 }

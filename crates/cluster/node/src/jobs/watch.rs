@@ -1,13 +1,13 @@
 //! Sends history to unsynced watchers, and progress notifications. Wakes all streams after a change of users or roles.
 
-use super::job::Job;
+use super::job::{Job, NEVER};
 use crate::state::shared::Shared;
 use auth::AuthSnapshot;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Maximum time between two turns, and wait after a failed read of the history.
-const INTERVAL: Duration = Duration::from_millis(100);
+/// Wait after a failed read of the history.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Drives the watch hub, which also wakes this job.
 pub(crate) struct WatchCatchUp {
@@ -25,19 +25,18 @@ impl WatchCatchUp {
 
 impl Job for WatchCatchUp {
     fn turn(&mut self, now: Duration) -> Duration {
-        let latest = now + INTERVAL;
         if !self.node.state.is_current_auth(&self.auth) {
             self.auth = self.node.state.auth();
             self.node.hub.wake_streams();
         }
         match self.node.hub.tick(now) {
-            Ok(next) => next.map_or(latest, |next| next.min(latest)),
+            Ok(next) => next.unwrap_or(NEVER),
             Err(error) => {
                 tracing::error!(
                     error = &error as &dyn std::error::Error,
                     "cannot read watch history; will retry unsynced watchers"
                 );
-                latest
+                now + RETRY_INTERVAL
             }
         }
     }

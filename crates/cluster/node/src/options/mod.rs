@@ -45,6 +45,7 @@ pub struct Options {
     /// Applied entries between two truncations of the log.
     pub snapshot_count: u64,
     /// Maximum time until applied entries are flushed to the store, which allows the log before them to be truncated.
+    /// Entries of 4 MiB or more wait for a tenth of it.
     pub flush_age: Duration,
     /// Entries kept in the log after a truncation for followers that lag.
     pub snapshot_catchup_entries: u64,

@@ -58,10 +58,12 @@ impl Handle {
 /// Sends the clients of a learner away while its own quota is too small.
 pub(crate) async fn monitor(node: Arc<Shared>) {
     while node.options.quota_bytes.is_some() {
+        // A voter has no such problem, and becomes a learner only in a switch of the sites.
+        let pause = node.options.election_timeout * if node.votes() { 10 } else { 1 };
         tokio::select! {
             biased;
             () = node.stopping() => return,
-            () = tokio::time::sleep(node.options.election_timeout) => {}
+            () = tokio::time::sleep(pause) => {}
         }
         node.set_problem(Problem::Quota, node.outgrown_quota());
     }

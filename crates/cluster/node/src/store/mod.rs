@@ -74,6 +74,10 @@ impl ActiveStore {
         self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes
     }
 
+    pub fn unflushed(&self) -> u64 {
+        self.unflushed_bytes.load(Ordering::Relaxed)
+    }
+
     /// Notices if the engine has flushed by itself, for example because its memory was full. Returns whether more is
     /// durable than before.
     pub fn update_durable(&self) -> Result<bool, apply::Error> {
@@ -105,9 +109,10 @@ impl ActiveStore {
         Ok(())
     }
 
-    /// Removes the files of replaced stores that have had no readers for some time.
-    pub fn remove_replaced(&self, now: Duration) {
-        self.replaced.lock().retain_mut(|store| {
+    /// Removes the files of replaced stores that have had no readers for some time. Returns whether any remain.
+    pub fn remove_replaced(&self, now: Duration) -> bool {
+        let mut replaced = self.replaced.lock();
+        replaced.retain_mut(|store| {
             if store.backend.strong_count() > 0 {
                 return true;
             }
@@ -121,5 +126,6 @@ impl ActiveStore {
             }
             false
         });
+        !replaced.is_empty()
     }
 }

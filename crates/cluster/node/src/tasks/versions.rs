@@ -2,7 +2,7 @@
 //! upgraded, and lowered during a downgrade.
 
 use crate::state::inner::NodeInner;
-use membership::{Downgrade, Version, decide_cluster_version, version_in_cluster};
+use membership::{Cluster, Downgrade, Version, decide_cluster_version, version_in_cluster};
 use model::Request;
 use model::pb::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use std::sync::Arc;
@@ -13,7 +13,33 @@ const INTERVAL: Duration = Duration::from_secs(4);
 /// A request for the version of a member gets an election timeout, and at least this.
 const PEER_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
+/// A round in which all members have responded, and nothing had to change.
+struct Settled {
+    term: u64,
+    cluster: Arc<Cluster>,
+    asked_at: Duration,
+}
+
+impl Settled {
+    /// Returns whether another round would have the same result. A member changes its version only with a restart, which
+    /// ends its connection.
+    fn holds(&self, node: &NodeInner, term: u64) -> bool {
+        let age = node.clock.now().saturating_sub(self.asked_at);
+        let is_same_process = |id| {
+            node.options
+                .peers
+                .connected_for(id)
+                .is_some_and(|time| time > age)
+        };
+        let mut ids = self.cluster.members().map(|member| member.id);
+        term == self.term
+            && self.cluster == node.state.cluster()
+            && ids.all(|id| id == node.member || is_same_process(id))
+    }
+}
+
 pub(crate) async fn run(node: Arc<NodeInner>) {
+    let mut settled: Option<Settled> = None;
     loop {
         tokio::select! {
             biased;
@@ -21,19 +47,19 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             () = tokio::time::sleep(INTERVAL) => {}
             () = node.stopping() => return,
         }
-        if let Some(term) = node.leadership.leading_term() {
-            update_cluster_version(&node, term).await;
+        if let Some(term) = node.leadership.leading_term()
+            && !settled.as_ref().is_some_and(|settled| settled.holds(&node, term))
+        {
+            settled = update_cluster_version(&node, term).await;
         }
     }
 }
 
-async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) {
+async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) -> Option<Settled> {
     // Wait for membership changes of earlier terms, which may not be applied yet.
-    if node.read_barrier().await.is_err() {
-        return;
-    }
-    let Ok(voter) = node.as_voter() else { return };
-    let cluster = node.state.cluster();
+    node.read_barrier().await.ok()?;
+    let voter = node.as_voter().ok()?;
+    let (cluster, asked_at) = (node.state.cluster(), node.clock.now());
     let mut versions = Vec::with_capacity(cluster.members().len());
     let own: Option<Version> = node.options.version.parse().ok();
     for member in cluster.members() {
@@ -50,8 +76,11 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) {
     let kept = cluster
         .version()
         .filter(|version| node.keeps_etcd_version && *version > Version::LOWEST);
-    match decide_cluster_version(cluster.version(), cluster.downgrade(), &versions) {
-        Ok(Some(version)) if kept.is_some_and(|kept| version > kept) => {}
+    let decision = decide_cluster_version(cluster.version(), cluster.downgrade(), &versions)
+        .map(|version| version.filter(|version| kept.is_none_or(|kept| *version <= kept)));
+    let is_settled =
+        matches!(decision, Ok(None)) && cluster.downgrade() == Downgrade::Off && !versions.contains(&None);
+    match decision {
         Ok(Some(version)) => {
             tracing::info!(from = ?cluster.version(), to = %version, "setting cluster version");
             let request = Request::ClusterVersionSet(ClusterVersionSetRequest {
@@ -68,6 +97,11 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) {
         }
     }
     end_downgrade(node, &versions).await;
+    is_settled.then_some(Settled {
+        term,
+        cluster,
+        asked_at,
+    })
 }
 
 /// Ends a downgrade when all members run the target version.

@@ -142,6 +142,7 @@ async fn run_stream(peer: &Arc<PeerConnection>, shared: &Shared, url: &str, vers
     // These were queued for the previous connection.
     peer.urgent.outbox.clear();
     peer.connected(channel.clone(), since);
+    shared.connections.send_replace(());
     let mut probing = pin!(probe(peer, shared, channel));
     let mut bulk = pin!(direct::send::run(peer, &peer.bulk, direct.bulk));
     let mut urgent = pin!(direct::send::run(peer, &peer.urgent, direct.urgent));

@@ -12,8 +12,9 @@ use crate::{Connector, Error, checksum};
 use api::quorate::peer::RaftBatch;
 use bytes::Bytes;
 use hyper_util::rt::TokioIo;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
+use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tonic::transport::{Channel, Endpoint};
 use url::Url;
 
@@ -34,9 +35,25 @@ pub(crate) const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 
-/// Collects messages into a batch, which is empty if none arrive within [`BATCH_INTERVAL`].
+/// Returns the last multiple of [`BATCH_INTERVAL`] since a fixed time. All streams send their signs of life at these times, so
+/// that they share one wake-up here, and one at each peer.
+fn last_beat() -> Instant {
+    static FIRST: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let (first, now) = (*FIRST, Instant::now());
+    let since = now.saturating_duration_since(first).as_nanos() % BATCH_INTERVAL.as_nanos();
+    now - Duration::from_nanos(since as u64)
+}
+
+/// Returns a timer that ticks at once, and then at the times for signs of life.
+fn beats() -> Interval {
+    let mut beats = tokio::time::interval_at(last_beat(), BATCH_INTERVAL);
+    beats.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    beats
+}
+
+/// Collects messages into a batch, which is empty if none arrive until the next sign of life is due.
 pub(crate) async fn batch(messages: impl Future<Output = Vec<Bytes>>) -> RaftBatch {
-    let messages = tokio::time::timeout(BATCH_INTERVAL, messages).await;
+    let messages = tokio::time::timeout_at(last_beat() + BATCH_INTERVAL, messages).await;
     checksum::batch(messages.unwrap_or_default())
 }
 

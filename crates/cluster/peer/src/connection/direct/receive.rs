@@ -2,7 +2,7 @@
 
 use super::{PREFIX_LEN, PROTOCOL};
 use crate::ConnectionHandle;
-use crate::connection::{BATCH_INTERVAL, BATCH_TIMEOUT};
+use crate::connection::{BATCH_TIMEOUT, beats};
 use crate::identity::Sender;
 use crate::server::service::Service;
 use api::quorate::peer::RaftBatch;
@@ -16,7 +16,7 @@ use prost::Message;
 use std::convert::Infallible;
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 use tonic::body::Body;
 
 /// Size of a new read buffer. Log entries keep their buffer alive, so it is small, and used up before the next one.
@@ -74,8 +74,7 @@ pub(crate) fn accept(service: Service, mut request: Request<Incoming>) -> Respon
 async fn receive(service: &Service, sender: &Sender, upgrade: OnUpgrade) -> io::Result<Infallible> {
     let mut socket = TokioIo::new(upgrade.await.map_err(io::Error::other)?);
     let metrics = service.shared.metrics.source(sender.member);
-    let mut interval = tokio::time::interval(BATCH_INTERVAL);
-    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut interval = beats();
     let mut last_progress = Instant::now();
     let mut input = BytesMut::new();
     let mut batches = Vec::new();

@@ -3,7 +3,7 @@
 use super::PREFIX_LEN;
 use crate::connection::outbox::Outbox;
 use crate::connection::peer::PeerConnection;
-use crate::connection::{BATCH_INTERVAL, BATCH_TIMEOUT};
+use crate::connection::{BATCH_TIMEOUT, beats};
 use crate::{BoxIo, checksum};
 use bytes::{Buf, BufMut, Bytes};
 use parking_lot::Mutex;
@@ -15,7 +15,6 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker, ready};
 use tokio::io::{AsyncReadExt, AsyncWrite, ReadHalf, WriteHalf};
-use tokio::time::MissedTickBehavior;
 
 /// Largest batch that the raft loop writes itself: one TLS record, which holds a typical object of Kubernetes. Copying and
 /// encrypting more would delay the loop longer than a wake-up.
@@ -123,8 +122,7 @@ pub(crate) async fn run(peer: &PeerConnection, lane: &Lane, socket: Option<BoxIo
 }
 
 async fn write_queued(peer: &PeerConnection, lane: &Lane) -> io::Result<Infallible> {
-    let mut interval = tokio::time::interval(BATCH_INTERVAL);
-    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut interval = beats();
     loop {
         let mut is_due = tokio::select! {
             () = lane.outbox.filled() => false,

@@ -49,7 +49,7 @@ impl Recording {
         let keep = async {
             self.load().await;
             let _ = loaded.send(());
-            let mut ticks = interval(TICK);
+            let mut ticks = interval(shared, TICK);
             loop {
                 ticks.tick().await;
                 self.save().await;
@@ -92,14 +92,15 @@ impl Recording {
     }
 }
 
-fn interval(period: Duration) -> tokio::time::Interval {
-    let mut interval = tokio::time::interval(period);
-    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+/// Returns a timer that counts from the start of the gateway, so that all timers here share their wake-ups.
+fn interval(shared: &Shared, period: Duration) -> tokio::time::Interval {
+    let mut interval = tokio::time::interval_at(Instant::from_std(shared.started), period);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
     interval
 }
 
 async fn observe_cluster(shared: &Shared) {
-    let (mut ticks, mut samples) = (interval(TICK), interval(SAMPLE_INTERVAL));
+    let (mut ticks, mut samples) = (interval(shared, TICK), interval(shared, SAMPLE_INTERVAL));
     loop {
         let is_sample = tokio::select! {
             _ = ticks.tick() => false,
@@ -141,7 +142,7 @@ fn observe(shared: &Shared) -> bool {
 }
 
 async fn observe_member(shared: &Shared) {
-    let mut ticks = interval(METRICS_INTERVAL);
+    let mut ticks = interval(shared, METRICS_INTERVAL);
     let mut counted = Instant::now();
     loop {
         ticks.tick().await;
