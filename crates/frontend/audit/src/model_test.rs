@@ -1,8 +1,8 @@
 //! Compares the records of transactions with a model, in which each key is requested on its own.
 
+use super::KvRequest;
 use super::bugs::AuditBug;
 use super::key_span::KeySpan;
-use super::parameters::KvRequest;
 use super::policy::{Keys, Level, Policy, Rule};
 use api::methods::RequestType;
 use model::pb::etcdserverpb as pb;
