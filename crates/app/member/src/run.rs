@@ -154,7 +154,7 @@ fn log_start(config: &Config) {
         "tls-library" = tls::library(),
         name = config.name,
         "data-dir" = %config.data_dir.display(),
-        "storage-backend" = ?config.storage.engine,
+        "storage-backend" = crate::data::store::name(config.storage.engine),
         "heartbeat-interval" = ?config.heartbeat,
         "election-timeout" = ?config.election_timeout,
         "snapshot-count" = config.snapshot_count,

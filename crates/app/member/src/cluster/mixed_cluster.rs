@@ -106,6 +106,7 @@ pub async fn check_members(
 /// this, a difference between the two programs would only show when the wrong one is read.
 pub async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
     let mut comparison = DataComparison::default();
+    let ids = |members: &[model::MemberId]| Vec::from_iter(members.iter().map(ToString::to_string)).join(",");
     loop {
         tokio::time::sleep(COMPARE_INTERVAL).await;
         if peers.etcd_members() == 0 {
@@ -115,12 +116,13 @@ pub async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
             Ok(members) if members.is_empty() => {}
             Ok(members) if is_majority(members.len(), node.cluster().members().count()) => {
                 return anyhow!(
-                    "the data of this member differs from that of the majority, {members:?}; remove it from the cluster, \
-                     delete its data directory, and add it again"
+                    "the data of this member differs from that of the majority, {}; remove it from the cluster, \
+                     delete its data directory, and add it again",
+                    ids(&members)
                 );
             }
             Ok(members) => error!(
-                ?members,
+                members = ids(&members),
                 "the data of other members differs from that of this member"
             ),
             Err(error) => warn!(%error, "cannot compare the data of all members; will retry"),

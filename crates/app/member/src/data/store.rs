@@ -21,15 +21,20 @@ pub fn opener(storage: Storage, open_files_max: u16) -> anyhow::Result<StoreOpen
     }
 }
 
+/// Returns the name of an engine as `--storage-backend` spells it.
+pub(crate) fn name(engine: Engine) -> &'static str {
+    match engine {
+        Engine::RocksDb => "rocksdb",
+        Engine::Fjall => "fjall",
+        Engine::Memory => "memory",
+    }
+}
+
 /// Rejects a data directory whose store has another engine than the configured one.
 pub fn check_engine(config: &Config) -> anyhow::Result<()> {
     // The start reports a directory that cannot be read.
     let store = startup::data_dir::current_store(&config.data_dir).ok().flatten();
-    let wanted = match config.storage.engine {
-        Engine::RocksDb => "rocksdb",
-        Engine::Fjall => "fjall",
-        Engine::Memory => "memory",
-    };
+    let wanted = name(config.storage.engine);
     let found = store.and_then(|store| startup::engines::detect(&store));
     let Some(found) = found.filter(|found| *found != wanted) else {
         return Ok(());

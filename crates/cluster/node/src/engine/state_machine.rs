@@ -178,10 +178,16 @@ impl NodeStateMachine {
         if change.kind() == ChangeKind::AddLearner {
             self.node.notifiers.learner_addition.notify_one();
         }
-        match &result {
-            Ok(()) => tracing::info!(?change, "membership changed"),
-            Err(error) => tracing::warn!(?change, %error, "membership change rejected"),
-        }
+        let text = match &change {
+            Change::Add(member) if member.is_learner => {
+                format!("add learner {} at {}", member.id, member.peer_urls.join(","))
+            }
+            Change::Add(member) => format!("add voter {} at {}", member.id, member.peer_urls.join(",")),
+            Change::Promote(id) => format!("promote {id}"),
+            Change::Remove(id) => format!("remove {id}"),
+            Change::Update(id, urls) => format!("move {id} to {}", urls.join(",")),
+        };
+        log_change(&text, &result);
         Ok(result)
     }
 
@@ -203,10 +209,13 @@ impl NodeStateMachine {
             // As after a snapshot, the revisions in between have no events.
             self.node.hub.on_snapshot_installed();
         }
-        match &result {
-            Ok(()) => tracing::info!(?change, "membership changed"),
-            Err(error) => tracing::warn!(?change, %error, "membership change rejected"),
-        }
+        let text = match change {
+            SiteChange::RaiseRevision(id, revision) => {
+                format!("raise the revision to {} for {id}", revision.0)
+            }
+            _ => format!("make {} a replica", change.step().1),
+        };
+        log_change(&text, &result);
         Ok(result)
     }
 
@@ -380,6 +389,13 @@ impl StateMachine for NodeStateMachine {
             job.wake();
         }
         Ok(())
+    }
+}
+
+fn log_change(change: &str, result: &Result<(), Rejection>) {
+    match result {
+        Ok(()) => tracing::info!(change, "membership changed"),
+        Err(error) => tracing::warn!(change, %error, "membership change rejected"),
     }
 }
 

@@ -118,7 +118,7 @@ impl MemberReplacer {
                     voter.id,
                     "the cluster lacks a voter, and replicas have all places for learners",
                 );
-                info!(%member, "peer-urls" = ?peer_urls, reason, "member replacement: adding voter");
+                info!(%member, "peer-urls" = peer_urls.join(","), reason, "member replacement: adding voter");
                 handle.change(Change::Add(voter)).await?;
                 return Ok(Ok(member));
             };
@@ -132,7 +132,7 @@ impl MemberReplacer {
                 ReplacementStep::AddLearner => {
                     let learner = new_member(peer_urls, handle.time_of_day().as_secs() as i64, true)?;
                     let (member, reason) = (learner.id, "it has an empty data directory and asked to join");
-                    info!(%member, "peer-urls" = ?peer_urls, reason, "member replacement: adding learner");
+                    info!(%member, "peer-urls" = peer_urls.join(","), reason, "member replacement: adding learner");
                     handle.change(Change::Add(learner)).await?;
                     return Ok(Ok(member));
                 }

@@ -82,7 +82,8 @@ async fn update_cluster_version(node: &Arc<NodeInner>, term: u64) -> Option<Sett
         matches!(decision, Ok(None)) && cluster.downgrade() == Downgrade::Off && !versions.contains(&None);
     match decision {
         Ok(Some(version)) => {
-            tracing::info!(from = ?cluster.version(), to = %version, "setting cluster version");
+            let from = cluster.version().map(|from| from.to_string());
+            tracing::info!(from, to = %version, "setting cluster version");
             let request = Request::ClusterVersionSet(ClusterVersionSetRequest {
                 ver: version.to_string(),
             });

@@ -23,3 +23,8 @@ impl Drain for Bridge {
 pub(crate) fn bridge() -> Logger {
     Logger::root(Bridge, slog::o!())
 }
+
+/// Formats IDs of members for a log line: in hexadecimal, as everywhere.
+pub(crate) fn ids(ids: impl IntoIterator<Item = u64>) -> String {
+    Vec::from_iter(ids.into_iter().map(|id| format!("{id:x}"))).join(",")
+}

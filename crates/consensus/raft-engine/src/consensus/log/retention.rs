@@ -163,7 +163,7 @@ impl Retention {
         let followers = raft.log_mut().take_snapshot_requests();
         if !followers.is_empty() && !self.awaits_checkpoint() && raft.now() >= self.retry_tick {
             tracing::info!(
-                ?followers,
+                followers = crate::consensus::logger::ids(followers),
                 "followers need compacted entries; creating a snapshot"
             );
             self.checkpoint_from = Some(raft.applied());

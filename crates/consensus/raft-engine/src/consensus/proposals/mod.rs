@@ -279,7 +279,7 @@ fn append_change(raft: &mut RaftNode, entry: Entry) {
         raft.append(entry);
     } else {
         tracing::info!(
-            ?change,
+            members = crate::consensus::logger::ids(change.steps.iter().map(|step| step.member)),
             joint,
             "ignoring configuration change that is not valid in the current configuration"
         );

@@ -400,7 +400,9 @@ fn apply_change(raft: &mut RaftNode, applied: &AppliedChange) -> Result<(), Inva
             configuration::from_raft(&state) == *configuration,
             "configuration at {index} is {configuration:?} for the state machine and {state:?} for raft"
         );
-        tracing::info!(index, ?configuration, "switched to configuration");
+        let [voters, learners] =
+            [&configuration.voters, &configuration.learners].map(|list| super::logger::ids(list.clone()));
+        tracing::info!(index, voters, learners, "switched to configuration");
     }
     Ok(())
 }
