@@ -9,22 +9,22 @@
 mod client;
 mod clock;
 mod error;
-mod floor;
 mod keys;
 mod load;
 mod options;
 mod outcome;
 mod pods;
-mod relay_commands;
 mod report;
 mod roles;
 mod server;
+mod servers;
 mod stats;
 mod workloads;
 
 use clap::{Parser, Subcommand};
 use error::{Error, Result};
 use options::Options;
+use servers::{floor, relay};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -73,7 +73,7 @@ enum Action {
         #[arg(value_parser = bench::relay::parse_millis)]
         round_trip: Duration,
         /// Addresses to listen on, each with its target
-        #[arg(required = true, value_name = "LISTEN=TARGET", value_parser = relay_commands::route)]
+        #[arg(required = true, value_name = "LISTEN=TARGET", value_parser = relay::route)]
         routes: Vec<(SocketAddr, SocketAddr)>,
     },
     /// Run one process of the smallest program that makes a write durable on a quorum
@@ -101,9 +101,9 @@ fn main() -> ExitCode {
             theirs,
             charts,
         } => report::report(&file, &ours, &theirs, charts.as_deref()).map(|text| print!("{text}")),
-        Action::Relay { round_trip, routes } => relay_commands::serve(round_trip, &routes),
+        Action::Relay { round_trip, routes } => relay::serve(round_trip, &routes),
         Action::Floor(options) => floor::serve(&options),
-        Action::RelayCheck { round_trips } => round_trips.into_iter().try_for_each(relay_commands::check),
+        Action::RelayCheck { round_trips } => round_trips.into_iter().try_for_each(relay::check),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
