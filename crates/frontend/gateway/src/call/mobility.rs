@@ -195,4 +195,17 @@ mod tests {
             assert_eq!(client.patience(Some(Cause::CutOff)), Patience::Leaves);
         }
     }
+
+    /// Catches: the stream of a client that has returned ends at once, or jetcd reports its end to the application.
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_that_has_returned_stays_for_a_while_and_for_ever_in_java() {
+        for (library, leaves) in [(Library::Go, true), (Library::Java, false)] {
+            let (client, causes) = (Mobility::new(), watch::Sender::new(Some(Cause::CutOff)));
+            client.identify(|| library);
+            client.returned.get_or_init(Instant::now);
+            let departure = client.departure(causes.subscribe(), |_| true);
+            let cause = tokio::time::timeout(Duration::from_secs(60), departure).await;
+            assert_eq!(cause.is_ok(), leaves, "{library:?}");
+        }
+    }
 }

@@ -91,3 +91,23 @@ fn keys(method: Method, message: &[u8]) -> Option<KeyRange> {
         }
     }
 }
+
+/// Fault: a stream is checked for other keys than it reads, so it outlives its permission or ends without a reason.
+#[cfg(test)]
+#[test]
+fn streams_are_checked_for_the_keys_of_their_request() {
+    let interval = |from: &'static str, to: &'static str| Some(KeyRange::Interval(from.into(), to.into()));
+    for (method, request, expected) in [
+        (Method::RangeStream, "\x0a\x01a\x12\x01x", interval("a", "x")),
+        (Method::Observe, "\x0a\x01a", interval("a/", "a0")),
+        (Method::ConsoleSearch, "\x0a\x01a", interval("a", "b")),
+        (
+            Method::ConsoleHistory,
+            "\x0a\x01a",
+            Some(KeyRange::Single("a".into())),
+        ),
+        (Method::ConsoleHistory, "\x0a\x01a\x10\x01", interval("a", "b")),
+    ] {
+        assert_eq!(keys(method, request.as_bytes()), expected, "{method:?}");
+    }
+}

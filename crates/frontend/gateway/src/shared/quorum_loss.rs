@@ -343,6 +343,8 @@ mod tests {
             let refused =
                 async { [Method::LeaseKeepAlive, Method::Watch].map(|method| loss.refuses(method)) };
             assert_eq!(patience.scope(refused).now_or_never(), Some(expected));
+            let refuses_read = patience.scope(async { loss.check().is_err() });
+            assert_eq!(refuses_read.now_or_never(), Some(expected[1]));
         }
     }
 

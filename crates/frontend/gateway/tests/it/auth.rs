@@ -170,7 +170,7 @@ type WatchOf = (
     tonic::Streaming<pb::WatchResponse>,
 );
 
-async fn root(server: &Server) -> etcd_client::Client {
+pub async fn root(server: &Server) -> etcd_client::Client {
     let options = ConnectOptions::new().with_user("root", "root's");
     let client = etcd_client::Client::connect([server.url()], Some(options)).await;
     client.unwrap()
@@ -187,8 +187,8 @@ async fn watchers_are_canceled_when_their_user_loses_the_permission() {
         other.push(watch_as(&server, Some(&token(&server, "root").await)).await);
     }
     // Changes that leave the permission do not end a watch.
-    client.role_add("unrelated").await.unwrap();
     client.user_change_password("ada", "new").await.unwrap();
+    client.role_add("unrelated").await.unwrap();
     client.put("a/1", "1", None).await.unwrap();
     for (_, responses) in ada.iter_mut().chain(&mut other) {
         assert_eq!(
@@ -285,5 +285,53 @@ async fn errors_have_etcds_codes_and_messages() {
         .unwrap()
         .into_inner();
     assert!(status.enabled && status.auth_revision > 1 && status.header.is_some());
+    server.stop().await;
+}
+
+/// Fault: only the first thousand watchers of a stream are checked, or the others get events until they are checked.
+#[tokio::test]
+async fn all_watchers_of_a_large_stream_are_canceled_before_the_next_event() {
+    const WATCHERS: usize = 2100;
+    let server = Server::start().await;
+    enable_auth(&server).await;
+    let mut client = root(&server).await;
+    let (requests, mut responses) = watch_as(&server, Some(&token(&server, "ada").await)).await;
+    let request_union = Some(RequestUnion::CreateRequest(pb::WatchCreateRequest {
+        key: "a/1".into(),
+        ..Default::default()
+    }));
+    let create = pb::WatchRequest { request_union };
+    for _ in 1..WATCHERS {
+        requests.send(create.clone()).await.unwrap();
+        assert!(within(responses.message()).await.unwrap().unwrap().created);
+    }
+    client.user_revoke_role("ada", "writer").await.unwrap();
+    client.put("a/1", "secret", None).await.unwrap();
+    for _ in 0..WATCHERS {
+        let response = within(responses.message()).await.unwrap().unwrap();
+        assert!(response.canceled && response.events.is_empty(), "{response:?}");
+    }
+    server.stop().await;
+}
+
+/// Fault: a caller without valid credentials makes the member hold a large request, or a long password cannot be sent.
+#[tokio::test]
+async fn only_short_logins_are_received_without_credentials() {
+    let server = Server::start().await;
+    enable_auth(&server).await;
+    for (path, token, len, expected) in [
+        ("authenticate", None, 60_000, "authentication failed"),
+        ("authenticate", None, 70_000, "user name is empty"),
+        ("status", None, 20_000, "user name is empty"),
+        ("status", Some("made.up"), 20_000, "invalid auth token"),
+    ] {
+        let mut request = http::Request::post(format!("/v3/auth/{path}"));
+        if let Some(token) = token {
+            request = request.header("authorization", token);
+        }
+        let body = format!(r#"{{"name":"ada",{}"password":"wrong"}}"#, " ".repeat(len));
+        let (_, _, error) = crate::http::send(&server, request, &body).await;
+        assert!(error.contains(expected), "{path} with {len} bytes: {error}");
+    }
     server.stop().await;
 }

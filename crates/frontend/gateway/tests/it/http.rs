@@ -15,7 +15,7 @@ pub async fn send(
     send_as(server, request, body, false).await
 }
 
-async fn send_as(
+pub async fn send_as(
     server: &Server,
     request: http::request::Builder,
     body: &str,
@@ -277,5 +277,27 @@ async fn web_pages_of_other_sites_cannot_open_websockets() {
     assert_eq!(status, StatusCode::FORBIDDEN, "{text}");
     let (status, _, _) = send(&server, upgrade(&server.url()), "").await;
     assert_eq!(status, StatusCode::SWITCHING_PROTOCOLS);
+    server.stop().await;
+}
+
+/// Fault: the member rejects a page under one of its own names, or accepts one under a name that can be rebound.
+#[tokio::test]
+async fn only_pages_under_the_names_of_the_member_can_write() {
+    let options = gateway::Options {
+        hosts: vec!["*".into(), "listed.example".into()],
+        ..Default::default()
+    };
+    let urls = vec!["http://member.example:2379".to_owned()];
+    let server = Server::with_node(options, |node| node.client_urls = urls).await;
+    for (host, expected) in [
+        ("10.0.0.1", StatusCode::OK),
+        ("listed.example", StatusCode::OK),
+        ("member.example", StatusCode::OK),
+        ("other.example", StatusCode::FORBIDDEN),
+        ("member.example:other", StatusCode::FORBIDDEN),
+    ] {
+        let headers = [("host", host), ("origin", &format!("http://{host}"))];
+        assert_eq!(put_json(&server, &headers).await.0, expected, "{host}");
+    }
     server.stop().await;
 }

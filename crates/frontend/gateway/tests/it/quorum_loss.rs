@@ -461,3 +461,25 @@ async fn watches_end_when_the_quorum_is_lost() {
     assert_ne!(error.message(), model::Rejection::NoLeader.message());
     server.stop().await;
 }
+
+/// Catches: a member serves old data before its first quorum, hides its status, or drops the waiting calls.
+#[tokio::test]
+async fn calls_wait_for_the_first_quorum_except_those_of_operators() {
+    let (open, is_open) = tokio::sync::watch::channel(false);
+    let listener = |socket| {
+        gateway::Listener::plain(socket, gateway::AllowedProtocols::All)
+            .with_clients_after(is_open)
+            .with_operators_after(tokio::sync::watch::channel(true).1)
+    };
+    let server = Server::listening(Options::default(), |_| {}, listener).await;
+    let mut kv = server.kv().await;
+    let mut read = Box::pin(kv.range(get("a")));
+    within(server.maintenance().await.status(pb::StatusRequest {}))
+        .await
+        .unwrap();
+    let early = tokio::time::timeout(Duration::from_millis(200), &mut read).await;
+    assert!(early.is_err(), "{early:?}");
+    open.send(true).unwrap();
+    within(read).await.unwrap();
+    server.stop().await;
+}

@@ -111,5 +111,7 @@ async fn json_requests_with_a_client_certificate_are_rejected() {
         sender.send_request(request).await.unwrap().status(),
         StatusCode::BAD_REQUEST
     );
+    let without_certificate = crate::http::send(&server, Request::post("/v3/auth/status"), "{}").await;
+    assert_eq!(without_certificate.0, StatusCode::OK);
     server.stop().await;
 }

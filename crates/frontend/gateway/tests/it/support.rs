@@ -66,7 +66,7 @@ impl Server {
         .await
     }
 
-    async fn listening(
+    pub async fn listening(
         options: Options,
         change: impl FnOnce(&mut node::Options),
         listener: impl FnOnce(Accept) -> Listener,

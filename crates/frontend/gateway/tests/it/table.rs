@@ -266,7 +266,7 @@ async fn streams_end_when_their_user_loses_the_permission() {
     }
     apply(&server, put("b/election/1", 0)).await.unwrap();
     enable_auth(&server).await;
-    let ada = login(&server, "ada").await;
+    let mut root = crate::auth::root(&server).await;
     let request =
         json!({ "key": base64("b/keys/"), "range_end": base64("b/keys0"), "name": base64("b/election") });
     // The console's queries can end before a client could hold them up.
@@ -279,18 +279,17 @@ async fn streams_end_when_their_user_loses_the_permission() {
             role: role.clone(),
         };
         apply(&server, Request::AuthUserGrantRole(grant)).await.unwrap();
+        let ada = login(&server, "ada").await;
         let mut responses = call(&server, path, method, &request, Some(&ada)).await;
         within(responses.next()).await.unwrap().unwrap();
 
-        let other = pb::AuthRoleAddRequest {
-            name: format!("{method:?}{path:?}"),
-        };
-        apply(&server, Request::AuthRoleAdd(other)).await.unwrap();
+        // This invalidates the token, but leaves the permission.
+        root.user_change_password("ada", "ada's").await.unwrap();
         apply(&server, put("b/election/1", 1)).await.unwrap();
         let next = within(responses.next()).await.unwrap();
         assert!(
             next.is_ok(),
-            "{method:?} {path:?} has ended after a change of another role"
+            "{method:?} {path:?} has ended after a change of the password"
         );
 
         let revoke = pb::AuthUserRevokeRoleRequest { name, role };
@@ -418,5 +417,64 @@ async fn errors_wait_for_the_end_of_their_request() {
         assert_eq!((error.kind, error.stream), (HEADERS, stream), "{method:?}");
     }
     drop(client);
+    server.stop().await;
+}
+
+/// Fault: only the handlers check the permission. No handler checks the caller of a request that it cannot decode.
+#[tokio::test]
+async fn the_permission_is_checked_before_the_handler_runs() {
+    let server = Server::start().await;
+    enable_auth(&server).await;
+    let (ada, root) = (login(&server, "ada").await, login(&server, "root").await);
+    let is_checked = |method: &&Method| {
+        !matches!(method.rules().permission, Permission::Anyone | Permission::Keys)
+            && method.kind() != Kind::BidiStream
+            && **method != Method::MemberAdd
+    };
+    for method in Method::ALL.iter().filter(is_checked) {
+        let for_ada = match method.rules().permission {
+            Permission::Root => "permission denied",
+            _ => "decode",
+        };
+        for (token, expected) in [
+            (None, "user name is empty"),
+            (Some(&ada), for_ada),
+            (Some(&root), "decode"),
+        ] {
+            let mut request = http::Request::post(method.path()).header("content-type", "application/grpc");
+            if let Some(token) = token {
+                request = request.header("token", token);
+            }
+            let (_, headers, _) = crate::http::send_as(&server, request, "\0\0\0\0\x01\x07", true).await;
+            let status = tonic::Status::from_header_map(&headers).unwrap();
+            assert!(status.message().contains(expected), "{method:?}: {status}");
+        }
+    }
+    server.stop().await;
+}
+
+/// Fault: a client that has paused reading gets the events that were queued after it lost the permission.
+#[tokio::test]
+async fn a_paused_watch_gets_no_events_from_after_the_loss_of_its_permission() {
+    let server = Server::start().await;
+    enable_auth(&server).await;
+    let ada = login(&server, "ada").await;
+    let request = json!({ "create_request": { "key": base64("a/"), "range_end": base64("a0") } });
+    let mut responses = call(&server, Path::Services, Method::Watch, &request, Some(&ada)).await;
+    within(responses.next()).await.unwrap().unwrap();
+    // More than the window of the client.
+    for _ in 0..4 {
+        apply(&server, put("a/public", 60_000)).await.unwrap();
+    }
+    let (name, role) = ("ada".to_owned(), "writer".to_owned());
+    let revoke = pb::AuthUserRevokeRoleRequest { name, role };
+    apply(&server, Request::AuthUserRevokeRole(revoke)).await.unwrap();
+    apply(&server, put("a/secret", 0)).await.unwrap();
+    let mut received = String::new();
+    while !received.contains("permission denied") {
+        received += &String::from_utf8_lossy(&within(responses.next()).await.unwrap().unwrap());
+    }
+    assert!(!received.contains("secret"));
+    drop(responses);
     server.stop().await;
 }
