@@ -362,3 +362,34 @@ impl PartReader {
         Ok(data)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: the sender repeats a corrupt snapshot, or fills the receiver's disk again without a pause.
+    #[test]
+    fn only_interruptions_are_retried() {
+        let error = |code| AttemptError::from_status((0, 0), &Status::new(code, ""));
+        assert!(matches!(error(Code::ResourceExhausted), AttemptError::Unsaved(_)));
+        assert!(matches!(error(Code::DataLoss), AttemptError::Permanent(_)));
+        assert!(matches!(error(Code::Aborted), AttemptError::Interrupted { .. }));
+    }
+
+    /// Fault: a transfer cannot resume within a file, or at an empty one.
+    #[test]
+    fn a_resumed_file_continues_at_the_offset_and_has_its_whole_checksum() {
+        let dir = tempfile::tempdir().unwrap();
+        for (len, offset) in [(0, 0), (9, 4), (600_000, 599_000)] {
+            let content: Vec<u8> = (0..len).map(|at| (at % 251) as u8).collect();
+            fs::write(dir.path().join("file"), &content).unwrap();
+            let reader = PartReader::new(dir.path(), &list(dir.path()).unwrap(), 0);
+            let part = reader.skip(offset).unwrap().next().unwrap().1.unwrap();
+            assert_eq!(
+                (part.offset, &part.data[..]),
+                (offset, &content[offset as usize..])
+            );
+            assert_eq!(part.file_crc, Some(crc32c::crc32c(&content)));
+        }
+    }
+}

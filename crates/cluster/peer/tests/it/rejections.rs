@@ -2,6 +2,8 @@
 
 use crate::util::{self, CLUSTER, Node, TIMEOUT, message};
 use api::quorate::peer::RaftBatch;
+use api::quorate::peer::diagnosis_client::DiagnosisClient;
+use api::quorate::peer::lease_handover_client::LeaseHandoverClient;
 use api::quorate::peer::peer_client::PeerClient;
 use futures::StreamExt;
 use model::{ClusterId, MemberId};
@@ -190,4 +192,29 @@ async fn a_removed_member_is_notified() {
     tokio::time::timeout(TIMEOUT, again.peers.removed())
         .await
         .expect("removal notification");
+}
+
+/// Fault: a handler does not check its sender.
+#[tokio::test]
+async fn calls_without_an_identity_are_rejected() {
+    fn empty<T: Default>() -> Request<T> {
+        Request::new(T::default())
+    }
+    let a = Node::start(1).await;
+    let mut peer = PeerClient::connect(a.url.clone()).await.expect("connect");
+    let mut diagnosis = DiagnosisClient::connect(a.url.clone()).await.expect("connect");
+    let mut leases = LeaseHandoverClient::connect(a.url.clone())
+        .await
+        .expect("connect");
+    let errors = [
+        peer.probe(empty()).await.err(),
+        peer.member_status(empty()).await.err(),
+        peer.announce_traces(empty()).await.err(),
+        diagnosis.health(empty()).await.err(),
+        leases.hand_over(empty()).await.err(),
+    ];
+    assert_eq!(
+        errors.map(|error| error.map(|status| status.code())),
+        [Some(Code::InvalidArgument); 5]
+    );
 }

@@ -152,7 +152,11 @@ async fn a_receiver_that_cannot_save_gets_a_pause_in_which_others_are_served() {
 }
 
 fn begin(id: u64, files: &[(&str, u64)]) -> SnapshotBegin {
-    let message = message(model::MemberId(9), "s");
+    begin_from(9, id, files)
+}
+
+fn begin_from(sender: u64, id: u64, files: &[(&str, u64)]) -> SnapshotBegin {
+    let message = message(model::MemberId(sender), "s");
     let mut parts = vec![id.to_le_bytes().to_vec(), message.to_vec()];
     for (name, bytes) in files {
         parts.extend([name.as_bytes().to_vec(), bytes.to_le_bytes().to_vec()]);
@@ -301,6 +305,13 @@ async fn a_corrupted_file_list_is_rejected() {
 }
 
 #[tokio::test]
+async fn a_snapshot_with_a_forged_sender_is_rejected() {
+    let a = Node::start(1).await;
+    let rejected = Sender::begin_with(&a, begin_from(8, 7, &[("f", 1)])).await;
+    assert_eq!(rejected.err().expect("rejected").code(), Code::InvalidArgument);
+}
+
+#[tokio::test]
 async fn a_file_with_a_wrong_checksum_discards_the_snapshot() {
     let a = Node::start(1).await;
     let (sender, _) = Sender::begin(&a, 7, &[("f", 6)]).await.expect("begin");
@@ -331,18 +342,23 @@ async fn a_different_snapshot_does_not_resume_the_previous_one() {
 #[tokio::test]
 async fn invalid_parts_are_rejected() {
     let a = Node::start(1).await;
-    for bad in [
-        part(0, 3, b"def"),
-        part(1, 0, b"abc"),
-        part(0, 0, b"abcdefg"),
-        part(0, 0, b""),
-        part(9, 0, b"abc"),
-        part(0, 0, b"abcdef"),
-        last(part(0, 0, &[0; (1 << 20) + 1]), b""),
-    ] {
-        let (sender, _) = Sender::begin(&a, 7, &[("f", 6), ("g", 3)]).await.expect("begin");
+    static LARGE: [u8; (1 << 20) + 1] = [0; (1 << 20) + 1];
+    // Each part follows three valid bytes. The reason matters, because an incomplete snapshot fails in any case.
+    for (id, (bytes, bad, reason)) in (1..).zip([
+        (6, part(0, 4, b"ef"), "out of order"),
+        (6, part(1, 3, b"def"), "out of order"),
+        (6, part(0, 3, b"defg"), "invalid length"),
+        (6, part(0, 3, b""), "invalid length"),
+        (6, part(0, 3, b"def"), "checksum mismatch of file"),
+        (2 << 20, part(0, 3, &LARGE), "invalid length"),
+    ]) {
+        let (sender, _) = Sender::begin(&a, id, &[("f", bytes), ("g", 3)])
+            .await
+            .expect("begin");
+        sender.part(part(0, 0, b"abc")).await;
         sender.part(bad).await;
-        sender.end().await.expect_err("rejected");
+        let status = sender.end().await.expect_err("rejected");
+        assert!(status.message().contains(reason), "case {id}: {status}");
     }
     assert!(a.raft.now().snapshots.is_empty());
 }
