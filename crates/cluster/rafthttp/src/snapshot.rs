@@ -299,3 +299,20 @@ impl Drop for TempPath {
         }
     }
 }
+
+/// Fault: the request ends normally after a panic of the export, and etcd accepts a partial database.
+#[cfg(test)]
+#[tokio::test]
+async fn an_export_that_panics_fails_the_request() {
+    let export = Export {
+        metadata: SnapshotMetadata::default(),
+        members: Vec::new(),
+        removed: Vec::new(),
+        version: String::new(),
+        bytes: 1,
+        write: Box::new(|_| panic!("injected failure")),
+    };
+    let progress = Arc::new(Mutex::new(Progress::Sending(Instant::now())));
+    let (body, _parts) = database_body(Bytes::new(), export, progress);
+    assert!(body.collect().await.is_err());
+}

@@ -65,6 +65,7 @@ fn entries_that_stop_an_etcd_are_rejected() {
         ("no cluster version", 0, request_of(1300, b"")),
         ("cluster version above that of etcd", 0, version("3.8.0")),
         ("attributes of no member", 0, request_of(1301, b"")),
+        ("attributes of member 0", 0, request_of(1301, &[8, 0])),
         ("downgrade to nothing", 0, request_of(1302, &[8, 1])),
         ("invalid peer URL", 1, conf_change(&add("http://a b:1"))),
         ("peer URL with a path", 1, conf_change(&add("http://a:1/path"))),
@@ -135,6 +136,10 @@ fn messages_that_stop_an_etcd_are_rejected() {
         ("local type", message(&[(2, 2), (3, 1), (4, 5)], &[])),
     ] {
         check(&message, ETCD).expect_err(what);
+    }
+    for kind in [15, 16] {
+        let read = message(&[(1, kind), (2, 2), (3, 1)], &[field(4, b"context")]);
+        assert_eq!(check(&read, ETCD), Ok(()));
     }
     for kind in [4, 5, 6, 8, 9, 14, 17, 18] {
         assert_eq!(

@@ -146,6 +146,7 @@ async fn invalid_requests_are_rejected_without_consequences_for_the_sender() {
         ("POST /leases/other", "", 404),
         ("POST /members/promote/x", "", 404),
         ("GET /members/hashkv", "", 400),
+        ("GET /members/hashkv", &foreign, 412),
     ] {
         let head = format!(
             "{request} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 0\r\n{headers}\r\n"
@@ -157,5 +158,39 @@ async fn invalid_requests_are_rejected_without_consequences_for_the_sender() {
             "{request} {headers}: {response}"
         );
         assert!(response.contains("x-etcd-cluster-id: c1\r\n"), "{response}");
+    }
+}
+
+/// etcd decides by the status and the text. The client of this crate also accepts other responses.
+#[tokio::test]
+async fn responses_have_the_status_and_text_that_etcd_expects() {
+    let node = Node::start(1).await;
+    for (request, body, status, text) in [
+        ("GET /raft/probing", &b""[..], 200, r#"{"OK":true,"Now":"#),
+        ("POST /members/promote/404", b"", 404, "membership: ID not found"),
+        (
+            "POST /members/promote/1",
+            b"",
+            412,
+            "membership: can only promote a learner member",
+        ),
+        ("POST /members/promote/2", b"", 412, "in sync with leader"),
+        // Lease 5 with a TTL of 50.
+        ("POST /leases", b"\x08\x05", 200, "\x10\x05\x18\x32"),
+        // Lease 404.
+        (
+            "POST /leases/internal",
+            b"\x0a\x03\x08\x94\x03",
+            404,
+            "lease not found",
+        ),
+    ] {
+        let len = body.len();
+        let head =
+            format!("{request} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {len}\r\n\r\n");
+        let response = raw(&node.url, &[head.as_bytes(), body].concat()).await;
+        let response = String::from_utf8_lossy(&response);
+        let has_status = response.starts_with(&format!("HTTP/1.1 {status} "));
+        assert!(has_status && response.contains(text), "{request}: {response}");
     }
 }
