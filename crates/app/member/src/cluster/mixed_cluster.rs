@@ -236,4 +236,15 @@ mod tests {
         );
         check_etcds(&config(""), &Etcds::new()).unwrap();
     }
+
+    /// Fault: a member with correct data stops, or one that differs from the majority keeps serving.
+    #[test]
+    fn a_majority_is_more_than_half() {
+        for (members, smallest) in [(2, 2), (3, 2), (4, 3), (5, 3)] {
+            assert!(
+                !is_majority(smallest - 1, members) && is_majority(smallest, members),
+                "{members}"
+            );
+        }
+    }
 }

@@ -147,4 +147,25 @@ mod tests {
         assert!(matches!(learners(2, 1, new), Finding::Fits(_)));
         assert!(matches!(learners(2, 2, None), Finding::Obstacle(_)));
     }
+
+    /// Fault: a replica joins with a quota that cannot hold the data, or is rejected although the data fits.
+    #[test]
+    fn only_a_quota_below_the_size_of_the_data_is_an_obstacle() {
+        let voters = VoterSpace {
+            quota: Some(8 << 30),
+            in_use: 4 << 30,
+        };
+        // Without a setting, the replica takes the quota of the voters.
+        for (gib, expected) in [
+            (0u64, "Fits"),
+            (3, "Obstacle"),
+            (4, "Warning"),
+            (8, "Fits"),
+            (9, "Fits"),
+        ] {
+            let config = crate::configure([format!("--quota-backend-bytes={}", gib << 30)]).unwrap();
+            let finding = format!("{:?}", quota(&config, Some(voters)));
+            assert!(finding.starts_with(expected), "{gib} GiB: {finding}");
+        }
+    }
 }
