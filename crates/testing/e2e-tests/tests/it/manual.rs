@@ -3,7 +3,7 @@
 use e2e_tests::{binary, etcd_binary, server_binary};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
 use tempfile::TempDir;
 
 /// A command of a page, and the output that the page shows for it.
@@ -14,6 +14,46 @@ struct Step {
 
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
+}
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(repository().join(path)).unwrap()
+}
+
+/// Returns the text of these files of `programs/manual`.
+fn scripts(names: &[&str]) -> String {
+    let text = |name| read(&format!("crates/testing/e2e-tests/programs/manual/{name}.sh"));
+    names.iter().map(text).collect()
+}
+
+/// Returns a new directory whose `bin` has Quorate's programs and these others.
+fn install(programs: &[PathBuf]) -> TempDir {
+    let work = TempDir::new().unwrap();
+    let bin = work.path().join("bin");
+    std::fs::create_dir(&bin).unwrap();
+    let ours = [
+        server_binary(),
+        binary("QUORATECTL_BIN", "quoratectl"),
+        binary("QUORATEUTL_BIN", "quorateutl"),
+    ];
+    for program in ours.iter().chain(programs) {
+        std::os::unix::fs::symlink(program, bin.join(program.file_name().unwrap())).unwrap();
+    }
+    work
+}
+
+/// Runs a script in a network of its own. All its processes end with it.
+fn run(work: &TempDir, script: &str) -> Output {
+    let root = work.path().to_str().unwrap();
+    std::fs::write(work.path().join("script"), script).unwrap();
+    Command::new("unshare")
+        .args(["--net", "--pid", "--mount-proc", "--kill-child", "bash", "script"])
+        .env("PATH", format!("{root}/bin:{}", std::env::var("PATH").unwrap()))
+        .env("REPOSITORY", repository())
+        .env_remove("ETCD_BIN")
+        .current_dir(root)
+        .output()
+        .unwrap()
 }
 
 /// Returns the commands of all code blocks. A block of YAML becomes the file `page.yaml`.
@@ -74,22 +114,8 @@ fn outline(output: &str) -> Vec<String> {
 /// and what runs in its place, with `{}` for the command itself up to an ellipsis. `…` in a rule leaves the output
 /// unchecked.
 fn follow(name: &str, programs: &[PathBuf], replacements: &[(&str, &str)], rules: &[(&str, &str)]) {
-    let work = TempDir::new().unwrap();
+    let work = install(programs);
     let root = work.path().to_str().unwrap();
-    std::fs::create_dir(work.path().join("bin")).unwrap();
-    let ours = [
-        server_binary(),
-        binary("QUORATECTL_BIN", "quoratectl"),
-        binary("QUORATEUTL_BIN", "quorateutl"),
-    ];
-    for program in ours.iter().chain(programs) {
-        std::os::unix::fs::symlink(
-            program,
-            work.path().join("bin").join(program.file_name().unwrap()),
-        )
-        .unwrap();
-    }
-    let read = |path: &str| std::fs::read_to_string(repository().join(path)).unwrap();
     let page = read(&format!("docs/{name}.md")).replace("/var/lib/", &format!("{root}/lib/"));
     let mut steps = steps(&page.replace("/etc/quorate/", &format!("{root}/etc/quorate/")));
     for (begin, _) in rules {
@@ -98,9 +124,7 @@ fn follow(name: &str, programs: &[PathBuf], replacements: &[(&str, &str)], rules
             "the page lacks {begin:?}"
         );
     }
-    let mut script = ["common", name]
-        .map(|file| read(&format!("crates/testing/e2e-tests/programs/manual/{file}.sh")))
-        .concat();
+    let mut script = scripts(&["common", name]);
     for (number, step) in steps.iter_mut().enumerate() {
         let rule = rules.iter().find(|(begin, _)| step.command.starts_with(begin));
         let rule = rule.map_or("{}", |(_, rule)| rule);
@@ -113,16 +137,7 @@ fn follow(name: &str, programs: &[PathBuf], replacements: &[(&str, &str)], rules
         }
         writeln!(script, "{{\n{command}\n}} >{root}/{number}.out 2>&1").unwrap();
     }
-    std::fs::write(work.path().join("script"), script).unwrap();
-
-    let result = Command::new("unshare")
-        .args(["--net", "--pid", "--mount-proc", "--kill-child", "bash", "script"])
-        .env("PATH", format!("{root}/bin:{}", std::env::var("PATH").unwrap()))
-        .env("REPOSITORY", repository())
-        .env_remove("ETCD_BIN")
-        .current_dir(root)
-        .output()
-        .unwrap();
+    let result = run(&work, &script);
     let output = |number: usize| std::fs::read_to_string(work.path().join(format!("{number}.out")));
     let transcript: String = (steps.iter().enumerate())
         .filter_map(|(number, step)| Some(format!("$ {}\n{}", step.command, output(number).ok()?)))
@@ -232,4 +247,135 @@ fn the_page_on_migration_works() {
             ),
         ],
     );
+}
+
+/// Returns the commands of a page with procedures. A command is a line with a prompt, a block of `sh` or `yaml`, or
+/// code after a colon at the end of a line. A block of `text` directly after another block is its output.
+fn procedure_steps(page: &str) -> Vec<Step> {
+    let step = |command: &str| Step {
+        command: command.trim_end().to_owned(),
+        output: None,
+    };
+    let mut found = Vec::new();
+    let parts: Vec<&str> = page.split("```").collect();
+    for pair in parts.chunks(2) {
+        let inline = pair[0].lines().filter_map(|line| {
+            let (words, code) = line.strip_suffix('`')?.rsplit_once('`')?;
+            words.ends_with(": ").then_some(code)
+        });
+        found.extend(inline.map(step));
+        let Some((language, text)) = pair.get(1).and_then(|block| block.split_once('\n')) else {
+            continue;
+        };
+        let indent = pair[0].rsplit('\n').next().unwrap();
+        let lines = text.lines().map(|line| line.strip_prefix(indent).unwrap_or(line));
+        let text = lines.collect::<Vec<_>>().join("\n");
+        match language {
+            "console" => found.extend(steps(&format!("```\n{text}```"))),
+            "sh" | "yaml" => found.push(step(&text)),
+            "text" if pair[0].trim().is_empty() => found.last_mut().unwrap().output = Some(text),
+            "text" | "json" => {}
+            _ => panic!("a block needs a known language: {text}"),
+        }
+    }
+    found
+}
+
+/// Runs `programs/manual/SCENARIO.sh`, which must take all commands of `text` in their order. `procedures.sh` has the
+/// functions for that, and `machines.sh` has the cluster.
+fn rehearse(scenario: &str, text: &str) {
+    let work = install(&[]);
+    let directory = work.path().join("steps");
+    std::fs::create_dir(&directory).unwrap();
+    for (number, step) in (1..).zip(procedure_steps(text)) {
+        std::fs::write(directory.join(format!("{number}.command")), step.command).unwrap();
+        if let Some(output) = step.output {
+            std::fs::write(directory.join(format!("{number}.shown")), output).unwrap();
+        }
+    }
+    let script = scripts(&["common", "procedures", "machines", scenario]) + "finish\n";
+    let result = run(&work, &script);
+    println!("{}", String::from_utf8_lossy(&result.stdout));
+    assert!(
+        result.status.success(),
+        "{}",
+        String::from_utf8_lossy(&result.stderr)
+    );
+}
+
+/// Returns a page, cut before each of these headings. Each part has a test, so that none takes long.
+fn parts(name: &str, headings: &[&str]) -> Vec<String> {
+    let mut parts = vec![read(&format!("docs/{name}.md"))];
+    for heading in headings {
+        let last = parts.last_mut().unwrap();
+        let rest = last.split_off(last.find(&format!("# {heading}\n")).expect(heading));
+        parts.push(rest);
+    }
+    parts
+}
+
+fn emergency_page() -> Vec<String> {
+    parts(
+        "emergency",
+        &["Continue from one member", "Two histories have met"],
+    )
+}
+
+fn backup_page() -> Vec<String> {
+    parts("backup", &["Restore on start"])
+}
+
+fn replica_page() -> Vec<String> {
+    parts("replicas", &["Promote the standby"])
+}
+
+#[prerequisites::needs(namespaces, "openssl")]
+#[test]
+fn the_production_checklist_works() {
+    rehearse("production", &read("docs/production.md"));
+}
+
+#[prerequisites::needs(namespaces, "openssl")]
+#[test]
+fn a_lost_quorum_returns_and_a_lost_cluster_is_restored() {
+    rehearse("emergency-restore", &emergency_page()[0]);
+}
+
+#[prerequisites::needs(namespaces, "openssl")]
+#[test]
+fn a_member_is_forced_and_replaced_and_the_force_is_undone() {
+    rehearse("emergency-force", &emergency_page()[1]);
+}
+
+#[prerequisites::needs(namespaces, "openssl")]
+#[test]
+fn a_split_brain_is_ended() {
+    rehearse("emergency-split-brain", &emergency_page()[2]);
+}
+
+#[prerequisites::needs(namespaces, "openssl")]
+#[test]
+fn a_continuous_backup_is_set_up_checked_and_restored() {
+    rehearse(
+        "backup-continuous",
+        &(backup_page().remove(0) + &read("docs/backup-guarantees.md")),
+    );
+}
+
+#[prerequisites::needs(namespaces, "openssl")]
+#[test]
+fn restore_on_start_and_the_script_for_snapshots_work() {
+    rehearse("backup-others", &backup_page()[1]);
+}
+
+#[prerequisites::needs(namespaces, "openssl")]
+#[test]
+fn replicas_are_added_and_the_sites_are_switched() {
+    rehearse("replicas-switch", &replica_page()[0]);
+}
+
+#[prerequisites::needs(namespaces, "openssl")]
+#[test]
+fn the_standby_is_promoted_and_the_old_site_returns() {
+    rehearse("replicas-promotion", &replica_page()[1]);
 }

@@ -1,0 +1,74 @@
+# shellcheck shell=bash
+# backup.md up to the restore of one prefix, and backup-guarantees.md. The cluster begins without a backup.
+edit '/^backup:/,/encryption-key-file:/d' node1 node2 node3
+rm node?/etc/quorate/backup.key
+start_cluster
+
+# Continuous backup
+take 'backup:'
+for name in node1 node2 node3; do localize "$COMMAND" >>"$(settings $name)"; done
+run 'systemctl restart' node1 node2 node3
+await is_uploaded
+
+# Encrypt the backup
+run '(umask 077; openssl rand'
+cp node1/etc/quorate/backup.key node2/etc/quorate
+cp node1/etc/quorate/backup.key node3/etc/quorate
+run chown node1 node2 node3
+KEY=$WORK/node1/etc/quorate/backup.key
+edit "/^backup:/a\\  encryption-key-file: $KEY" node1 node2 node3
+run 'systemctl restart' node1 node2 node3
+for words in 'backup verify' 'backup prune' 'backup snapshot' 'restore-prefix /app/' 'quorateutl restore'; do
+    substitute "$words" "$words --encryption-key-file $KEY"
+done
+
+# The mistake that the restores undo.
+put /app/changed saved
+put /app/deleted saved
+await is_uploaded
+substitute 2026-12-18T16:45:00Z "$(date -u +%FT%T.%3NZ)"
+await quoratectl del /app/deleted
+put /app/changed newer
+await is_uploaded
+
+# Check the backup
+poll 'quorateutl backup list'
+poll 'quorateutl backup verify'
+poll 'quorateutl backup verify'
+
+# Free space in the destination
+run 'quorateutl backup prune'
+run 'quorateutl backup prune'
+printed '^Deleted'
+
+# Return to a point in time
+run 'quorateutl restore'
+run 'quorateutl snapshot status'
+
+# Choose a timeline. A test machine runs the restored data with the same destination.
+substitute TIMELINE "$(quorateutl backup list --from bucket -w json | grep -oP '"timeline":"\K[^"]+' | tail -n 1)"
+provision b1
+cp "$KEY" b1/etc/quorate
+quorateutl snapshot restore node1/backup.db --data-dir b1/var/lib/quorate --name b1 \
+    --initial-cluster b1=https://10.1.0.1:2380 --initial-advertise-peer-urls https://10.1.0.1:2380 2>/dev/null
+start b1
+is_reported() { quoratectl endpoint status | grep 'two timelines that a restore could mean'; }
+await is_reported
+end TERM b1
+fails quorateutl backup verify --from bucket --quick 2>/dev/null
+poll 'quoratectl put'
+await is_uploaded
+poll 'quorateutl backup list'
+run 'quorateutl backup choose'
+poll 'quorateutl backup verify'
+
+# Restore one prefix
+run 'quorateutl backup restore-prefix'
+await has_value /app/deleted ''
+run 'quorateutl backup restore-prefix'
+poll 'quoratectl get'
+await has_value /app/deleted saved
+await has_value /app/changed newer
+
+# backup-guarantees.md
+run 'quorateutl backup snapshot'

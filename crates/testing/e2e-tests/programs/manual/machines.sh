@@ -1,0 +1,153 @@
+# shellcheck shell=bash
+# The machines of the pages, with the certificates of tls.md, the file of production.md, and stand-ins for systemd.
+declare -A ADDRESSES=([node1]=10.0.0.1 [node2]=10.0.0.2 [node3]=10.0.0.3 [b1]=10.1.0.1 [b2]=10.1.0.2 [b3]=10.1.0.3)
+declare -A PIDS=()
+ip route add local 10.1.0.0/24 dev lo src 127.0.0.1
+
+# block PAGE LANGUAGE: prints the first such block of a page.
+block() { sed -n "/^\`\`\`$2\$/,/^\`\`\`\$/{/^\`\`\`\$/q; /^\`\`\`/!p}" "$REPOSITORY/docs/$1.md"; }
+
+settings() { echo "$WORK/$1/etc/quorate/quorate.yaml"; }
+
+# edit SCRIPT MACHINE …: changes their settings with sed.
+edit() {
+    local name
+    for name in "${@:2}"; do sed -i -e "$1" "$(settings "$name")"; done
+}
+
+# Gives each machine its certificate, the backup key, and the production file with its name and addresses.
+provision() {
+    local MACHINE address
+    for MACHINE in "$@"; do
+        address=${ADDRESSES[$MACHINE]}
+        mkdir -p "$MACHINE"/{etc/quorate,etc/cron.d,var/lib,usr/local/bin}
+        [ -e "certs/$MACHINE.pem" ] || (cd certs && ./certificate "$MACHINE" "IP:$address,IP:127.0.0.1" 2>/dev/null)
+        cp certs/{ca.pem,backup.key,"$MACHINE".pem,"$MACHINE".key} "$MACHINE/etc/quorate"
+        localize "$(block production yaml)" >"$(settings "$MACHINE")"
+        edit "/^initial-cluster:\|allowed-cn:/!{s/node1/$MACHINE/g; s/10.0.0.1/$address/}" "$MACHINE"
+        # At the default cost, each login of an unoptimized build takes most of a second.
+        edit '1i bcrypt-cost: 4' "$MACHINE"
+        # All machines share one loopback interface.
+        [ "$MACHINE" = node1 ] || edit 's|,https://127.0.0.1:2379||' "$MACHINE"
+    done
+}
+
+is_running() { [ -n "${PIDS[$1]:-}" ] && kill -0 "${PIDS[$1]}" 2>/dev/null; }
+has_stopped() { ! is_running "$1"; }
+
+start() {
+    local name
+    for name in "$@"; do
+        is_running "$name" && continue
+        quorate --config-file "$(settings "$name")" >"$WORK/$name/journal" 2>&1 &
+        PIDS[$name]=$!
+    done
+}
+
+# end SIGNAL MACHINE …
+end() {
+    local name
+    for name in "${@:2}"; do has_stopped "$name" || kill "-$1" "${PIDS[$name]}"; done
+    for name in "${@:2}"; do [ -z "${PIDS[$name]:-}" ] || wait "${PIDS[$name]}" 2>/dev/null || true; done
+}
+
+lose_disk() {
+    local name
+    end KILL "$@"
+    for name in "$@"; do rm -r "$WORK/$name/var/lib/quorate"; done
+}
+
+has_logged() { grep -qF -- "$2" "$WORK/$1/journal"; }
+
+# Like the unit, a start waits until the member serves, unless it has --no-block.
+systemctl() {
+    case $1 in
+    status) is_running "$MACHINE" || return 3 ;;
+    stop) end TERM "$MACHINE" ;;
+    restart) end TERM "$MACHINE" && systemctl start ;;
+    start | enable)
+        start "$MACHINE"
+        [[ $* == *--no-block* ]] || await has_logged "$MACHINE" 'ready to serve'
+        ;;
+    *) return 1 ;;
+    esac
+}
+journalctl() { tail -n "$4" "$WORK/$MACHINE/journal"; }
+# The test has only one user.
+chown() { [ -e "${*: -1}" ]; }
+sudo() { "${@:3}"; }
+
+# Prints the client URLs of these machines.
+urls() {
+    local name list=
+    for name in "$@"; do list+=,https://${ADDRESSES[$name]}:2379; done
+    echo "${list#,}"
+}
+
+# at MACHINE ARGUMENT …: runs quoratectl against one member.
+at() { ETCDCTL_ENDPOINTS=$(urls "$1") quoratectl "${@:2}"; }
+
+healthy() { ETCDCTL_ENDPOINTS=$(urls "$@") await quoratectl endpoint health; }
+put() { await quoratectl put "$@"; }
+has_value() {
+    local value
+    value=$(quoratectl get --print-value-only "$1") && [ "$value" = "$2" ]
+}
+# Prints the ID of the member at this machine's address.
+id_of() { eventually quoratectl member list | grep -F "//${ADDRESSES[$1]}:2380" | cut -d , -f 1; }
+
+# Succeeds if the backup has the cluster's newest revision.
+is_uploaded() {
+    local revision
+    revision=$(quoratectl get greeting -w json | grep -oE '"revision":[0-9]+' | cut -d : -f 2) &&
+        quorateutl backup list --from "$WORK/bucket" -w json | grep -F "\"lastRevision\":$revision,"
+}
+
+# From here on, only the password identifies the client, because its certificate does not name a user.
+log_in() { export ETCDCTL_USER=root:secret ETCDCTL_CERT=$WORK/certs/operator.pem ETCDCTL_KEY=$WORK/certs/operator.key; }
+
+has_root() { quoratectl user add root:secret || quoratectl user get root; }
+
+# Brings the three provisioned machines to the state at the end of production.md, with one key.
+start_cluster() {
+    start node1 node2 node3
+    healthy node1 node2 node3
+    put greeting hello
+    await has_root
+    await quoratectl auth enable
+    log_in
+    edit '/^initial-cluster-state:/s/new/existing/' node1 node2 node3
+}
+
+# The procedure "Replace one member", for the pages that link to it.
+replace() {
+    local MACHINE=$1 old
+    end TERM "$1"
+    mv -T "$1/var/lib/quorate" "$1/var/lib/quorate.old"
+    old=$(id_of "$1" || true)
+    [ -z "$old" ] || await quoratectl member remove "$old"
+    await quoratectl member add "$1" --learner --peer-urls "https://${ADDRESSES[$1]}:2380"
+    systemctl start
+    await quoratectl member promote "$(id_of "$1")"
+}
+
+# The procedure "Add a replica", from the new machine's settings on.
+add_replicas() {
+    local name
+    for name in "$@"; do
+        edit '/^quota-backend-bytes:/d; /^initial-cluster-state:/s/new/existing/; 1i replica: true' "$name"
+        await quoratectl member add "$name" --learner --peer-urls "https://${ADDRESSES[$name]}:2380"
+        start "$name"
+        healthy "$name"
+    done
+}
+
+allow_standby() { edit 's/node3]/node3, b1, b2, b3]/; 1i max-learners: 4' "$@"; }
+
+# Succeeds if exactly these members vote.
+are_voters() { [ "$(quoratectl member list | awk -F ', ' '$6 == "false" { print $3 }' | sort | xargs)" = "$*" ]; }
+
+(eval "$(block tls sh)" && ./certificate operator DNS:operator && openssl rand -hex 32 >backup.key) 2>/dev/null
+provision node1 node2 node3
+ETCDCTL_ENDPOINTS=$(urls node1 node2 node3)
+export ETCDCTL_ENDPOINTS ETCDCTL_CACERT=$WORK/certs/ca.pem ETCDCTL_CERT=$WORK/certs/root.pem ETCDCTL_KEY=$WORK/certs/root.key
