@@ -70,7 +70,7 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "ReceiptAcknowledges" | "RenewalWaitsForCommit" => Plot::Scenario(Scenario::RenewalsWithoutCommits),
         "ReceiptIgnored" | "HeldWritesSkipped" => Plot::Scenario(Scenario::BusyLeaderWithoutLog),
         "HandoverWithoutVotes" => Plot::Scenario(Scenario::MostLogsHang),
-        "LateResponseIgnored" => Plot::Scenario(Scenario::SlowLinks),
+        "LateResponseIgnored" | "GrantWakesNoJob" => Plot::Scenario(Scenario::SlowLinks),
         "GrantsOnFullLink" | "NothingOvertakes" => Plot::Scenario(Scenario::NarrowLinks),
         "LeaderStaysBehind" => Plot::Scenario(Scenario::LeaderAfterFollower),
         "ReadBeforeFirstCommit" => Plot::Scenario(Scenario::ReadsAfterTransfer),
