@@ -38,6 +38,7 @@ pub struct Policy(pub Vec<Rule>);
 
 /// Keys that a request visits.
 #[derive(Clone, Copy, Debug)]
+#[cfg(feature = "log")]
 pub(crate) enum Keys<'a> {
     /// All of them.
     Known(&'a [KeySpan<'a>]),

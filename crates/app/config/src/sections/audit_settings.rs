@@ -96,6 +96,10 @@ impl AuditSettings {
     }
 
     /// Returns the options of the gateway, or `None` if there is no audit log.
+    #[cfg_attr(
+        not(feature = "otlp"),
+        expect(unused_variables, reason = "only a collector gets the name")
+    )]
     pub fn options(&self, member_name: &str) -> Option<Options> {
         let open: OpenOutput = match (&*self.output, self.collector()) {
             ("", _) => return None,
