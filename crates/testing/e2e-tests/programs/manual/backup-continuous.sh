@@ -7,8 +7,10 @@ start_cluster
 # Continuous backup
 take 'backup:'
 for name in node1 node2 node3; do localize "$COMMAND" >>"$(settings $name)"; done
-run 'systemctl restart' node1 node2 node3
+# Two members that get the setting within a second can each begin a timeline, and the page shows only one.
+run 'systemctl restart' node1
 await is_uploaded
+on node2 node3
 
 # Encrypt the backup
 run '(umask 077; openssl rand'
