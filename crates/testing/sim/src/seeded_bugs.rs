@@ -177,8 +177,9 @@ impl Bug {
         })
     }
 
-    /// Looks with settings for this bug: its action with a crash after each step, or further runs of its plot.
-    pub fn find_directed(self) -> Option<Box<Failure>> {
+    /// Looks with settings for this bug: its action with a crash after each step, or further runs of its plot. It begins
+    /// with the seed `first`.
+    pub fn find_directed(self, first: u64) -> Option<Box<Failure>> {
         let loss = self.name().rsplit("::").find_map(|name| match name {
             "RenameNotSynced" | "ConvertedNameNotSynced" => Some(Loss::AllButLast),
             "OldStoreRemovedEarly" | "StoreNotDurable" | "OldSegmentsNotSynced" | "FileNotSynced" => {
@@ -191,7 +192,8 @@ impl Bug {
             Some(loss) => crash_after_each_step(seed, self.plot(), |_| loss).err(),
             None => run_seed(seed, Some(self.plot().config(seed)), false).err(),
         };
-        let mut failures = (0..loss.map_or(1000, |_| 24)).filter_map(|seed| self.with(|| run(seed)));
+        let seeds = (first..loss.map_or(1000, |_| 24)).chain(0..first);
+        let mut failures = seeds.filter_map(|seed| self.with(|| run(seed)));
         failures.find(|failure| run_seed(failure.seed, failure.config.clone(), false).is_ok())
     }
 }
