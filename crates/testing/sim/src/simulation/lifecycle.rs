@@ -180,9 +180,11 @@ impl Simulation {
             host.volume.disk.has_lost_power(),
         );
         self.record(&format!("h{number} stops: {message:.150}"));
+        // A member can wait with its repair until the log has released the damaged segment.
+        let names_flip = (host.volume.flipped.as_ref()).is_some_and(|flip| message.contains(&flip.name));
         let is_expected = match error {
             Error::Removed => true,
-            Error::Failed(_) => lost_power || host.may_fail || host.volume.is_damaged(),
+            Error::Failed(_) => lost_power || host.may_fail || host.volume.is_damaged() || names_flip,
             // An added member can find no other one, or only one that lags.
             Error::Refused(Refusal::NoCluster | Refusal::NotListed, _) => host.flags.is_existing,
             _ => false,
