@@ -1,6 +1,6 @@
 //! Conditions for members that run etcd and Quorate in one cluster.
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use config::Config;
 use membership::Version;
 use node::{Bootstrap, DataComparison, Handle};
@@ -106,25 +106,17 @@ pub async fn check_members(
 /// this, a difference between the two programs would only show when the wrong one is read.
 pub async fn compare_data(node: &Handle, peers: &Peers) -> anyhow::Error {
     let mut comparison = DataComparison::default();
-    let ids = |members: &[model::MemberId]| Vec::from_iter(members.iter().map(ToString::to_string)).join(",");
     loop {
         tokio::time::sleep(COMPARE_INTERVAL).await;
         if peers.etcd_members() == 0 {
             continue;
         }
         match comparison.turn(node).await {
-            Ok(members) if members.is_empty() => {}
-            Ok(members) if is_majority(members.len(), node.cluster().members().count()) => {
-                return anyhow!(
-                    "the data of this member differs from that of the majority, {}; remove it from the cluster, \
-                     delete its data directory, and add it again",
-                    ids(&members)
-                );
+            Ok(differing) => {
+                if let Err(error) = check_differences(&differing, node.cluster().members().count()) {
+                    return error;
+                }
             }
-            Ok(members) => error!(
-                members = ids(&members),
-                "the data of other members differs from that of this member"
-            ),
             Err(error) => warn!(%error, "cannot compare the data of all members; will retry"),
         }
     }
@@ -151,8 +143,22 @@ pub async fn leave_leadership_to_etcd(node: Handle, peers: Peers, priority: u16)
     }
 }
 
-fn is_majority(count: usize, members: usize) -> bool {
-    count > members / 2
+/// Fails if the members whose data differs from this member's are a majority of all `members`. Fewer are only logged.
+fn check_differences(differing: &[model::MemberId], members: usize) -> anyhow::Result<()> {
+    let ids = Vec::from_iter(differing.iter().map(ToString::to_string)).join(",");
+    if differing.len() > members / 2 {
+        bail!(
+            "the data of this member differs from that of the majority, {ids}; remove it from the cluster, delete its \
+             data directory, and add it again"
+        );
+    }
+    if !differing.is_empty() {
+        error!(
+            members = ids,
+            "the data of other members differs from that of this member"
+        );
+    }
+    Ok(())
 }
 
 /// Asks all members concurrently for their versions. Skips those that do not respond in time.
@@ -239,12 +245,12 @@ mod tests {
 
     /// Fault: a member with correct data stops, or one that differs from the majority keeps serving.
     #[test]
-    fn a_majority_is_more_than_half() {
-        for (members, smallest) in [(2, 2), (3, 2), (4, 3), (5, 3)] {
-            assert!(
-                !is_majority(smallest - 1, members) && is_majority(smallest, members),
-                "{members}"
-            );
+    fn only_a_differing_majority_stops_a_member() {
+        let others = [10, 11, 12].map(model::MemberId);
+        for (members, majority) in [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3)] {
+            check_differences(&others[..majority - 1], members).unwrap();
+            let error = check_differences(&others[..majority], members).unwrap_err();
+            assert!(error.to_string().contains("the majority, a"), "{error}");
         }
     }
 }
