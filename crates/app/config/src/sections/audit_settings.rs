@@ -72,9 +72,11 @@ impl AuditSettings {
     /// Rejects invalid URLs, and rules that cannot have an effect.
     pub fn check(&self) -> Result<(), SettingsError> {
         if self.output.is_empty() && self.rules != default_rules() {
-            return Err(SettingsError(
-                "audit.rules has no effect without audit.output".to_owned(),
-            ));
+            let reason = match cfg!(feature = "audit") {
+                true => "has no effect without audit.output",
+                false => "is not in this build; remove the setting, or build with --features audit",
+            };
+            return Err(SettingsError(format!("audit.rules {reason}")));
         }
         if !cfg!(feature = "otlp") && self.output.contains("://") {
             return Err(SettingsError(

@@ -66,14 +66,22 @@ fn a_missing_part_is_named() {
 
 #[needs(minimal_server)]
 #[test]
-fn the_file_with_all_defaults_is_accepted() {
+fn defaults_and_settings_without_effect_are_accepted() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../config/node.yaml");
-    let output = Command::new(binary())
-        .args(["check", "--config-file", file])
-        .output()
-        .unwrap();
-    assert!(
-        String::from_utf8_lossy(&output.stdout).contains("settings of member"),
-        "{output:?}"
-    );
+    let leftovers = [
+        "--discovery-fallback=proxy",
+        "--discovery-dial-timeout=5s",
+        "--distributed-tracing-instance-id=a",
+    ];
+    for arguments in [&["--config-file", file][..], &leftovers] {
+        let output = Command::new(binary())
+            .arg("check")
+            .args(arguments)
+            .output()
+            .unwrap();
+        assert!(
+            String::from_utf8_lossy(&output.stdout).contains("settings of member"),
+            "{output:?}"
+        );
+    }
 }
