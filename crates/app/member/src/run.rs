@@ -100,6 +100,7 @@ async fn serve(config: &Config, host: &mut Host, pause: Duration) -> anyhow::Res
     let Some(mut member) = start(config, host, &service, pause).await? else {
         return Ok(None);
     };
+    data_dir::log_placeholder(config);
     service.status("waiting for a quorum");
     let ended = member.wait(config, host, &service, starting).await;
     member.stop(config, &service, &ended, host).await;
@@ -144,9 +145,6 @@ async fn start(
     running
 }
 
-/// Several guides to etcd back it up with `cp`, which succeeds with the placeholder too.
-pub(crate) const NO_BACKUP: &str = "member/snap/db is a placeholder in Quorate, and a copy of it has no data; back up with `quoratectl snapshot save`";
-
 fn log_start(config: &Config) {
     info!(
         "etcd-version" = ETCD_VERSION,
@@ -167,7 +165,4 @@ fn log_start(config: &Config) {
         "initial-cluster-state" = if config.join { "existing" } else { "new" },
         "starting an etcd server"
     );
-    if config.storage.engine != config::Engine::Memory {
-        tracing::warn!("{NO_BACKUP}");
-    }
 }

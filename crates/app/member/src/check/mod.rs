@@ -160,7 +160,7 @@ fn check(config: &Config, shares_network: bool, report: &mut Report) {
         let compared = cluster::check(config, report);
         report.require(compared);
     }
-    report.line("note", crate::run::NO_BACKUP);
+    report.line("note", crate::data::data_dir::NO_BACKUP);
     certificates::check(config, report);
     let tokens = auth::Tokens::open(&config.auth_token, config.auth_token_ttl);
     if report.require(tokens.context("--auth-token")).is_some() && config.auth_token.starts_with("jwt") {

@@ -132,6 +132,20 @@ pub fn explain(error: anyhow::Error, config: &Config) -> anyhow::Error {
     anyhow!("{error:#}").context(advice)
 }
 
+/// Several guides to etcd back it up with `cp`, which succeeds with the placeholder too.
+pub(crate) const NO_BACKUP: &str = "member/snap/db is a placeholder in Quorate, and a copy of it has no data; back up with `quoratectl snapshot save`";
+
+/// Logs [`NO_BACKUP`]. It is a warning beside the database of etcd, because a backup job for etcd may still run.
+pub(crate) fn log_placeholder(config: &Config) {
+    if config.storage.engine == config::Engine::Memory {
+        return;
+    }
+    match config.data_dir.join("member/snap/db.imported").exists() {
+        true => tracing::warn!("{NO_BACKUP}"),
+        false => tracing::info!("{NO_BACKUP}"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -31,8 +31,11 @@ const BACKOFF_MIN: Duration = Duration::from_millis(25);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// A connection that lasted this long resets the backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
+/// Members start one after the other, so the first attempts to connect fail without a fault.
+const START_TIME: Duration = Duration::from_secs(10);
 /// Pause after the peer rejected this member, which does not change within seconds.
 const REJECTED_PAUSE: Duration = Duration::from_secs(5);
+const NO_RESPONSE: &str = "timed out connecting to peer";
 /// Members known only from their own announcement: more than a cluster has.
 const SELF_ANNOUNCED_MAX: usize = 16;
 
@@ -69,18 +72,22 @@ pub(crate) fn on_contact(shared: &Arc<Shared>, id: MemberId, urls: Vec<String>) 
 
 async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
     if shared.founded().now_or_never().is_none() {
-        shared.founded().await;
+        tokio::select! {
+            () = shared.founded() => {}
+            never = report_absence(&peer, &shared) => match never {},
+        }
         // Requests for votes from that time would compete with each other.
         peer.bulk.outbox.clear();
     }
     let mut backoff = support::Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
+    let started_by = Instant::now() + START_TIME;
     for attempt in 0.. {
         let (url, version) = peer.target(attempt);
         let Some(url) = url else {
             peer.retry.notified().await;
             continue;
         };
-        let end = run_stream(&peer, &shared, &url, version).await;
+        let end = run_stream(&peer, &shared, &url, version, started_by).await;
         let was_connected = matches!(end, StreamEnd::Lost { .. });
         let pause = match end {
             StreamEnd::UrlsChanged => continue,
@@ -110,6 +117,20 @@ async fn run(peer: Arc<PeerConnection>, shared: Arc<Shared>) {
     }
 }
 
+/// Logs why a member cannot be reached while this one waits for the bootstrap, and so opens no stream.
+async fn report_absence(peer: &PeerConnection, shared: &Shared) -> Infallible {
+    loop {
+        tokio::time::sleep(START_TIME).await;
+        let Some(url) = peer.target(0).0 else { continue };
+        let request = crate::version_of(&*shared.connector, &url);
+        match tokio::time::timeout(shared.connect_timeout, request).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => peer.log_unreachable(&url, &error.to_string(), false),
+            Err(_) => peer.log_unreachable(&url, NO_RESPONSE, false),
+        }
+    }
+}
+
 enum StreamEnd {
     /// The URLs changed.
     UrlsChanged,
@@ -121,17 +142,24 @@ enum StreamEnd {
     Rejected,
 }
 
-async fn run_stream(peer: &Arc<PeerConnection>, shared: &Shared, url: &str, version: u64) -> StreamEnd {
+/// Until `started_by`, a failure to connect is no warning.
+async fn run_stream(
+    peer: &Arc<PeerConnection>,
+    shared: &Shared,
+    url: &str,
+    version: u64,
+    started_by: Instant,
+) -> StreamEnd {
     let opened = tokio::time::timeout(shared.connect_timeout, open(peer, shared, url)).await;
     let (channel, mut response, direct) = match opened {
         Ok(Ok(opened)) => opened,
         Ok(Err(OpenError::Rejected(status))) => return on_rejection(peer, shared, url, &status),
         Ok(Err(OpenError::Unreachable(reason))) => {
-            peer.log_unreachable(url, &reason);
+            peer.log_unreachable(url, &reason, Instant::now() < started_by);
             return StreamEnd::Unreachable;
         }
         Err(_) => {
-            tracing::debug!(peer = %peer.id, url, "timed out connecting to peer");
+            peer.log_unreachable(url, NO_RESPONSE, Instant::now() < started_by);
             return StreamEnd::Unreachable;
         }
     };
@@ -181,10 +209,13 @@ async fn run_stream(peer: &Arc<PeerConnection>, shared: &Shared, url: &str, vers
                 || "stream closed by peer".to_owned(),
                 |status| status.message().to_owned(),
             );
-            tracing::warn!(peer = %peer.id, url, reason, "peer became inactive");
-            StreamEnd::Lost {
-                stable: since.elapsed() >= STABLE_AFTER,
+            let stable = since.elapsed() >= STABLE_AFTER;
+            // A member that is starting accepts the connection, and ends the stream at once.
+            match stable || since >= started_by {
+                true => tracing::warn!(peer = %peer.id, url, reason, "peer became inactive"),
+                false => tracing::info!(peer = %peer.id, url, reason, "peer became inactive"),
             }
+            StreamEnd::Lost { stable }
         }
     }
 }

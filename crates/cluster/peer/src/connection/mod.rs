@@ -89,5 +89,11 @@ pub(crate) async fn connect(
 /// Formats an error with its causes, because tonic's own text is only "transport error".
 pub(crate) fn chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |&cause| cause.source());
-    causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
+    // Some errors print their cause themselves.
+    causes
+        .map(ToString::to_string)
+        .fold(error.to_string(), |text, cause| match text.ends_with(&cause) {
+            true => text,
+            false => format!("{text}: {cause}"),
+        })
 }

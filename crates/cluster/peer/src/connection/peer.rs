@@ -122,18 +122,16 @@ impl PeerConnection {
         self.bulk.outbox.clear();
     }
 
-    /// Logs why the member cannot be reached: as a warning if the reason is new, otherwise at debug level.
-    pub(super) fn log_unreachable(&self, url: &str, reason: &str) {
-        let mut state = self.state.lock();
-        let last_error = format!("{url}: {reason}");
-        if state.last_error == last_error {
-            drop(state);
-            tracing::debug!(peer = %self.id, url, error = reason, "peer is not reachable");
-            return;
+    /// Logs why the member cannot be reached. A repeated reason gets the debug level, and a new one is a warning unless the
+    /// member `may_be_starting`.
+    pub(super) fn log_unreachable(&self, url: &str, reason: &str, may_be_starting: bool) {
+        let error = format!("{url}: {reason}, {may_be_starting}");
+        let is_new = std::mem::replace(&mut self.state.lock().last_error, error.clone()) != error;
+        match (is_new, may_be_starting) {
+            (false, _) => tracing::debug!(peer = %self.id, url, error = reason, "peer is not reachable"),
+            (true, true) => tracing::info!(peer = %self.id, url, error = reason, "peer is not reachable"),
+            (true, false) => tracing::warn!(peer = %self.id, url, error = reason, "peer is not reachable"),
         }
-        state.last_error = last_error;
-        drop(state);
-        tracing::warn!(peer = %self.id, url, error = reason, "peer is not reachable");
     }
 
     pub(super) fn connected(&self, channel: Channel, since: Instant) {

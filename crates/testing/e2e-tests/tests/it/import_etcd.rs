@@ -143,6 +143,8 @@ async fn members_import_databases_of_different_ages() {
             "{}",
             member.log_tail()
         );
+        let warns = |line: &str| line.contains(r#""level":"warn""#) && line.contains("is a placeholder");
+        assert!(member.log().lines().any(warns));
         member.stop().await;
         member.start();
     }

@@ -1,6 +1,6 @@
 //! Log lines, files and outputs on which the scripts around etcd depend. `docs/kubernetes.md` says who reads which.
 
-use e2e_tests::{Member, Setup, binary, get};
+use e2e_tests::{Member, Setup, binary, eventually, get};
 use prerequisites::needs;
 use std::process::Command;
 
@@ -52,6 +52,31 @@ async fn the_log_of_a_restart_tells_whether_the_member_still_belongs() {
     first.wait_for_log("ready to serve client requests").await;
     cluster.members[1].start();
     expect_verdict(&cluster.members[1], OTHER_CLUSTER).await;
+}
+
+/// Fault: an operator looks for a problem where there is none, and learns to ignore warnings.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_first_start_does_not_warn_about_peers_or_files() {
+    let (mut cluster, mut without_quorum) = (Setup::default().prepare(3), Setup::default().prepare(3));
+    without_quorum.members[0].start();
+    cluster.members[0].start();
+    cluster.members[1].start();
+    cluster.members[0].wait_for_log("peer is not reachable").await;
+    let log = cluster.members[0].log();
+    for text in ["peer is not reachable", "member/snap/db is a placeholder"] {
+        let first = log.lines().find(|line| line.contains(text)).unwrap();
+        assert!(first.starts_with(r#"{"level":"info""#), "{first}");
+    }
+    // A member that stays away is a problem.
+    let is_warning =
+        |line: &str| line.starts_with(r#"{"level":"warn""#) && line.contains("peer is not reachable");
+    eventually(std::time::Duration::from_secs(60), || async {
+        for member in [&cluster.members[0], &without_quorum.members[0]] {
+            anyhow::ensure!(member.log().lines().any(is_warning), "{}", member.log_tail());
+        }
+        Ok(())
+    })
+    .await;
 }
 
 /// Fault: an installer takes a member for a new one and adds it again, or never finds it healthy.
