@@ -157,14 +157,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: m1}
             exp_annotations:
-              summary: "m1 and a member with another history both take writes"
+              summary: "m1 and a diverged member both take writes"
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#splitbrain
       - eval_time: 6m
         alertname: DivergedPeer
         exp_alerts:
           - exp_labels: {severity: warning, instance: m2}
             exp_annotations:
-              summary: "m2 meets a member with another history"
+              summary: "m2 meets a diverged member"
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#divergedpeer
   - interval: 1m
     input_series:

@@ -222,14 +222,14 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} and a member with another history both take writes"
+          summary: "{{ $labels.instance }} and a diverged member both take writes"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#splitbrain
       - alert: DivergedPeer
         expr: quorate_diverged_peers > 0 unless quorate_split_brain == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} meets a member with another history"
+          summary: "{{ $labels.instance }} meets a diverged member"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#divergedpeer
       - alert: StoreFull
         expr: quorate_problem{kind="store_full"} == 1

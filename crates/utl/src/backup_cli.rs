@@ -16,7 +16,7 @@ pub struct Source {
     /// Key of an encrypted backup. Repeat it if the key was changed
     #[arg(long = "encryption-key-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub encryption_key_files: Vec<PathBuf>,
-    /// Use only this history, as printed by backup list
+    /// Use only this timeline, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
     pub timeline: Option<archive::Timeline>,
 }

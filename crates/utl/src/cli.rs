@@ -366,7 +366,7 @@ const PAGES: &[Page] = &[
                 "quorateutl backup prune --from=/mnt/backup --retention=48h",
             ),
             (
-                "Delete the history of a cluster that was replaced",
+                "Delete the timeline of a cluster that was replaced",
                 "quorateutl backup prune --from=/mnt/backup --timeline=cdf818194e3a8c32-1797611000123-8e9e --all --apply",
             ),
         ],
@@ -375,7 +375,7 @@ const PAGES: &[Page] = &[
         path: "backup choose",
         args: &[],
         examples: &[(
-            "Keep the history of the cluster that has returned to its old data",
+            "Keep the timeline of the cluster that has returned to its old data",
             "quorateutl backup choose --from=/mnt/backup --timeline=cdf818194e3a8c32-1797611000123-8e9e",
         )],
     },

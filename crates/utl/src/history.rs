@@ -33,9 +33,9 @@ pub const PAGES: &[Page] = &[
 
 #[derive(Subcommand, Debug)]
 pub enum History {
-    /// Show the history of a running or stopped member beside the others that it has met
+    /// Compare a running or stopped member with the diverged sides that it has met
     Show(Member),
-    /// Keep the history of this member. The members of the others stop, and keep their data
+    /// Keep the side of this member. The diverged members stop, and keep their data
     Keep(Member),
 }
 
@@ -57,12 +57,12 @@ pub fn run(command: &History, format: Format) -> Result<(), Failure> {
                 describe(&rivals, now_ms)
                     + "Run `quorateutl history keep` at a member of the side that you want to keep.\n"
             }
-            None => "This member has recorded no other history.\n".to_owned(),
+            None => "This member has met no diverged member.\n".to_owned(),
         },
         History::Keep(member) => {
             let kept = startup::keep_history(&member.data_dir, now_ms).map_err(Failure::error)?;
             let rivals = kept.ok_or_else(|| Failure::error(
-                "this member has recorded no other history, so nothing was changed; use a member that reports one, or has yielded to one",
+                "this member has met no diverged member, so nothing was changed; use a member that reports one, or has stopped for one",
             ))?;
             describe(&rivals, now_ms) + &next_steps(&rivals)
         }
@@ -78,7 +78,7 @@ fn time(ms: u64) -> String {
 
 fn describe(rivals: &Rivals, now_ms: u64) -> String {
     if rivals.sides.is_empty() {
-        return "This member has yielded to another history, and has not recorded the details.\n".to_owned();
+        return "This member has stopped for a diverged side, and has not recorded the details.\n".to_owned();
     }
     let known = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
     let row = |(position, side): (usize, &Side)| {
@@ -106,7 +106,9 @@ fn describe(rivals: &Rivals, now_ms: u64) -> String {
     let table = go::table(&header, &Vec::from_iter(rivals.sides.iter().enumerate().map(row)));
     let at = time(rivals.at_ms);
     match (rivals.has_yielded, now_ms.abs_diff(rivals.at_ms) > OLD_MS) {
-        (true, _) => format!("This member has yielded at {at}. The figures are from that time.\n{table}"),
+        (true, _) => format!(
+            "This member has stopped for the other side at {at}. The figures are from that time.\n{table}"
+        ),
         (false, true) => format!("This member does not seem to run. The figures are from {at}.\n{table}"),
         (false, false) => table,
     }

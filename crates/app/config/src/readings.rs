@@ -55,7 +55,7 @@ fn earlier(settings: &Settings) -> Option<Settings> {
             .warnings
             .retain(|text| !text.starts_with(&format!("{name}: ")));
         other.warnings.push(format!(
-            "{name}: using {value:?}, as release 5c7bd85 did; write it so, because etcd reads {:?}",
+            "{name}: using {value:?}, as version 0.1.2 did; write it so, because etcd reads {:?}",
             settings.get(name)
         ));
     }

@@ -276,7 +276,7 @@ impl Supervisor {
             self.changed.notify_one();
         }
         if guard.is_held_back() && !was_held_back {
-            warn!(reason = HELD_BACK, "not founding a new cluster");
+            warn!(reason = HELD_BACK, "not bootstrapping a new cluster");
         }
         if guard.profile().record().stage != before {
             self.enter_stage(node, guard.profile().record(), before);
@@ -326,7 +326,7 @@ impl Supervisor {
 
     fn enter_stage(&self, node: &Arc<dyn Node>, record: &Record, before: Stage) {
         if let Some(id) = record.stage.id() {
-            info!(founding = %id, "the cluster has a founding ID");
+            info!(founding = %id, "the bootstrap of the cluster has an ID");
             node.set_founding(id.0);
         }
         self.stage.0.send_replace(record.stage);

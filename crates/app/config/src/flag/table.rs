@@ -49,7 +49,7 @@ flags! {
         "leader-priority" Unsigned, "N", "100" => Full,
             "Hand leadership to a member with a higher number";
         "auto-handover" Bool, "", "true" => Full,
-            "Let a leader yield to a faster or preferred member";
+            "Let a leader hand over to a faster or preferred member";
         "one-round-trip" Bool, "", "true" => Full,
             "Save a round trip for requests at followers";
         "pre-vote" Bool, "", "true" => Full,
@@ -257,7 +257,7 @@ flags! {
 
     "Audit log (a configuration file can have rules for it)" {
         "audit-output" Text, "FILE", "" at "audit.output" => Full,
-            "File, stdout or otlp://HOST:PORT for records [off]";
+            "File, stdout or otlp://HOST:PORT for records";
         "audit-max-file-megabytes" Unsigned, "MB", "100" at "audit.max-file-megabytes" => Full,
             "Size at which a new file begins";
         "audit-max-files" Unsigned, "N", "10" at "audit.max-files" => Full,

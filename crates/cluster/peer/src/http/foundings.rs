@@ -151,9 +151,11 @@ impl Shared {
             founding.on_rejected_call(member);
         }
         Err(match (own, theirs.and_then(Stage::id)) {
-            (Stage::New, _) => "the member waits for the founding of its cluster",
-            (Stage::Identified(_), Some(_)) => "the member belongs to another founding of this cluster",
-            _ => "only one of the two members has a founding ID",
+            (Stage::New, _) => "the member waits for the bootstrap of its cluster",
+            (Stage::Identified(_), Some(_)) => {
+                "the member has diverged: it belongs to another founding of this cluster"
+            }
+            _ => "only one of the two members knows the ID of their bootstrap",
         })
     }
 }

@@ -31,7 +31,7 @@ pub const PAGES: &[Page] = &[
         path: "site promote",
         args: &[],
         examples: &[(
-            "Continue after the loss of the voters. The endpoints are all replicas of the standby",
+            "Continue after the loss of the voters. The endpoints are all replicas of the standby site",
             "quoratectl --endpoints=b1:2379,b2:2379,b3:2379 site promote --dry-run",
         )],
     },

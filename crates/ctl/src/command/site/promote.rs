@@ -59,7 +59,7 @@ pub async fn run(context: &Context, dry_run: bool, force: bool) -> Result {
     }
     let Some(newest) = site.first() else {
         return Err(Failure::arguments(
-            "--endpoints must name the replicas of the standby",
+            "--endpoints must name the replicas of the standby site",
         ));
     };
     let members = &newest.state.members;
@@ -139,7 +139,7 @@ fn check(site: &[Standby<'_>], force: bool) -> Result {
             )
         } else if !state.is_replica {
             format!(
-                "{endpoint} is not a replica. --endpoints must name the replicas of the standby, and no other member"
+                "{endpoint} is not a replica. --endpoints must name the replicas of the standby site, and no other member"
             )
         } else if state.leader != 0 && site[0].state.leader == 0 && !force {
             format!(
@@ -257,7 +257,7 @@ fn report(newest: &Standby<'_>, request: &PromoteRequest, response: &PromoteResp
         ),
     })?;
     if response.has_quorum {
-        print_line("The old site has a quorum, and accepts writes until it meets the new history.")?;
+        print_line("The old site has a quorum, and accepts writes until it meets the promoted site.")?;
     } else if !response.responding_voters.is_empty() {
         let responding = names(members, response.responding_voters.iter().copied());
         print_line(format!(

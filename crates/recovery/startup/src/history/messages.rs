@@ -26,7 +26,7 @@ impl Conflict {
             Conflict::Follows(url) => format!("the replica at {url} was promoted"),
             Conflict::Promoted(urls) => format!(
                 "the standby site at {} was promoted, and continues without the data directory {dir}. Its data is \
-                 unchanged, and may have writes that the standby lacks. To make this member a standby, move the directory \
+                 unchanged, and may have writes that the standby site lacks. To make this member a replica, move the directory \
                  away, and start it with --replica and the new site in --initial-cluster. To go back to this data instead, \
                  {keep}",
                 urls.join(", "),
@@ -46,11 +46,11 @@ impl Conflict {
                 )
             }
             Conflict::LostDisk(urls) | Conflict::Outvoted(urls) => format!(
-                "the data directory {dir} belongs to another founding of this cluster than the members at {}, or has \
-                 other writes: they were started empty, restored, rolled back or forced to a new cluster, or this \
-                 directory was. Its data is unchanged. If it is the right data, stop those members and start them on \
-                 their previous directories, or start this one with --force-new-cluster. Otherwise move this directory \
-                 away, remove the member from the cluster and add it again",
+                "this member has diverged: the data directory {dir} belongs to another founding of this cluster than the \
+                 members at {}, or has other writes. They were started empty, restored, rolled back or forced to a new \
+                 cluster, or this directory was. Its data is unchanged. If it is the right data, stop those members and \
+                 start them on their previous directories, or start this one with --force-new-cluster. Otherwise move \
+                 this directory away, remove the member from the cluster and add it again",
                 urls.join(", ")
             ),
             Conflict::Replaced(urls) => format!(
@@ -59,12 +59,13 @@ impl Conflict {
                 urls.join(", ")
             ),
             Conflict::Usurper(urls) => format!(
-                "the data directory {dir} has a history of its own, but the cluster at {} has other data and lists this \
-                 address as its member. {choice}",
+                "this member has diverged: the data directory {dir} has a history of its own, but the cluster at {} has \
+                 other data and lists this address as its member. {choice}",
                 urls.join(", ")
             ),
             Conflict::Dropped(urls) => format!(
-                "an operator has kept another history, at {}, instead of the data directory {dir}. {choice}",
+                "this member has diverged: an operator has kept another history, at {}, instead of the data directory \
+                 {dir}. {choice}",
                 urls.join(", ")
             ),
         }

@@ -7,7 +7,7 @@ use crate::{NewReplica, Settings};
 use membership::Member;
 
 /// The reason why it waits while no member responds.
-pub(super) const NO_CLUSTER: &str = "a replica founds no cluster, and no member of --initial-cluster responds; start the voters, or correct their URLs. With TLS, `quorate check` tries the certificates";
+pub(super) const NO_CLUSTER: &str = "a replica cannot bootstrap a cluster, and no member of --initial-cluster responds; start the voters, or correct their URLs. With TLS, `quorate check` tries the certificates";
 
 /// Returns the step that adds this member. `predecessor` is the learner that has run at its address.
 pub(super) fn add(settings: &Settings, predecessor: Option<&Member>, url: &str, running: &Profile) -> Step {

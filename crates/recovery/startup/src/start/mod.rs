@@ -276,7 +276,7 @@ impl Run<'_> {
         if let (Some(staging), Some((_, Restored::Cluster(cluster)))) =
             (self.staging.take(), &self.facts.restored)
         {
-            info!(%cluster, "all initial members have restored the same state; founding the cluster from the backup");
+            info!(%cluster, "all initial members have restored the same state; bootstrapping the cluster from the backup");
             blocking(|| staging.install())?;
         }
         self.inspect().await?;
@@ -527,7 +527,7 @@ fn log_entry(settings: &Settings, entry: &Entry, Identity { member, cluster }: I
             info!(%member, %cluster, "data directory has a member; ignoring --initial-cluster and discovery flags");
         }
         Entry::Promote => {
-            warn!(%member, %cluster, "promoting this replica to the only voter of a new history")
+            warn!(%member, %cluster, "promoting this replica to the only voter of a new cluster")
         }
         Entry::Follow(_) => warn!(%member, %cluster, "following the promoted replica of this site"),
         // etcd refuses to start here, but releases of Quorate have served.

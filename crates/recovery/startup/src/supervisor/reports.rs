@@ -54,24 +54,24 @@ fn report(problem: &Problem, before: &Problem, node: &dyn Node) {
     for url in problem.urls.difference(&before.urls) {
         error!(
             url,
-            "peer has another history of this cluster, or has lost its data; exchanging nothing with it"
+            "diverged: peer has another history of this cluster, or has lost its data; exchanging nothing with it"
         );
     }
     let urls = Vec::from_iter(problem.urls.iter().cloned()).join(", ");
     if problem.is_split_brain && !before.is_split_brain {
         error!(
             urls,
-            "split brain: this cluster and another history both take writes; compare them with `quorateutl history show`"
+            "split brain: this cluster and a diverged one with another history both take writes; compare them with `quorateutl history show`"
         );
     }
     if urls.is_empty() {
-        info!("no peer has another history any more");
+        info!("no peer has diverged any more");
     }
     let text = match problem.is_split_brain {
         true => {
             format!("split brain: the members at {urls} have another history, and both sides take writes")
         }
-        false => format!("the members at {urls} have another history"),
+        false => format!("the members at {urls} have another history: they have diverged"),
     };
     node.set_problem((!urls.is_empty()).then_some(text));
     node.set_diverged(problem.urls.len(), problem.is_split_brain);

@@ -118,7 +118,9 @@ async fn a_cluster_without_an_id_gets_one() {
     assert!(has(&cluster, 0, "key").await);
     cluster.members[2].start();
     for member in &cluster.members {
-        member.wait_for_log("the cluster has a founding ID").await;
+        member
+            .wait_for_log("the bootstrap of the cluster has an ID")
+            .await;
     }
     // A restarted member connects only if the IDs are equal.
     cluster.members[0].kill();
