@@ -142,7 +142,7 @@ enum StreamEnd {
     Rejected,
 }
 
-/// Until `started_by`, a failure to connect is no warning.
+/// Until `started_by`, a failure to connect is logged below the level of a warning.
 async fn run_stream(
     peer: &Arc<PeerConnection>,
     shared: &Shared,
