@@ -9,6 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Time within which the order of two events at different machines is not defined.
 const SIMULTANEOUS: Nanos = 2 * SECOND;
 
+/// Time after its start in which a member that began alone counts as a part of a bootstrap that has gone wrong.
+const BOOTSTRAP: Nanos = 30 * SECOND;
+
 /// The acts of the operator, and the state of the clusters at that time.
 #[derive(Default)]
 pub struct Acts {
@@ -28,6 +31,13 @@ impl Acts {
         self.quorums
             .range(time - SIMULTANEOUS..=time + SIMULTANEOUS)
             .map(|(_, quorums)| quorums)
+    }
+
+    /// Returns whether another founding than `own` has had its first quorum after this time.
+    fn has_bootstrap_after(&self, time: Nanos, own: u128) -> bool {
+        let is_new = |founding: &u128| self.quorums.range(..time).all(|(_, old)| !old.contains(founding));
+        let mut later = self.quorums.range(time..).flat_map(|(_, quorums)| quorums);
+        later.any(|founding| *founding != own && is_new(founding))
     }
 }
 
@@ -93,7 +103,12 @@ impl Operator<'_> {
             "stops: replaced" | "stops: old site" => {
                 acts.forced.contains(&own) || acts.restores.iter().any(was_lost)
             }
-            "stops: usurper" => is_copy || acts.quorums_around(since).flatten().any(|other| *other != own),
+            "stops: usurper" => {
+                let is_young = self.sim.now < since + BOOTSTRAP + SIMULTANEOUS;
+                is_copy
+                    || acts.quorums_around(since).flatten().any(|other| *other != own)
+                    || (is_young && acts.has_bootstrap_after(since, own))
+            }
             "stops: dropped" => acts.has_chosen,
             _ => true,
         };
