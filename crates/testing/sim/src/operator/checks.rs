@@ -140,10 +140,13 @@ impl Operator<'_> {
             volume.yielded_at = None;
         }
         if started.is_forced {
-            self.checks
-                .acts
-                .forced
-                .extend(volume.founding.filter(|_| volume.address == Some(number)));
+            // A member belongs to its cluster from its first start on, even if it has never become ready.
+            let joined = volume.last_founding.map(|founding| founding.0);
+            let founding = volume
+                .founding
+                .or(joined)
+                .filter(|_| volume.address.is_none_or(|address| address == number));
+            self.checks.acts.forced.extend(founding);
             // A flag that was left in the settings is not a decision of the operator.
             if !std::mem::replace(&mut volume.has_force_flag, true) {
                 volume.forced_from = volume.founding.filter(|_| volume.address == Some(number));

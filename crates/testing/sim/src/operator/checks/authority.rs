@@ -33,16 +33,21 @@ impl Acts {
             .map(|(_, quorums)| quorums)
     }
 
-    /// Returns whether another founding than `own` has had its first quorum after this time.
-    fn has_bootstrap_after(&self, time: Nanos, own: u128) -> bool {
-        let is_new = |founding: &u128| self.quorums.range(..time).all(|(_, old)| !old.contains(founding));
-        let mut later = self.quorums.range(time..).flat_map(|(_, quorums)| quorums);
-        later.any(|founding| *founding != own && is_new(founding))
+    fn had_quorum_before(&self, founding: u128, time: Nanos) -> bool {
+        self.quorums
+            .range(..time)
+            .any(|(_, quorums)| quorums.contains(&founding))
     }
 }
 
 impl Operator<'_> {
     pub(super) fn note_quorums(&mut self) {
+        let quorums = self.quorums();
+        self.checks.acts.quorums.insert(self.sim.now, quorums);
+    }
+
+    /// Returns the foundings that have a quorum now.
+    fn quorums(&self) -> BTreeSet<u128> {
         let led = (0..HOSTS).filter_map(|host| {
             let leader = self.sim.hosts[host].node().filter(|node| node.is_leader())?;
             let reached = (0..HOSTS).filter(|other| self.sim.reaches(host, *other));
@@ -50,8 +55,7 @@ impl Operator<'_> {
             let voters = nodes.filter(|node| node.founding() == leader.founding() && !node.is_learner());
             (voters.count() > leader.cluster().voters().count() / 2).then_some(leader.founding()?)
         });
-        let led = led.collect();
-        self.checks.acts.quorums.insert(self.sim.now, led);
+        led.collect()
     }
 
     /// Checks that a voter of a working quorum stops only for a command that the manual names, or for its own files.
@@ -105,9 +109,10 @@ impl Operator<'_> {
             }
             "stops: usurper" => {
                 let is_young = self.sim.now < since + BOOTSTRAP + SIMULTANEOUS;
+                let is_new = |other: u128| other != own && !acts.had_quorum_before(other, since);
                 is_copy
                     || acts.quorums_around(since).flatten().any(|other| *other != own)
-                    || (is_young && acts.has_bootstrap_after(since, own))
+                    || (is_young && self.quorums().into_iter().any(is_new))
             }
             "stops: dropped" => acts.has_chosen,
             _ => true,
