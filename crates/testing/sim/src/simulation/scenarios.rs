@@ -75,7 +75,10 @@ impl Simulation {
                 }
                 self.run_for(SECOND)?;
                 self.change(0, |host| host.slow_down(Part::Log, delay));
-                self.expect_handover(|next| next % 2 == 1)
+                // Members without reports are timed in heartbeats, which cannot always show that they are four times as
+                // fast. Another member then leads first, and passes the leadership on.
+                let detours = u64::from(delay < 4 * self.config.heartbeat);
+                self.expect_handovers(1 + detours, |next| next % 2 == 1)
             }
             Scenario::BusyLeaderWithoutLog => self.play_hanging_log(leader),
             Scenario::BusyFollowerWithoutLog => self.play_hanging_log(follower),
@@ -201,15 +204,23 @@ impl Simulation {
 
     /// Checks that one election brings an expected leader in time, and that it stays.
     fn expect_handover(&mut self, is_expected: impl Fn(usize) -> bool) -> Result<(), Violation> {
+        self.expect_handovers(1, is_expected)
+    }
+
+    fn expect_handovers(
+        &mut self,
+        elections_max: u64,
+        is_expected: impl Fn(usize) -> bool,
+    ) -> Result<(), Violation> {
         let (before, term) = self.current_leader()?;
         self.run_for(HANDOVER_TIME)?;
-        let (leader, _) = self.current_leader()?;
+        let (leader, reached) = self.current_leader()?;
         if !is_expected(leader) {
             return Err(format!(
                 "h{leader} leads five seconds after a change under h{before}"
             ));
         }
-        self.expect_leader(leader, term + 1, QUIET_TIME)
+        self.expect_leader(leader, reached.clamp(term + 1, term + elections_max), QUIET_TIME)
     }
 
     fn expect_leader(&mut self, id: usize, term: u64, time: Nanos) -> Result<(), Violation> {
