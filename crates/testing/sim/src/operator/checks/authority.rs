@@ -32,12 +32,6 @@ impl Acts {
             .range(time - SIMULTANEOUS..=time + SIMULTANEOUS)
             .map(|(_, quorums)| quorums)
     }
-
-    fn had_quorum_before(&self, founding: u128, time: Nanos) -> bool {
-        self.quorums
-            .range(..time)
-            .any(|(_, quorums)| quorums.contains(&founding))
-    }
 }
 
 impl Operator<'_> {
@@ -90,6 +84,22 @@ impl Operator<'_> {
         }
     }
 
+    /// Returns whether `member list` of a cluster with a quorum, other than `own`, shows this host as unstarted.
+    fn is_unstarted_member(&self, host: usize, own: u128) -> bool {
+        let (quorums, url) = (self.quorums(), format!("http://h{host}:2380"));
+        let nodes = self.sim.hosts.iter().filter_map(|other| other.node());
+        let mut others = nodes.filter(|node| {
+            node.founding()
+                .is_some_and(|id| id != own && quorums.contains(&id))
+        });
+        others.any(|node| {
+            let cluster = node.cluster();
+            cluster
+                .members()
+                .any(|member| member.peer_urls.contains(&url) && member.client_urls.is_empty())
+        })
+    }
+
     pub(in crate::operator) fn check_authority(&self, host: usize, outcome: &str) -> Result<(), Violation> {
         let (acts, volume) = (&self.checks.acts, &self.sim.hosts[host].volume);
         let Some((own, since)) = volume.founding.zip(volume.served_since) else {
@@ -109,10 +119,9 @@ impl Operator<'_> {
             }
             "stops: usurper" => {
                 let is_young = self.sim.now < since + BOOTSTRAP + SIMULTANEOUS;
-                let is_new = |other: u128| other != own && !acts.had_quorum_before(other, since);
                 is_copy
                     || acts.quorums_around(since).flatten().any(|other| *other != own)
-                    || (is_young && self.quorums().into_iter().any(is_new))
+                    || (is_young && self.is_unstarted_member(host, own))
             }
             "stops: dropped" => acts.has_chosen,
             _ => true,
