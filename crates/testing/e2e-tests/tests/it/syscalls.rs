@@ -1,6 +1,6 @@
 //! Failing system calls on a member's files, one after the other.
 
-use e2e_tests::{Cluster, Fault, LdPreload, Setup, Writer};
+use e2e_tests::{Cluster, Fault, LdPreload, Setup, Writer, eventually};
 use prerequisites::needs;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -140,4 +140,29 @@ async fn failed_system_call_loses_no_acknowledged_write() {
     }
     println!("{tried} faults, {ended} of them ended the process");
     assert!(tried >= 20, "only {tried} faults were reached");
+}
+
+/// The events are saved at varying times, so the test above seldom hits their file.
+#[needs("cc")]
+#[tokio::test(flavor = "multi_thread")]
+async fn saving_events_ignores_no_failed_sync() {
+    let library = LdPreload::build().expect("a C compiler is installed");
+    // The write shows that faults reach this file.
+    for (call, is_made) in [("write", true), ("fdatasync", false), ("fsync", false)] {
+        let mut cluster = Setup::default().prepare(1);
+        let member = &mut cluster.members[0];
+        let file = member.data_dir().join("member/events");
+        let fault = Fault {
+            call,
+            nth: 1,
+            errno: EIO,
+            lasts: false,
+        };
+        let env = library.env(&file, fault);
+        let env: Vec<(&str, &str)> = env.iter().map(|(name, value)| (&**name, &**value)).collect();
+        member.set_env(&env);
+        member.start();
+        eventually(Duration::from_secs(60), async || Ok(std::fs::metadata(&file)?)).await;
+        assert_eq!(library.triggered().is_some(), is_made, "{call}");
+    }
 }

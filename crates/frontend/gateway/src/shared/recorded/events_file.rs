@@ -43,7 +43,7 @@ impl EventsFile {
         self.saved == contents
     }
 
-    /// Replaces the contents. After a crash, the file has the old or the new ones.
+    /// Replaces the contents. After a crash of the process, the file has the old or the new ones.
     pub fn save(&mut self, contents: Vec<u8>) {
         let result = self.write(&contents);
         match &result {
@@ -74,8 +74,7 @@ impl EventsFile {
         let _ = fs::remove_file(&unfinished);
         let mut file = File::create_new(&unfinished)?;
         file.write_all(contents)?;
-        file.sync_data()?;
-        // The directory is not synced: a power failure can only take back the latest events.
+        // Not synced, like a log file: a failed sync would have to stop the member.
         fs::rename(&unfinished, &self.path)
     }
 }
