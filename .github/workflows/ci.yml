@@ -61,6 +61,19 @@ jobs:
           BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
         run: git diff --quiet "$BASE" -- proto crates ':!crates/testing' ':!*/tests/*' || scripts/semver
 
+  # Not every dependency declares the compiler that it needs.
+  oldest-rust:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+      - run: rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
+      - run: ROCKSDB_LIB_DIR=auto cargo check --locked -p server -p ctl -p utl
+
   # The server runs only on Linux, but its tools also run on the laptops of operators.
   macos:
     runs-on: macos-15

@@ -74,16 +74,16 @@ pub(crate) async fn connect(
         async { Ok::<_, std::io::Error>(TokioIo::new(connecting.await?)) }
     });
     // The connector knows the address and whether to use TLS. HTTP needs only a placeholder.
-    Endpoint::from_static("http://peer")
+    let endpoint = Endpoint::from_static("http://peer")
         .connect_timeout(timeout)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .http2_keep_alive_interval(PROBE_INTERVAL)
         .keep_alive_timeout(PROBE_TIMEOUT)
-        .keep_alive_while_idle(true)
-        .connect_with_connector(dial)
-        .await
-        .map_err(|error| unreachable(chain(&error)))
+        .keep_alive_while_idle(true);
+    // Without the box, Rust 1.90 cannot prove that the callers are `Send`.
+    let connecting = futures::FutureExt::boxed(endpoint.connect_with_connector(dial));
+    connecting.await.map_err(|error| unreachable(chain(&error)))
 }
 
 /// Formats an error with its causes, because tonic's own text is only "transport error".

@@ -97,7 +97,7 @@ pub(super) fn has_command(build: &Build, program: &str, path: &[&str]) -> Result
     // The server's commands report an unknown flag before an unknown word.
     if let ("quorate", [command, _]) = (program, path)
         && !build
-            .run(program, &[command, "--help"])?
+            .run(program, &[*command, "--help"])?
             .1
             .contains(&path.join(" "))
     {
