@@ -23,6 +23,8 @@ pub struct Settings {
     pub(crate) notices: Vec<String>,
     /// Other ways to read the values.
     pub(crate) readings: Readings,
+    /// A file has left out `advertise-client-urls`.
+    pub(crate) lacks_advertised_url: bool,
     /// Variables with the prefix `ETCD_` that belong to no flag.
     pub unknown_environment: Vec<String>,
     /// Obsolete flags and keys that are set, as a message names them.
@@ -187,6 +189,7 @@ impl Settings {
                 "{advertise} is missing although listen-client-urls is set; using its default"
             ));
             self.values.insert(advertise, default);
+            self.lacks_advertised_url = true;
         }
     }
 

@@ -77,7 +77,7 @@ fn from_file(
 }
 
 /// Replaces `localhost` in the default of an advertised URL by the machine's address, if the member listens on `0.0.0.0`
-/// (etcd server/embed/config.go).
+/// (etcd server/embed/config.go). A client URL that is written out stays beside it, because clients may use it.
 fn advertise_default_host(settings: &mut Settings, find_host: impl Fn() -> Option<IpAddr>) {
     let values = settings.values();
     let has_listed_peers = !["", DEFAULT_INITIAL_CLUSTER].contains(&&*values.initial_cluster);
@@ -100,7 +100,10 @@ fn advertise_default_host(settings: &mut Settings, find_host: impl Fn() -> Optio
             && !must_stay
             && let Some(host) = find_host()
         {
-            let urls = format!("http://{}", SocketAddr::new(host, first.port));
+            let mut urls = format!("http://{}", SocketAddr::new(host, first.port));
+            if name == "advertise-client-urls" && !settings.lacks_advertised_url {
+                urls = format!("{urls},{}", flag.default);
+            }
             settings.notices.push(format!(
                 "{name}: advertising {urls}, because the member listens on 0.0.0.0 and has the default URL; set another \
                  URL to choose"
@@ -189,7 +192,11 @@ mod tests {
         let line = "--listen-peer-urls http://0.0.0.0:1 --listen-client-urls http://0.0.0.0:2";
         assert_eq!(
             advertised(&format!("{line} --advertise-client-urls http://localhost:2379")),
-            ["http://192.0.2.7:1", "http://192.0.2.7:2"]
+            [
+                "http://192.0.2.7:1",
+                "http://192.0.2.7:2",
+                "http://localhost:2379"
+            ]
         );
         assert_eq!(
             advertised(&format!(
