@@ -1,4 +1,4 @@
-//! Checks of the directories and files that a member writes. They only look at names, sizes and permissions.
+//! Checks of the directories and files that a member writes. They change nothing, and take no lock.
 
 use super::Report;
 use anyhow::{Context, bail, ensure};
@@ -77,7 +77,7 @@ fn check_file(path: &Path, creates_dirs: bool) -> anyhow::Result<()> {
     check_dir(dir)
 }
 
-/// Describes the data directory. Fails if the start would not find the log, or would have no room for the import.
+/// Describes the data directory. Fails if the start would not find the log, or could not import etcd's database.
 fn check_contents(config: &Config, has_log: bool) -> anyhow::Result<String> {
     let dir = config.data_dir.display();
     let database = std::fs::metadata(config.data_dir.join("member/snap/db")).ok();
@@ -85,6 +85,7 @@ fn check_contents(config: &Config, has_log: bool) -> anyhow::Result<String> {
     match (database, has_log) {
         (_, true) if has_store => Ok(format!("data directory {dir} has a member of Quorate")),
         (Some(database), true) => {
+            let version = super::etcd_version::check(&config.data_dir.join("member/snap/db"))?;
             let disk =
                 statvfs(&config.data_dir).with_context(|| format!("cannot read the free space of {dir}"))?;
             let megabytes = |bytes: u64| bytes.div_ceil(1_000_000);
@@ -97,7 +98,7 @@ fn check_contents(config: &Config, has_log: bool) -> anyhow::Result<String> {
                 "the import copies etcd's database of {needed} MB, but {dir} has only {free} MB left; free some space"
             );
             Ok(format!(
-                "data directory {dir} has a member of etcd, and room to import its {needed} MB"
+                "data directory {dir} has a member of etcd, and room to import its {needed} MB; {version}"
             ))
         }
         // A start of Quorate that ended early leaves only a short placeholder.

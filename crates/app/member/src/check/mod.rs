@@ -6,6 +6,7 @@
 mod certificates;
 mod cluster;
 mod directories;
+mod etcd_version;
 mod process;
 
 use crate::cluster::discover;

@@ -234,3 +234,23 @@ async fn stopped_etcd_cluster_continues_as_quorate() {
         assert_continues(&cluster, lease).await;
     }
 }
+
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn check_reads_the_version_from_the_database_of_etcd() {
+    let mut cluster = Setup::default().prepare(1);
+    let member = &mut cluster.members[0];
+    member.set_binary(&etcd_binary());
+    member.start();
+    // etcd handles signals only once it serves.
+    member.wait_for_log("notifying init daemon").await;
+    member.wait_for_log("set initial cluster version").await;
+    member.stop().await;
+    let dir = format!("--data-dir={}", member.data_dir().display());
+    let outcome = e2e_tests::Member::run_to_end(&["check", &dir]);
+    let text = outcome.output;
+    assert!(
+        outcome.status.success() && text.contains("the cluster version is 3."),
+        "{text}"
+    );
+}

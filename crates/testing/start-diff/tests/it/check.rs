@@ -71,6 +71,7 @@ fn working_settings_pass_without_a_warning() {
         passes && text.contains("accepts this one") && text.contains("a member of etcd"),
         "{text}"
     );
+    assert!(text.contains("version is not checked"), "{text}");
     let generated = [
         "--auto-tls",
         "--cert-file=",
