@@ -11,7 +11,7 @@
 #
 # There is no password, so the ports are open to this machine only. QUORATE_BIND=0.0.0.0 opens them to others.
 # QUORATE_PROFILE=quick compiles faster, for a slower server. `docker compose up node1 node2 node3` leaves monitoring out.
-# `docker compose --profile replica up -d --wait` adds a replica at localhost:42379.
+# `docker compose --profile replica up -d --wait` adds a replica at localhost:42379. `down` then needs the profile too.
 
 x-member: &member
   image: ${QUORATE_IMAGE:-quorate:local}
@@ -23,6 +23,8 @@ x-environment: &environment
   ETCD_INITIAL_CLUSTER_TOKEN: quorate-compose
   ETCD_AUTO_COMPACTION_RETENTION: 1h
   ETCD_LOG_FORMAT: console
+  # One for the replica, and one for the replacement of a voter.
+  ETCD_MAX_LEARNERS: "2"
 
 services:
   node1:
@@ -69,7 +71,7 @@ services:
     <<: *member
     profiles: [replica]
     pull_policy: never
-    depends_on: [node1]
+    depends_on: [node1, node2, node3]
     hostname: replica1
     environment:
       <<: *environment

@@ -9,3 +9,10 @@ scrape_configs:
   - job_name: quorate
     static_configs:
       - targets: ["node1:2379", "node2:2379", "node3:2379"]
+  # A job of its own, because the alerts count the targets of the other one for the quorum. The name exists only while the
+  # replica runs. Its dot keeps the search domains of the host from supplying another machine.
+  - job_name: quorate/replicas
+    dns_sd_configs:
+      - {names: [replica1.], type: A, port: 2379}
+    relabel_configs:
+      - {target_label: instance, replacement: "replica1:2379"}
