@@ -24,6 +24,10 @@ contents:
   - { src: quorateutl, dst: /usr/bin/quorateutl }
   - { src: config/quorate.yaml, dst: /etc/quorate/quorate.yaml, type: config|noreplace }
   - { src: config/quorate.service, dst: /usr/lib/systemd/system/quorate.service }
+  - { dst: /usr/share/doc/quorate, type: dir, packager: rpm }
+  - { dst: /usr/share/licenses/quorate, type: dir, packager: rpm }
+  - { src: CHANGELOG.md, dst: /usr/share/doc/quorate/CHANGELOG.md }
+  - { src: config/alerts.yml, dst: /usr/share/doc/quorate/alerts.yml }
   - { src: config/node.yaml, dst: /usr/share/doc/quorate/node.yaml }
   - { src: docs/, dst: /usr/share/doc/quorate/docs, type: tree }
   - { src: man/man1/, dst: /usr/share/man/man1 }
