@@ -18,9 +18,15 @@ pub fn report(cluster: &ClusterState) -> Result {
     let count = members.iter().filter(|member| member.is_quorate()).count();
     print_line(format!("{count} of {} members run Quorate.", members.len()))?;
     let (outcome, data) = compare(cluster);
+    print_line(advice(&members, outcome, &data))
+}
+
+/// Returns the last lines of the report. `outcome` and `data` are the result of comparing the members' data.
+fn advice(members: &[MemberStatus], outcome: Outcome, data: &str) -> String {
     match outcome {
-        Outcome::Blocked => print_line(format!("Stop the migration: {data}.")),
-        _ => print_line(next_step(&members)),
+        Outcome::Blocked => format!("Stop the migration: {data}."),
+        Outcome::Risky => format!("Warning: {data}.\n{}", next_step(members)),
+        Outcome::Ready => next_step(members),
     }
 }
 
@@ -133,6 +139,15 @@ mod tests {
             role,
             behind: 0,
         }
+    }
+
+    #[test]
+    fn data_that_was_not_compared_is_reported_before_the_next_step() {
+        let members = [member("m1", "quorate/0.3.0", Role::Leader)];
+        assert_eq!(
+            advice(&members, Outcome::Risky, "not compared"),
+            "Warning: not compared.\nAll members run Quorate. The migration is complete."
+        );
     }
 
     /// Catches advice that would stop a second member while the first is not back.
