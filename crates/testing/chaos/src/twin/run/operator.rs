@@ -50,7 +50,7 @@ async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result
         }
         Action::Stop => site.stop(machine, Signal::TERM).await,
         Action::Kill => site.stop(machine, Signal::KILL).await,
-        Action::Signal(signal) => site.signal(machine, *signal),
+        Action::Signal(signal) => rotate_logs(site, machine, *signal).await?,
         Action::SaveSnapshot => {
             let arguments = format!(
                 "--endpoints=http://{}:2379 snapshot save {snapshot}",
@@ -128,6 +128,20 @@ async fn act(site: &mut Site, machine: usize, action: &Action) -> anyhow::Result
         Action::RequireWrites => site.acknowledged.waived.set(None),
     }
     Ok(())
+}
+
+/// Fails if the signal ends the server, and starts it again. A member that stayed down would escape the later steps, and could
+/// make its twin look better for that.
+async fn rotate_logs(site: &mut Site, machine: usize, signal: Signal) -> anyhow::Result<()> {
+    let was_running = site.is_running(machine);
+    site.signal(machine, signal);
+    sleep(Duration::from_secs(1)).await;
+    if !was_running || site.is_running(machine) {
+        return Ok(());
+    }
+    site.start(machine, &Action::Start).await?;
+    site.write(machine, "probe", PATIENCE_SECONDS).await?;
+    anyhow::bail!("the signal has ended the server")
 }
 
 async fn stall(site: &mut Site, machine: usize, what: Stall, seconds: u64) {
