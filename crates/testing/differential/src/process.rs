@@ -14,6 +14,8 @@ use test_process::{Process, ReservedPort, Signal, reserve_port};
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// etcd keeps the hashes of its compactions without this gate too.
+const QUORATE_FLAGS: &[&str] = &["--feature-gates=CompactHashCheck=true"];
 
 /// A server process, which is killed when this value is dropped.
 pub(crate) struct Server {
@@ -35,9 +37,10 @@ impl Pair {
     pub async fn start(ours: &Path, theirs: &Path, dir: &Path) -> anyhow::Result<Pair> {
         let dir = tempfile::Builder::new().prefix("quorate-diff-").tempdir_in(dir)?;
         let [our_data, their_data] = ["ours", "theirs"].map(|name| dir.path().join(name));
+        let their_flags = if is_quorate(theirs)? { QUORATE_FLAGS } else { &[] };
         let (ours, theirs) = tokio::try_join!(
-            Server::start(ours, &our_data, &["--feature-gates=CompactHashCheck=true"]),
-            Server::start(theirs, &their_data, &[]),
+            Server::start(ours, &our_data, QUORATE_FLAGS),
+            Server::start(theirs, &their_data, their_flags),
         )?;
         Ok(Pair {
             ours,
@@ -45,6 +48,12 @@ impl Pair {
             _dir: dir,
         })
     }
+}
+
+fn is_quorate(binary: &Path) -> anyhow::Result<bool> {
+    let output = Command::new(binary).arg("--version").output();
+    let output = output.with_context(|| format!("starting {}", binary.display()))?;
+    Ok(String::from_utf8_lossy(&output.stdout).contains("Quorate"))
 }
 
 impl Server {
