@@ -85,7 +85,7 @@ pub(super) fn advice(kind: Kind) -> String {
         ),
         Kind::BackupBehind => (
             "Check that the members can reach the destination of the backup and write to it. `quorateutl backup \
-                 list` shows what can be restored.",
+                 list` shows what can be restored. With two timelines, a restore needs you to choose one.",
             "monitoring.md#backupbehind",
         ),
         Kind::CorruptFiles => (

@@ -7,7 +7,8 @@ use model::MemberId;
 use std::collections::BTreeSet;
 
 /// The reason why empty members wait, with the next step.
-pub(crate) const HELD_BACK: &str = "a member with data of this cluster has called; mount the data directories again, or \
+pub(crate) const HELD_BACK: &str = "a member with data of this cluster has called; if that cluster works, look in its \
+     logs for a rejected certificate, and check the firewall; otherwise mount the data directories again, or \
      continue from that member with --force-new-cluster; to begin without data, stop that member and restart this one, \
      or choose another --initial-cluster-token";
 
