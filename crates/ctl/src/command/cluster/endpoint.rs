@@ -1,6 +1,7 @@
 //! `endpoint`: requests to individual members.
 
 use super::alarm;
+use super::sides::{self, Reached};
 use crate::advice;
 use crate::advice::reason;
 use crate::context::{Context, Purpose};
@@ -97,7 +98,8 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
 
 async fn health(context: &Context, endpoints: Vec<String>) -> Result {
     let checks = endpoints.into_iter().map(|endpoint| check(context, endpoint));
-    let found = futures::future::join_all(checks).await;
+    let (found, reached): (Vec<Health>, Vec<Option<Reached>>) =
+        futures::future::join_all(checks).await.into_iter().unzip();
     context.print(Report::Health(&found))?;
     let unhealthy = found.iter().filter(|health| !health.error.is_empty());
     if context.printer.format == Format::Simple {
@@ -114,6 +116,7 @@ async fn health(context: &Context, endpoints: Vec<String>) -> Result {
             );
         }
     }
+    warn_of_sides(reached.into_iter().flatten().collect()).await;
     let Some(first) = unhealthy.clone().next() else {
         return Ok(());
     };
@@ -129,8 +132,15 @@ async fn health(context: &Context, endpoints: Vec<String>) -> Result {
     }))
 }
 
+/// Only warns, because the endpoints may belong to several clusters on purpose.
+async fn warn_of_sides(reached: Vec<Reached>) {
+    if let Some(warning) = sides::warning(reached).await {
+        print_error!("Warning: {warning}");
+    }
+}
+
 /// Reads a key, which needs a quorum, and lists alarms.
-async fn check(context: &Context, endpoint: String) -> Health {
+async fn check(context: &Context, endpoint: String) -> (Health, Option<Reached>) {
     let unhealthy = |error| Health {
         endpoint: endpoint.clone(),
         took: None,
@@ -138,8 +148,8 @@ async fn check(context: &Context, endpoint: String) -> Health {
     };
     let client = match context.client_at(&endpoint, Purpose::Any).await {
         Ok(Ok(client)) => client,
-        Ok(Err(error)) => return unhealthy(reason(&error)),
-        Err(failure) => return unhealthy(failure.message.unwrap_or_default()),
+        Ok(Err(error)) => return (unhealthy(reason(&error)), None),
+        Err(failure) => return (unhealthy(failure.message.unwrap_or_default()), None),
     };
     let begin = Instant::now();
     let request = RangeRequest {
@@ -148,12 +158,17 @@ async fn check(context: &Context, endpoint: String) -> Health {
     };
     let response = client.range(request).await;
     let took = Some(begin.elapsed());
+    let mut status = StatusResponse::default();
     let error = match response {
         // A permission error comes after the quorum has agreed, so the member is healthy.
         Err(error) if !error.is(model::Rejection::PermissionDenied) => error.to_string(),
         _ => match alarm::list(&client).await {
             Err(_) => "Unable to fetch the alarm list".to_owned(),
-            Ok(response) if response.alarms.is_empty() => split_brain(&client, &endpoint).await,
+            Ok(response) if response.alarms.is_empty() => {
+                // A user who may not read the status still gets the other checks.
+                status = client.status(StatusRequest {}).await.unwrap_or_default();
+                split_brain(&status.errors, &endpoint)
+            }
             Ok(response) => {
                 let name = |alarm: &client::pb::etcdserverpb::AlarmMember| match alarm.alarm() {
                     AlarmType::Nospace => "NOSPACE ",
@@ -165,18 +180,24 @@ async fn check(context: &Context, endpoint: String) -> Health {
             }
         },
     };
-    Health {
-        endpoint,
+    let health = Health {
+        endpoint: endpoint.clone(),
         took,
         error,
-    }
+    };
+    (
+        health,
+        Some(Reached {
+            endpoint,
+            client,
+            status,
+        }),
+    )
 }
 
 /// Returns the member's report of a split brain, or an empty text. Another history that takes no writes is only a warning,
 /// because liveness probes run this command.
-async fn split_brain(client: &Client, endpoint: &str) -> String {
-    // A user who may not read the status still gets the other checks.
-    let errors = client.status(StatusRequest {}).await.unwrap_or_default().errors;
+fn split_brain(errors: &[String], endpoint: &str) -> String {
     let report = errors.iter().find(|error| error.contains("another history"));
     let report = report.map_or_else(String::new, |report| {
         crate::print::console::printable(report.as_bytes())
@@ -204,13 +225,21 @@ pub async fn status_at(
 
 async fn status(context: &Context, endpoints: Vec<String>) -> Result {
     let mut found = Vec::new();
+    let mut reached = Vec::new();
     let mut failed = false;
     // At once, so that the time limits of members that hang do not add up.
     let asked = endpoints.iter().map(|endpoint| status_at(context, endpoint));
     let statuses = futures::future::try_join_all(asked).await?;
     for (endpoint, status) in endpoints.into_iter().zip(statuses) {
         match status {
-            Ok((_, status)) => found.push((endpoint, status)),
+            Ok((client, status)) => {
+                found.push((endpoint.clone(), status.clone()));
+                reached.push(Reached {
+                    endpoint,
+                    client,
+                    status,
+                });
+            }
             Err(error) => {
                 print_error!(
                     "Failed to get the status of endpoint {endpoint} ({})",
@@ -226,6 +255,7 @@ async fn status(context: &Context, endpoints: Vec<String>) -> Result {
         }
     }
     context.print(Report::Status(&found))?;
+    warn_of_sides(reached).await;
     match failed {
         true => Err(Failure::silent(1)),
         false => Ok(()),

@@ -8,5 +8,6 @@ pub mod events;
 pub mod member;
 pub mod move_leader;
 mod replica_lags;
+mod sides;
 pub mod snapshot;
 pub mod top;

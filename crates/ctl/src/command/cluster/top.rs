@@ -1,5 +1,6 @@
 //! `top`
 
+use super::sides;
 use crate::command::args::none;
 use crate::command::console;
 use crate::context::Context;
@@ -54,7 +55,14 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             "this command supports only the output formats simple and json",
         ));
     }
-    let client = context.status_client().await?;
+    // Before the first response, or the rates would count these requests.
+    let compare_sides = async {
+        Ok(match format {
+            Format::Simple => sides::warning_for_endpoints(context).await,
+            _ => None,
+        })
+    };
+    let (client, mut split_brain) = futures::future::try_join(context.status_client(), compare_sides).await?;
     // The last response, and when it arrived.
     let mut before: Option<(OverviewResponse, i64)> = None;
     let mut shown = 0;
@@ -79,6 +87,10 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             let clear = if is_terminal { CLEAR } else { "" };
             let text = top::render(&overview, before.as_ref().map(|(before, _)| before));
             write_styled(clear.as_bytes())?;
+            // First, because the advice below it knows only one side.
+            if let Some(warning) = &split_brain {
+                write_out(format!("CRITICAL: {warning}\n\n").as_bytes())?;
+            }
             write_out(text.as_bytes())?;
             shown += 1;
         }
@@ -87,5 +99,9 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         }
         before = Some((overview, age::now_ms()));
         tokio::time::sleep(interval).await;
+        // Not at every update, because it logs in at each endpoint.
+        if shown > 0 && split_brain.is_some() {
+            split_brain = sides::warning_for_endpoints(context).await;
+        }
     }
 }

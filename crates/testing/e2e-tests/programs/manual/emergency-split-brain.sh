@@ -20,3 +20,27 @@ cp node1/settings "$(settings node1)"
 replace node1
 poll 'quoratectl endpoint health'
 ETCDCTL_ENDPOINTS=$(urls node1) await has_value greeting right
+
+# Sides without contact. node3 is forced at a new address.
+end TERM node3
+ADDRESSES+=([node3]=10.0.0.4)
+rm certs/node3.pem
+provision node3
+edit 's/10.0.0.3/10.0.0.4/; /^initial-cluster-state:/s/new/existing/; 1i force-new-cluster: true' node3
+start node3
+await at node3 put order lost
+healthy node1 node2
+ETCDCTL_ENDPOINTS=$(urls node1 node2 node3)
+export ETCDCTL_ENDPOINTS
+warns() { [[ $(quoratectl "$@" 2>&1) == *'separate quorums'* ]]; }
+poll 'quoratectl endpoint health'
+await warns endpoint status
+await warns top
+ETCDCTL_ENDPOINTS=$(urls node3) run 'quoratectl get'
+grep -qx lost node1/other.txt
+run 'systemctl stop' node3
+edit '/^force-new-cluster:/d' node3
+await quoratectl member remove "$(ADDRESSES+=([node3]=10.0.0.3) && id_of node3)"
+replace node3
+healthy node1 node2 node3
+fails warns endpoint health
