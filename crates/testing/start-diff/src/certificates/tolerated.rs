@@ -1,4 +1,4 @@
-//! The flaws that Quorate accepts and etcd rejects, because release 5c7bd85 accepted them (docs/tls.md).
+//! The flaws that Quorate accepts and etcd rejects, because a release accepted them (docs/tls.md).
 
 use super::encode::{Template, sequence, value};
 
@@ -13,6 +13,10 @@ pub(super) fn correct(mut chain: [Template; 3]) -> [Template; 3] {
         }
         // A repeated unknown extension.
         it.remove(98);
+        // A critical key identifier.
+        for (id, is_critical, _) in &mut it.extensions {
+            *is_critical &= *id != 14;
+        }
     }
     let is_directory = |content: &[u8]| content.ends_with(b"\xa4\x02\x30\0");
     let [leaf, intermediate, root] = &mut chain;
@@ -39,8 +43,8 @@ pub(super) fn correct(mut chain: [Template; 3]) -> [Template; 3] {
         root.set(19, true, sequence(&[b"\x01\x01\xff"]));
     }
     if is_ca {
-        // Purposes, a critical key identifier, an unknown extension, and constraints on directory names.
-        (root.extensions).retain(|(id, _, content)| ![37, 14, 99].contains(id) && !is_directory(content));
+        // Purposes, an unknown extension, and constraints on directory names.
+        (root.extensions).retain(|(id, _, content)| ![37, 99].contains(id) && !is_directory(content));
     }
     chain
 }

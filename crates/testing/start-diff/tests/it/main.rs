@@ -10,7 +10,7 @@ use std::process::Command;
 use std::sync::Mutex;
 
 /// Variations whose result depends on the version of Go and on its compatibility settings before 1.25.
-const NEEDS_CURRENT_GO: &[&str] = &["explicit policy", "critical key identifier"];
+const NEEDS_CURRENT_GO: &[&str] = &["explicit policy"];
 
 fn variable(name: &str) -> Option<PathBuf> {
     std::env::var_os(name).map(PathBuf::from)
