@@ -24,6 +24,8 @@ struct Ledger {
     reserved: usize,
     next_id: u64,
     connections: HashMap<u64, Entry>,
+    /// Bytes that evicted connections still hold, because their tasks have not run yet.
+    evicted: HashMap<u64, usize>,
     /// Calls of connections that have been closed since [`MemoryAccount::take_calls`].
     closed_calls: HashMap<Option<IpAddr>, usize>,
 }
@@ -83,6 +85,7 @@ impl MemoryAccount {
         let free = self.limit.saturating_sub(ledger.reserved);
         if more > free {
             let victims = policy::choose(&ledger.holdings(now), id, more, free, self.limit)
+                .filter(|victims| ledger.evicted_with(victims) <= self.limit)
                 .ok_or_else(|| rejected(Rejection::TooManyRequests))?;
             for victim in victims {
                 ledger.evict(victim, now, self.limit);
@@ -105,16 +108,19 @@ impl MemoryAccount {
     /// Returns `bytes` that a connection had reserved.
     pub(super) fn release(&self, id: u64, bytes: usize) {
         let mut ledger = self.ledger.lock();
-        // An evicted connection has returned everything already.
         if let Some(entry) = ledger.connections.get_mut(&id) {
             entry.reserved -= bytes;
             ledger.reserved -= bytes;
+        } else if let Some(held) = ledger.evicted.get_mut(&id) {
+            *held -= bytes;
         }
     }
 
     /// Closes the account of a connection.
     pub(super) fn disconnect(&self, id: u64) {
-        self.ledger.lock().remove(id);
+        let mut ledger = self.ledger.lock();
+        ledger.remove(id);
+        ledger.evicted.remove(&id);
     }
 
     /// Returns the number of open connections.
@@ -164,6 +170,12 @@ impl Ledger {
             .collect()
     }
 
+    /// Returns the bytes that would be held outside the account after the eviction of `victims`.
+    fn evicted_with(&self, victims: &[u64]) -> usize {
+        let more = victims.iter().map(|id| &self.connections[id].reserved);
+        self.evicted.values().chain(more).sum()
+    }
+
     fn remove(&mut self, id: u64) -> Option<Entry> {
         let entry = self.connections.remove(&id)?;
         self.reserved -= entry.reserved;
@@ -185,6 +197,7 @@ impl Ledger {
             limit,
             "closing client connection: it holds memory that other clients need"
         );
+        self.evicted.insert(id, entry.reserved);
         entry.activity.evict();
     }
 }
