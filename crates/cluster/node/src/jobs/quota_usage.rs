@@ -19,10 +19,11 @@ pub(crate) struct QuotaMeasurement {
 
 impl QuotaMeasurement {
     pub fn new(node: Arc<Shared>) -> QuotaMeasurement {
-        QuotaMeasurement {
-            node,
-            measurement: Measurement::default(),
-        }
+        // Counting begins with a write. The first turn can come after those of the start, and no other may follow.
+        let mut measurement = Measurement::default();
+        let (store, usage) = (&node.state.store, &node.quota_usage);
+        measurement.update_parts(&node.options.space.quotas, node.state.auth(), store, usage);
+        QuotaMeasurement { node, measurement }
     }
 }
 
