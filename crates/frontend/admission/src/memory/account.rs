@@ -82,10 +82,13 @@ impl MemoryAccount {
     /// `too many requests`.
     pub(super) fn reserve(&self, id: u64, more: usize, now: Instant) -> Result<(), Status> {
         let mut ledger = self.ledger.lock();
+        let held = ledger.reserved + ledger.evicted.values().sum::<usize>();
+        if more > self.limit.saturating_mul(2).saturating_sub(held) {
+            return Err(rejected(Rejection::TooManyRequests));
+        }
         let free = self.limit.saturating_sub(ledger.reserved);
         if more > free {
             let victims = policy::choose(&ledger.holdings(now), id, more, free, self.limit)
-                .filter(|victims| ledger.evicted_with(victims) <= self.limit)
                 .ok_or_else(|| rejected(Rejection::TooManyRequests))?;
             for victim in victims {
                 ledger.evict(victim, now, self.limit);
@@ -168,12 +171,6 @@ impl Ledger {
                 stalled: entry.activity.stalled(now),
             })
             .collect()
-    }
-
-    /// Returns the bytes that would be held outside the account after the eviction of `victims`.
-    fn evicted_with(&self, victims: &[u64]) -> usize {
-        let more = victims.iter().map(|id| &self.connections[id].reserved);
-        self.evicted.values().chain(more).sum()
     }
 
     fn remove(&mut self, id: u64) -> Option<Entry> {

@@ -230,15 +230,20 @@ mod tests {
 
     #[test]
     fn evicted_connections_that_have_not_closed_do_not_add_up() {
-        let account = MemoryAccount::new(4 * MIB);
-        let clients = [1, 2, 3, 4, 5].map(|host| account.connect(Some([10, 0, 0, host].into())));
-        let mut held = Vec::new();
-        for client in &clients {
-            held.extend(std::iter::from_fn(|| client.charge(MIB).ok()));
+        for evicts_itself in [false, true] {
+            let account = MemoryAccount::new(4 * MIB);
+            let clients = [1, 2, 3, 4, 5].map(|host| account.connect(Some([10, 0, 0, host].into())));
+            let mut held = Vec::new();
+            for client in &clients {
+                held.extend(std::iter::from_fn(|| client.charge(MIB).ok()));
+                if evicts_itself {
+                    client.evict();
+                }
+            }
+            assert_eq!(held.len(), 8, "MiB in use");
+            held.drain(..4);
+            assert!(account.connect(None).charge(MIB).is_ok());
         }
-        assert_eq!(held.len(), 8, "MiB in use");
-        held.drain(..4);
-        assert!(clients[4].charge(MIB).is_ok(), "the second one gives way");
     }
 
     #[tokio::test]
