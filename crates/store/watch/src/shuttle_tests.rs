@@ -1,5 +1,5 @@
 //! Model-checked tests of the threads around a hub: the apply thread, the driver, and slow clients. Every test runs
-//! thousands of random schedules; `SCHEDULES=N` sets their number.
+//! thousands of random schedules; `SCHEDULES=N` sets their number, and `SHUTTLE_RANDOM_SEED=N` selects others.
 
 use crate::{Hub, Options, StreamOptions, WatchReceiver};
 use model::pb::etcdserverpb::WatchCreateRequest;
@@ -21,7 +21,7 @@ const LAST: i64 = FIRST + REVISIONS - 1;
 
 fn check_schedules(model: impl Fn() + Send + Sync + 'static) {
     let count = std::env::var("SCHEDULES").map_or(3_000, |text| text.parse().expect("SCHEDULES is a number"));
-    shuttle::check_random(model, count);
+    shuttle::check_random_with_seed(model, 0, count);
 }
 
 /// Returns a hub with tiny queues and a ring of `ring` revisions, so that watchers lag quickly.

@@ -1,5 +1,5 @@
 //! Tests of the engine's threads under shuttle: each runs thousands of random interleavings. The environment variable
-//! `SCHEDULES` sets the number.
+//! `SCHEDULES` sets the number. They are the same in every run, unless `SHUTTLE_RANDOM_SEED` selects others.
 
 use std::sync::Arc;
 
@@ -18,9 +18,10 @@ const THREADS: u8 = 3;
 const PROPOSALS: u8 = 2;
 
 fn check_schedules(test: impl Fn() + Send + Sync + 'static) {
+    // The rarest seeded bug shows in one of about 5,000 schedules. Any seed must find a bug like it.
     let count =
-        std::env::var("SCHEDULES").map_or(10_000, |text| text.parse().expect("SCHEDULES is a number"));
-    shuttle::check_random(test, count);
+        std::env::var("SCHEDULES").map_or(100_000, |text| text.parse().expect("SCHEDULES is a number"));
+    shuttle::check_random_with_seed(test, 0, count);
 }
 
 /// Replaces the raft loop and records the proposals that it gets.
