@@ -34,10 +34,7 @@ impl Job for QuotaMeasurement {
         let (store, usage) = (&node.state.store, &node.quota_usage);
         self.measurement
             .update_parts(&node.options.space.quotas, node.state.auth(), store, usage);
-        match self
-            .measurement
-            .step(&store.view(), usage, &|| node.is_stopping())
-        {
+        match self.measurement.step(store, usage, &|| node.is_stopping()) {
             Ok(Step::Read) => now,
             Ok(Step::NotCounting) => now + COUNT_INTERVAL,
             Ok(Step::Idle) => now + INTERVAL,

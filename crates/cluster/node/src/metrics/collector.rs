@@ -95,7 +95,7 @@ impl QuotaGauges {
         for (number, quota) in node.options.space.quotas.iter().enumerate() {
             let name = quota.scope.name();
             let labels = [quota.scope.kind(), &name];
-            if let Some(usage) = node.quota_usage.get(number, &view) {
+            if let Some(usage) = node.quota_usage.reported(number, &view) {
                 self.keys.with_label_values(&labels).set(usage.live.keys);
                 self.bytes.with_label_values(&labels).set(usage.live.bytes);
                 self.history.with_label_values(&labels).set(usage.history);

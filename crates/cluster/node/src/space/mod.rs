@@ -13,6 +13,8 @@ seeded_bugs::declare! {
         HistoryUnlimited,
         /// The history from before the start does not count.
         HistoryNotMeasured,
+        /// The usage is unknown or outdated until the next write.
+        IdleNotMeasured,
         /// Nothing is rejected until the usage is measured.
         UnmeasuredIsUnlimited,
         /// A full quota rejects every growth.

@@ -1,10 +1,11 @@
 //! Reads each part of the key space that quotas limit once, and then the history. The store counts what changes from
 //! then on.
 
+use super::idle::IdleMeasurement;
 use super::{Measured, Parts, Quota, QuotaUsage};
 use crate::space::SpaceBug;
 use auth::AuthSnapshot;
-use mvcc::{Store, Usage, UsageChanges, View};
+use mvcc::{Store, Usage, UsageChanges};
 use seeded_bugs::seeded_bug;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ pub(crate) struct Measurement {
     count: Option<Arc<UsageChanges>>,
     base: Vec<Usage>,
     is_complete: bool,
+    idle: IdleMeasurement,
 }
 
 /// Result of a step.
@@ -54,6 +56,7 @@ impl Measurement {
             store.count_usage(parts.starts.clone());
             self.parts = parts;
             self.count = None;
+            self.idle = IdleMeasurement::default();
         }
         usage.auth.store(Some(auth));
     }
@@ -62,12 +65,14 @@ impl Measurement {
     #[seeded_bug(SpaceBug::HistoryNotMeasured, view.visit_history_sizes(..)? => ())]
     pub fn step(
         &mut self,
-        view: &View,
+        store: &Store,
         usage: &QuotaUsage,
         is_stopping: &dyn Fn() -> bool,
     ) -> mvcc::Result<Step> {
+        let view = store.view();
         let changes = view.usage_changes();
         let Some(changes) = changes.filter(|changes| changes.starts() == self.parts.starts) else {
+            self.idle.measure(&self.parts, store, &view, usage, is_stopping)?;
             return Ok(Step::NotCounting);
         };
         let is_same = |count: &Arc<UsageChanges>| changes.is_same_count(count);
@@ -85,14 +90,7 @@ impl Measurement {
         };
         let (part, parts) = (self.base.len(), self.parts.starts.len() + 1);
         if part < parts {
-            let mut live = Usage::default();
-            if let Some(range) = self.parts.range(part) {
-                view.visit(&range, 0, &mut |found| {
-                    let bytes = found.bytes() as i64;
-                    live += Usage { keys: 1, bytes };
-                    Ok(flow())
-                })?;
-            }
+            let live = self.parts.read(part, &view, &flow)?;
             if is_stopping() {
                 return Ok(Step::Idle);
             }

@@ -7,6 +7,7 @@
 //! The usage of a user is that of all keys that it may write, including those that other users wrote. It follows from the
 //! replicated state, so no owner is stored with a key.
 
+mod idle;
 mod limits;
 mod measurement;
 #[cfg(test)]
@@ -122,6 +123,19 @@ impl Parts {
         Parts { starts, of_quotas }
     }
 
+    /// Adds up the live keys of a part, for as long as `flow` continues.
+    fn read(&self, part: usize, view: &View, flow: &dyn Fn() -> ControlFlow<()>) -> mvcc::Result<Usage> {
+        let mut live = Usage::default();
+        if let Some(range) = self.range(part) {
+            view.visit(&range, 0, &mut |found| {
+                let bytes = found.bytes() as i64;
+                live += Usage { keys: 1, bytes };
+                Ok(flow())
+            })?;
+        }
+        Ok(live)
+    }
+
     /// Returns the keys of a part; `None` if no quota limits them.
     pub fn range(&self, part: usize) -> Option<KeyRange> {
         let start = self.starts.get(part.checked_sub(1)?)?.clone();
@@ -158,6 +172,8 @@ pub(crate) struct ScopeUsage {
 #[derive(Default)]
 pub(crate) struct QuotaUsage {
     measured: ArcSwap<Measured>,
+    /// A newer result, read while the store did not count. The next write outdates it, so it must not reject any.
+    idle: ArcSwapOption<Vec<ScopeUsage>>,
     /// Permissions of users that the parts of the measurement follow from.
     auth: ArcSwapOption<AuthSnapshot>,
 }
@@ -183,6 +199,15 @@ pub(crate) enum Measured {
 impl QuotaUsage {
     pub fn set(&self, measured: Measured) {
         self.measured.store(Arc::new(measured));
+        self.idle.store(None);
+    }
+
+    /// Like [`Self::get`], for metrics: does not wait for the write with which counting begins.
+    pub fn reported(&self, quota: usize, view: &View) -> Option<ScopeUsage> {
+        match &*self.idle.load() {
+            Some(usage) => usage.get(quota).copied(),
+            None => self.get(quota, view),
+        }
     }
 
     /// Returns the usage of a quota, by its position in the options; `None` if it is not known yet.

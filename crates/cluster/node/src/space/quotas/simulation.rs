@@ -71,7 +71,7 @@ impl Member {
         self.write("/started".into(), Some(0));
         while self
             .measurement
-            .step(&self.store.view(), &self.usage, &|| false)
+            .step(&self.store, &self.usage, &|| false)
             .unwrap()
             != Step::Idle
         {
@@ -141,7 +141,7 @@ impl Member {
     fn check_usage(&self) -> Outcome {
         let view = self.store.view();
         for (number, tenant) in TENANTS.iter().enumerate() {
-            let usage = self.usage.get(number, &view).ok_or("the usage is unknown")?;
+            let usage = self.usage.reported(number, &view).ok_or("the usage is unknown")?;
             let history_after = |compacted: Revision| -> i64 {
                 let of_tenant = self
                     .obsolete
@@ -238,16 +238,62 @@ fn quotas_hold_while_they_are_measured(rng: &mut StdRng) -> Outcome {
                 &member.store,
                 &member.usage,
             ),
-            2 | 3 => drop(
-                member
-                    .measurement
-                    .step(&member.store.view(), &member.usage, &|| false),
-            ),
+            2 | 3 => drop(member.measurement.step(&member.store, &member.usage, &|| false)),
             _ => {}
         }
         written += u64::from(member.put(format!("/a/{key}").into(), 1000)) * 1000;
     }
     ensure!(written == TENANT_BYTES - 1000, "{written} bytes were written");
+    Ok(())
+}
+
+/// The usage is right after a start, a snapshot, a compaction or a change of a quota's keys, although no write follows.
+fn usage_is_known_without_a_write(rng: &mut StdRng) -> Outcome {
+    let mut member = Member::open(Arc::new(MemoryBackend::new()));
+    let mut keys = std::collections::BTreeSet::new();
+    let mut prefix = "/";
+    for _ in 0..60 {
+        let key = format!("{}{}", TENANTS[rng.random_range(0..2)], rng.random_range(0..6));
+        match rng.random_range(0..6) {
+            0 => {
+                let obsolete = std::mem::take(&mut member.obsolete);
+                member = Member {
+                    obsolete,
+                    ..Member::open(member.backend.clone())
+                };
+            }
+            1 => (prefix, member.auth) = (["/", "/a/1", "/b"][rng.random_range(0..3)], Arc::default()),
+            2 => member.compact(member.writer.revision()),
+            3 => member.finish_compaction(),
+            _ => {
+                member.write(key.clone().into(), Some(100));
+                keys.insert(key);
+            }
+        }
+        if rng.random() {
+            member.writer.restore(member.backend.clone()).unwrap();
+        }
+        // Stands for a user whose roles change.
+        let mut quotas = member.quotas.clone();
+        quotas.push(Quota {
+            scope: QuotaScope::Prefix(prefix.into()),
+            ..quotas[0]
+        });
+        let (store, usage) = (&member.store, &member.usage);
+        member
+            .measurement
+            .update_parts(&quotas, member.auth.clone(), store, usage);
+        while member.measurement.step(store, usage, &|| false).unwrap() == Step::Read {}
+        member.check_usage()?;
+        let found = usage
+            .reported(TENANTS.len(), &store.view())
+            .map(|usage| usage.live.keys);
+        let expected = keys.iter().filter(|key| key.starts_with(prefix)).count() as i64;
+        ensure!(
+            found == Some(expected),
+            "{prefix} has {expected} keys, not {found:?}"
+        );
+    }
     Ok(())
 }
 
@@ -291,6 +337,7 @@ fn run(seeds: std::ops::Range<u64>) -> Outcome {
             a_full_tenant_deletes,
             quotas_hold_while_they_are_measured,
             tenants_share_a_store,
+            usage_is_known_without_a_write,
         ] {
             scenario(&mut StdRng::seed_from_u64(seed)).map_err(|error| format!("seed {seed}: {error}"))?;
         }
