@@ -1,6 +1,7 @@
 //! Everything that a starting member has found out.
 
 use super::Step;
+use super::hints::has_default_flags;
 use crate::data_dir::NewMember;
 use crate::founding::Record;
 use crate::history::{
@@ -243,15 +244,14 @@ impl Facts {
             members.len().saturating_sub(1) / 2
         };
         let was_met = matches!(&self.directory, Directory::Empty(empty) if empty.hints.contains(url));
+        let may_belong = founders.shares_token(other) || has_default_flags(settings);
         let mut backed_up = self.backup_members.iter().flatten().flatten();
         match founders.objection_of(other) {
             // Whatever the flags say, a restore would fork that cluster, and its backup.
             Objection::None if backed_up.any(|member| member.id.0 == other.record().member) => {
                 Objection::Passing
             }
-            Objection::None if taken.count() > spare || (was_met && founders.shares_token(other)) => {
-                Objection::Passing
-            }
+            Objection::None if taken.count() > spare || (was_met && may_belong) => Objection::Passing,
             objection => objection,
         }
     }

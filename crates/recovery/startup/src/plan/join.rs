@@ -136,7 +136,8 @@ fn refuse_used_id(settings: &Settings, initial: &Initial, running: &Profile, rea
     let may_found = !settings.is_existing && token != Some(token_digest(&settings.token));
     match &initial.founders {
         Ok((cluster, _)) if may_found && cluster.id().0 != running.record().cluster => Step::Wait(format!(
-            "{reason}. To bootstrap a new cluster at this address instead, stop the members of that one"
+            "{reason}. Before you remove it, stop it and correct its flags: they describe another cluster. \
+             To bootstrap a new cluster at this address instead, stop the members of that one"
         )),
         _ => Step::Stop(Refusal::UsedId, reason),
     }
@@ -249,7 +250,7 @@ fn not_listed(settings: &Settings, clusters: &[Responders<'_>]) -> Step {
         ),
         (false, false) => Step::Wait(format!(
             "the cluster at {urls} has data, and does not list this member; {add}. To bootstrap a new cluster, correct the \
-             URL or stop that cluster, and restart this member"
+             URL or stop that cluster, and restart this member. A separate cluster needs its own --initial-cluster-token"
         )),
     }
 }

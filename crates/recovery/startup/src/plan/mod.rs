@@ -3,6 +3,7 @@
 mod empty;
 mod facts;
 mod found;
+mod hints;
 mod join;
 pub(crate) mod replica;
 mod step;
@@ -11,6 +12,7 @@ mod stored;
 mod tests;
 
 pub(crate) use facts::{Directory, Empty, Facts, Stored};
+pub(crate) use hints::find_hints;
 pub(crate) use step::{Entry, HELD_BACK, Step};
 
 use crate::Settings;

@@ -1,5 +1,6 @@
 //! Decisions that the simulator does not reach, because it runs neither etcd nor earlier versions, and has no DNS.
 
+use super::hints::HintBug;
 use super::*;
 use crate::founding::{FoundingId, Record, Start};
 use crate::history::{History, Profile};
@@ -276,3 +277,92 @@ fn flags_never_make_a_member_refuse_its_directory() {
         ));
     }
 }
+
+/// Models a machine that has lost its disk and its flags, beside its running cluster. Each two bits of `events` are a
+/// removal, a restart, a pause, or the loss or return of the leader. Returns whether it founds a cluster.
+fn founds_during_replacement(own_token: &str, token: &str, events: u32) -> bool {
+    let flags = "default=http://a:1";
+    let settings = Settings {
+        name: "default".to_owned(),
+        token: own_token.to_owned(),
+        initial_cluster: flags.to_owned(),
+        ..empty_member(THREE).0
+    };
+    let start = |directory| {
+        let mut facts = Facts::new(directory);
+        let founders = Ok((cluster(flags), members(flags, "")[0].id));
+        facts.initial = Some(Initial::new(
+            settings.listed().unwrap(),
+            own_token.to_owned(),
+            false,
+            founders,
+        ));
+        facts
+    };
+    let mut facts = start(Directory::Empty(Empty::default()));
+    let (mut is_listed, mut has_leader) = (true, true);
+    for turn in 0..5 {
+        let mut history = History {
+            members: members("b=http://b:1", "b"),
+            ..History::default()
+        };
+        let record = Record::at_start(None, (9, history.members[0].id.0), Start::Force(FoundingId(2)), 3);
+        history
+            .members
+            .extend(members("a=http://a:1", "a").into_iter().filter(|_| is_listed));
+        let mut other = Profile::of_files(record, &history, 4, &[url("b")]);
+        let details = other.details.as_mut().unwrap();
+        (details.has_leader, details.token) = (has_leader, Some(crate::history::token_digest(token)));
+        facts.answers.clear();
+        facts.elapsed += Duration::from_secs(1);
+        loop {
+            facts.advance(
+                facts.elapsed,
+                Vec::from_iter(other.caller().filter(|_| is_listed)),
+                &settings,
+            );
+            let hints = find_hints(&settings, &facts);
+            if let Directory::Empty(empty) = &mut facts.directory {
+                empty.hints.extend(hints);
+            }
+            match next_step(&settings, &facts) {
+                Step::Ask(urls) => {
+                    assert_eq!(urls, [url("b")].into());
+                    facts
+                        .answers
+                        .insert(url("b"), Answer::Running(Box::new(other.clone())));
+                }
+                Step::Run(Entry::Found(_)) => return true,
+                _ => break,
+            }
+        }
+        match (events >> (2 * turn)) & 3 {
+            0 => is_listed = false,
+            1 => facts = start(facts.directory),
+            2 => facts.elapsed += Duration::from_secs(600),
+            _ => has_leader = !has_leader,
+        }
+    }
+    false
+}
+
+fn default_flags_found_a_cluster() -> bool {
+    let founds = |token| (0..256).any(|events| founds_during_replacement("etcd-cluster", token, events));
+    founds("etcd-cluster") || founds("production")
+}
+
+/// Fault: the `member remove` that the member has asked for lets it serve an empty store.
+#[test]
+fn a_member_that_has_lost_its_flags_founds_no_cluster_after_its_removal() {
+    assert!(!default_flags_found_a_cluster());
+    assert!(
+        founds_during_replacement("another", "production", 0),
+        "no way out"
+    );
+}
+
+seeded_bugs::test_detection!(
+    the_model_finds_seeded_bugs,
+    HintBug,
+    default_flags_found_a_cluster
+);

@@ -11,7 +11,7 @@ use crate::files::Disk;
 use crate::files::blocking::blocking;
 use crate::history::{Absences, Kept, Origin, Profile, Promotion, Rivals, RoundTrip, overlap, store_hints};
 use crate::plan::replica::RAISE_LIMIT;
-use crate::plan::{Directory, Entry, Facts, Step, next_step};
+use crate::plan::{Directory, Entry, Facts, Step, find_hints, next_step};
 use crate::supervisor::{Recorded, yield_to};
 use crate::{
     Activity, Addition, Answer, Environment, Error, Lobby, Network, NewReplica, Restored, Settings,
@@ -177,7 +177,7 @@ impl Run<'_> {
 
     /// Brings the facts up to date, and the responses to other members.
     fn refresh(&mut self) -> Result<(), Error> {
-        let (facts, own) = (&mut self.facts, &self.settings.peer_urls);
+        let facts = &mut self.facts;
         let elapsed = self.opened.map_or(Duration::ZERO, |opened| opened.elapsed());
         facts.advance(elapsed, self.lobby.take_calls(), self.settings);
         self.lobby.set_unrelated(facts.unrelated());
@@ -187,20 +187,7 @@ impl Run<'_> {
                 .then(|| facts.disagrees_since.unwrap_or(elapsed));
         }
         let has_cluster = facts.running().next().is_some();
-        let seeds = facts
-            .initial
-            .iter()
-            .flat_map(|initial| initial.members.members.values().flatten());
-        let is_seeded = facts
-            .running()
-            .any(|(url, _)| seeds.clone().any(|seed| seed == url));
-        let is_own = |member: &Member| {
-            member.name == self.settings.name || member.name.is_empty() || self.settings.joins_by_itself()
-        };
-        let listing = facts
-            .running()
-            .filter(|(_, other)| other.member_at(own).is_some_and(is_own));
-        let met: BTreeSet<String> = listing.map(|(url, _)| url.clone()).collect();
+        let met = find_hints(self.settings, facts);
         let Directory::Empty(empty) = &mut facts.directory else {
             self.lobby.close();
             return Ok(());
@@ -212,8 +199,7 @@ impl Run<'_> {
         };
         self.lobby
             .publish(number, facts.callers.keys().map(|(cluster, _)| *cluster));
-        // Once the operator has removed this member, its cluster no longer calls, and the flags would not lead there.
-        if !is_seeded && !met.is_subset(&empty.hints) {
+        if !met.is_subset(&empty.hints) {
             empty.hints.extend(met);
             blocking(|| store_hints(&self.disk, &self.settings.layout(), &empty.hints))?;
         }
