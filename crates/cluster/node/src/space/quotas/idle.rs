@@ -14,7 +14,7 @@ pub(super) struct IdleMeasurement(Weak<View>);
 impl IdleMeasurement {
     /// Publishes the usage in `view`. Gives up once the store changes, so that it never delays the measurement with counts.
     #[seeded_bug(SpaceBug::IdleNotMeasured, usage.idle.store(..) => ())]
-    pub fn measure(
+    pub(super) fn measure(
         &mut self,
         parts: &Parts,
         store: &Store,

@@ -203,7 +203,7 @@ impl QuotaUsage {
     }
 
     /// Like [`Self::get`], for metrics: does not wait for the write with which counting begins.
-    pub fn reported(&self, quota: usize, view: &View) -> Option<ScopeUsage> {
+    pub(crate) fn reported(&self, quota: usize, view: &View) -> Option<ScopeUsage> {
         match &*self.idle.load() {
             Some(usage) => usage.get(quota).copied(),
             None => self.get(quota, view),
