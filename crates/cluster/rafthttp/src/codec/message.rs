@@ -19,7 +19,7 @@ pub mod kind {
 }
 
 /// A raft message. Entries are slices of the encoded message.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
     /// Type, see [`kind`].
     pub kind: u64,
@@ -61,17 +61,8 @@ impl Message {
     /// Decodes a message.
     pub fn decode(encoded: Bytes) -> Result<Self, Malformed> {
         let mut message = Self {
-            kind: 0,
-            to: 0,
-            from: 0,
-            term: 0,
-            log_term: 0,
-            index: 0,
-            commit: 0,
-            entries: Vec::new(),
-            context: Bytes::new(),
-            snapshot: Bytes::new(),
             encoded: encoded.clone(),
+            ..Self::default()
         };
         let mut fields = Fields::new(encoded);
         while let Some((field, value)) = fields.next_field()? {

@@ -20,9 +20,10 @@ use std::time::Duration;
 const CALL_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The contents of the data directory.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) enum Directory {
     /// A repair has begun.
+    #[default]
     Damaged,
     /// It has no log with entries.
     Empty(Empty),
@@ -90,7 +91,7 @@ impl Stored {
 }
 
 /// The input of [`super::next_step`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Facts {
     pub directory: Directory,
     /// Time since the peer ports were opened.
@@ -125,17 +126,7 @@ impl Facts {
     pub fn new(directory: Directory) -> Facts {
         Facts {
             directory,
-            elapsed: Duration::ZERO,
-            initial: None,
-            answers: BTreeMap::new(),
-            has_timed_out: false,
-            callers: BTreeMap::new(),
-            objections: BTreeMap::new(),
-            aliases: None,
-            backup_members: None,
-            restored: None,
-            disagrees_since: None,
-            admitted: None,
+            ..Self::default()
         }
     }
 
