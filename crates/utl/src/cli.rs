@@ -63,7 +63,7 @@ pub enum Command {
     Passwd(Passwd),
     /// Compare the sides of a split brain, and keep one
     #[command(subcommand, infer_subcommands = true)]
-    History(crate::history::History),
+    History(crate::command::history::History),
     /// Print the version
     Version,
     /// Print a completion script for a shell
@@ -421,7 +421,7 @@ const PAGES: &[Page] = &[
 
 /// Returns the documentation pages of all commands.
 pub fn pages() -> Vec<Page> {
-    [PAGES, crate::history::PAGES, ctl::COMPLETION_PAGES].concat()
+    [PAGES, crate::command::history::PAGES, ctl::COMPLETION_PAGES].concat()
 }
 
 /// Returns the documented form of the grammar, see [`manual`].

@@ -7,7 +7,6 @@ mod backup_cli;
 mod cli;
 mod command;
 mod directory;
-mod history;
 mod log;
 mod ownership;
 mod print;

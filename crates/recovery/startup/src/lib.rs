@@ -45,9 +45,7 @@ pub use environment::{
     Activity, Addition, Answer, Environment, Fetched, Network, NewReplica, Node, NodeView, Restored,
 };
 pub use error::{Error, Refusal};
-#[cfg(feature = "tools")]
-pub use history::keep_history;
-pub use history::{Profile, Promotion, Rivals, Side};
+pub use history::{Profile, Promotion, Rivals, Side, keep_history};
 pub use lobby::{Caller, Lobby};
 pub use settings::{Initial, Settings};
 pub use start::{Started, begin_repair, start};

@@ -1,10 +1,12 @@
 //! The commands.
 
 mod backup;
+mod completion;
 mod convert;
 mod defrag;
 mod downgrade;
 mod hash_kv;
+pub(crate) mod history;
 mod init;
 mod migrate;
 mod passwd;
@@ -51,13 +53,13 @@ fn dispatch(cli: &Cli) -> Result {
         Command::Revert(flags) => revert::run(flags, timeout),
         Command::Convert(flags) => convert::run(flags, timeout),
         Command::Passwd(flags) => passwd::run(flags),
-        Command::History(command) => crate::history::run(command, format()?),
+        Command::History(command) => history::run(command, format()?),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
             let name = crate::cli::program_name();
             write_out(format!("{name} version: {ETCD_VERSION}\nAPI version: {major_minor}\n").as_bytes())
         }
-        Command::Completion(flags) => ctl::print_script(&flags.args, crate::cli::documented()),
+        Command::Completion(flags) => completion::run(flags),
     }
 }
 

@@ -61,8 +61,17 @@ impl Message {
     /// Decodes a message.
     pub fn decode(encoded: Bytes) -> Result<Self, Malformed> {
         let mut message = Self {
+            kind: 0,
+            to: 0,
+            from: 0,
+            term: 0,
+            log_term: 0,
+            index: 0,
+            commit: 0,
+            entries: Vec::new(),
+            context: Bytes::new(),
+            snapshot: Bytes::new(),
             encoded: encoded.clone(),
-            ..Self::default()
         };
         let mut fields = Fields::new(encoded);
         while let Some((field, value)) = fields.next_field()? {

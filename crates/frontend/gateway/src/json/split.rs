@@ -4,7 +4,6 @@ use bytes::{Bytes, BytesMut};
 use std::fmt;
 
 /// Incremental scanner for top-level JSON objects. Scans each byte once, regardless of how the body is split.
-#[derive(Default)]
 pub(super) struct JsonObjectSplitter {
     buffer: BytesMut,
     scanned: usize,
@@ -39,8 +38,14 @@ impl JsonObjectSplitter {
     /// Creates a splitter for objects of at most `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> JsonObjectSplitter {
         JsonObjectSplitter {
+            buffer: BytesMut::new(),
+            scanned: 0,
+            depth: 0,
+            in_string: false,
+            escaped: false,
             bytes_max,
-            ..Self::default()
+            has_object: false,
+            has_ended: false,
         }
     }
 

@@ -110,7 +110,12 @@ impl Kv {
         let mut caller = shared.caller(&request).await?;
         caller.memory = memory;
         let request = model::Request::Put(request.into_inner());
-        match self.propose(request, &caller).await? {
+        match shared
+            .node
+            .propose(request, &caller)
+            .await
+            .map_err(single_proposal_status)?
+        {
             model::Response::Put(mut response) => {
                 shared.fill(&mut response.header);
                 Ok(Response::new(response))
@@ -129,18 +134,18 @@ impl Kv {
         let mut caller = shared.caller(&request).await?;
         caller.memory = memory;
         let request = model::Request::DeleteRange(request.into_inner());
-        match self.propose(request, &caller).await? {
+        match shared
+            .node
+            .propose(request, &caller)
+            .await
+            .map_err(single_proposal_status)?
+        {
             model::Response::DeleteRange(mut response) => {
                 shared.fill(&mut response.header);
                 Ok(Response::new(response))
             }
             _ => Err(unexpected_response()),
         }
-    }
-
-    async fn propose(&self, request: model::Request, caller: &Caller) -> Result<model::Response, Status> {
-        let response = self.0.node.propose(request, caller).await;
-        response.map_err(single_proposal_status)
     }
 
     async fn run_txn(

@@ -32,8 +32,6 @@ pub(crate) use objection::{Founders, Objection, token_digest};
 pub use profile::Profile;
 pub(crate) use profile::{Origin, overlap, unnamed};
 pub use promotion::Promotion;
-#[cfg(feature = "tools")]
-pub use rivals::tool::keep_history;
 pub(crate) use rivals::{Kept, Superseded};
-pub use rivals::{Rivals, Side};
+pub use rivals::{Rivals, Side, keep_history};
 pub(crate) use witness::{RoundTrip, examine};

@@ -20,10 +20,9 @@ use std::time::Duration;
 const CALL_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The contents of the data directory.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) enum Directory {
     /// A repair has begun.
-    #[default]
     Damaged,
     /// It has no log with entries.
     Empty(Empty),
@@ -91,7 +90,7 @@ impl Stored {
 }
 
 /// The input of [`super::next_step`].
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Facts {
     pub directory: Directory,
     /// Time since the peer ports were opened.
@@ -126,7 +125,17 @@ impl Facts {
     pub fn new(directory: Directory) -> Facts {
         Facts {
             directory,
-            ..Self::default()
+            elapsed: Duration::ZERO,
+            initial: None,
+            answers: BTreeMap::new(),
+            has_timed_out: false,
+            callers: BTreeMap::new(),
+            objections: BTreeMap::new(),
+            aliases: None,
+            backup_members: None,
+            restored: None,
+            disagrees_since: None,
+            admitted: None,
         }
     }
 

@@ -53,7 +53,6 @@ struct InFlightReady {
     install: Option<SnapshotInstall>,
 }
 
-#[derive(Default)]
 pub struct Writes {
     /// Oldest first.
     in_flight: VecDeque<InFlightReady>,
@@ -76,9 +75,14 @@ pub struct Writes {
 impl Writes {
     pub fn new(raft: &RaftNode) -> Self {
         Self {
+            in_flight: VecDeque::new(),
+            messages_awaiting_persist: VecDeque::new(),
+            persisted_number: 0,
+            persisted_tick: 0,
+            unpersisted_bytes: 0,
             last_written_index: raft.last_index(),
             durable_vote: (raft.term(), raft.vote()),
-            ..Self::default()
+            pending_snapshot: None,
         }
     }
 

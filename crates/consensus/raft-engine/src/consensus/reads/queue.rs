@@ -48,7 +48,6 @@ struct Round {
     same_term: Vec<u64>,
 }
 
-#[derive(Default)]
 pub struct ReadIndexQueue {
     id: u64,
     boot_id: u64,
@@ -72,9 +71,15 @@ impl ReadIndexQueue {
         Self {
             id,
             boot_id: boot,
+            counter: 0,
+            waiting: Vec::new(),
+            rounds: VecDeque::new(),
+            uncommitted: Vec::new(),
+            term_queries_paused_until: 0,
+            is_retry_due: false,
             retry_ticks,
             timeout_ticks,
-            ..Self::default()
+            completed: Vec::new(),
         }
     }
 

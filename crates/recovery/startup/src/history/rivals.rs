@@ -1,14 +1,19 @@
 //! The description of two histories that have met, and the files through which an operator sees them and keeps one.
-
-#[cfg(feature = "tools")]
-pub(crate) mod tool;
+//!
+//! The tool uses the data directory instead of the API, because a member may have stopped, and the two sides can have
+//! different passwords.
 
 use super::choice::{Choice, Choices, HistoryId};
-use super::file::load;
+use super::file::{self, load};
 use super::profile::{Origin, Profile};
-use crate::files::{self, Layout};
+use crate::Error;
+use crate::files::error::At;
+use crate::files::{self, Disk, Layout};
 use crate::founding::{Record, Stage};
 use serde::{Deserialize, Serialize};
+use std::io::Write;
+use std::os::unix::fs::{MetadataExt, fchown};
+use std::path::Path;
 
 /// A member and the other histories that it has met: the file `member/rivals`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -79,6 +84,19 @@ impl Kept {
         let kept: Option<Kept> = load(&layout.kept())?.flatten();
         Ok(kept.filter(|kept| kept.history == HistoryId::of(record)))
     }
+
+    fn store(&self, disk: &Disk, layout: &Layout) -> files::Result<()> {
+        let (path, owner) = (layout.kept(), layout.member.metadata().at(&layout.member)?);
+        let text = file::encode(self).at(&path)?;
+        let unfinished = disk.write_unfinished(&path, |out| {
+            // The member must be able to read the file after `sudo`.
+            if out.get_ref().metadata()?.uid() != owner.uid() {
+                fchown(out.get_ref(), Some(owner.uid()), Some(owner.gid()))?;
+            }
+            out.write_all(text.as_bytes())
+        })?;
+        disk.rename(&unfinished, &path)
+    }
 }
 
 impl Rivals {
@@ -130,6 +148,19 @@ impl Rivals {
             kept: Some(kept),
         }
     }
+
+    /// Reads what a running or stopped member has recorded last. `None` if it knows of no other history.
+    pub fn load(data_dir: &Path) -> Result<Option<Rivals>, Error> {
+        let layout = Layout::new(data_dir, None);
+        std::fs::read_dir(&layout.member).at(&layout.member)?;
+        let Some(superseded) = Superseded::load(&layout)? else {
+            return Ok(load(&layout.rivals())?.flatten());
+        };
+        Ok(Some(Rivals {
+            has_yielded: true,
+            ..superseded.rivals.unwrap_or_default()
+        }))
+    }
 }
 
 impl Side {
@@ -175,4 +206,23 @@ impl Side {
                 .all(|member| member.sends_findings() && member.record().stage != Stage::New),
         }
     }
+}
+
+/// Keeps the history of a running or stopped member instead of those that it has met, and lets it start again if it has
+/// yielded. Returns the sides of that choice. `now_ms` is the time of day.
+pub fn keep_history(data_dir: &Path, now_ms: u64) -> Result<Option<Rivals>, Error> {
+    let (disk, layout) = (Disk::default(), Layout::new(data_dir, None));
+    let Some(rivals) = Rivals::load(data_dir)? else {
+        return Ok(None);
+    };
+    if let Some(kept) = rivals.kept.clone() {
+        Kept {
+            at_ms: now_ms,
+            ..kept
+        }
+        .store(&disk, &layout)?;
+    }
+    disk.remove_file(&layout.superseded())?;
+    disk.sync_dir(&layout.member)?;
+    Ok(Some(rivals))
 }
