@@ -245,9 +245,6 @@ impl Running {
             () = host.process.stopped_early() => return Ok(None),
             ready = self.become_ready(config, host.stops_abruptly) => ready?,
         }
-        if !host.process.is_shared() {
-            tokio::spawn(crate::process::start_code::unmap());
-        }
         let stop = host.process.stop_request().context("cannot catch signals")?;
         self.open(config, host.stops_abruptly);
         if config.replica && !node.is_learner() {

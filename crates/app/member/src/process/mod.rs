@@ -5,5 +5,4 @@ pub(crate) mod host;
 pub mod notify;
 pub mod occupancy;
 pub mod signal;
-pub(crate) mod start_code;
 pub mod system_memory;
