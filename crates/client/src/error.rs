@@ -145,7 +145,6 @@ impl Error {
     }
 
     /// Returns whether a watch has ended because the history that it needs is compacted.
-    #[cfg(feature = "full")]
     pub(crate) fn is_compacted(&self) -> bool {
         matches!(self, Error::WatchEnded(response) if response.compact_revision != 0)
     }

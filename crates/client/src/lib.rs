@@ -6,40 +6,29 @@
 mod call;
 mod error;
 pub mod kv;
-#[cfg(feature = "full")]
 mod lease;
-#[cfg(feature = "full")]
 mod member_samples;
 mod options;
-#[cfg(feature = "full")]
 mod recipes;
 mod transport;
 mod unary;
-#[cfg(feature = "watch")]
 mod watch;
 
-#[cfg(feature = "full")]
 pub use crate::lease::{KeepAlive, Lapse};
 pub use crate::transport::tls::tls_config;
 pub use call::{Client, outlast_outage};
 pub use error::{Error, Result, Unreachable};
 pub use options::{Endpoint, Options, Tls};
-#[cfg(feature = "full")]
 pub use recipes::election::{Election, Observer};
-#[cfg(feature = "full")]
 pub use recipes::mutex::Mutex;
-#[cfg(feature = "full")]
 pub use recipes::session::Session;
 pub use transport::connection::open_channel;
 pub use transport::failover::{Failover, Retry};
 pub use transport::failure::{is_leaderless, is_resumable, is_unprocessed};
 pub use transport::http1::{http_request, metrics};
 pub use transport::link::Link;
-#[cfg(feature = "full")]
 pub use transport::pool::{ChannelPool, PooledChannel};
-#[cfg(feature = "watch")]
 pub use watch::Watcher;
-#[cfg(feature = "watch")]
 pub use watch::progress::ProgressCheck;
 
 /// Descriptors of all messages, as a serialized `FileDescriptorSet`.

@@ -1,11 +1,9 @@
 //! The server program. `main.rs` reads the command line with the crate `config`, and runs a member with the crate
 //! `member`. This library has their items under the paths of the released versions.
 
-#[cfg(feature = "dev")]
 pub mod dev;
 
 pub use config::{self, address, command_line, commands, feature, flag, settings, tls_config, value};
 pub use logging::{self, rotation};
 pub use member::{discover, listen, occupancy, run, signal};
-#[cfg(feature = "proxies")]
 pub use proxies::{gateway_command, grpc_proxy_command};

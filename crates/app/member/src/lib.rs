@@ -21,13 +21,7 @@ mod process;
 pub mod run;
 mod running;
 mod sockets;
-#[cfg(feature = "otlp")]
 mod traces;
-#[cfg(not(feature = "otlp"))]
-mod without_traces;
-
-#[cfg(not(feature = "otlp"))]
-use without_traces as traces;
 
 pub use cluster::discover;
 pub use config::Config;

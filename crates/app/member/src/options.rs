@@ -160,7 +160,6 @@ pub fn console_options(config: &Config) -> anyhow::Result<gateway::ConsoleOption
     options.enabled = config.console;
     options.data_dir.clone_from(&config.data_dir);
     options.memory_limit = system_memory::available() as u64;
-    #[cfg(feature = "console")]
     if let Some(file) = &config.console_descriptors {
         use anyhow::Context;
         let context = || format!("cannot use the file {} for --console-descriptors", file.display());

@@ -114,7 +114,6 @@ impl Dialer {
     }
 
     /// Returns the time limit of a connection attempt.
-    #[cfg(feature = "full")]
     pub(crate) fn timeout(&self) -> Duration {
         self.timeout
     }

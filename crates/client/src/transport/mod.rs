@@ -5,6 +5,5 @@ pub mod failover;
 pub mod failure;
 pub mod http1;
 pub mod link;
-#[cfg(feature = "full")]
 pub mod pool;
 pub mod tls;

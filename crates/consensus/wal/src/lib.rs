@@ -24,7 +24,6 @@ mod segment;
 mod wal;
 
 pub use bugs::{LeftoverBug, RewindBug, WalBug};
-#[cfg(feature = "testing")]
 pub use dir::{CrashPolicy, FaultyDir, MemoryDir};
 pub use dir::{Dir, Disk, File};
 pub use error::{Error, Result};

@@ -4,38 +4,24 @@
 //! request from its arrival to its end, on either of the two paths that requests can take. `log` passes records to one
 //! thread, which writes them. It never waits: records that do not fit into its queue are dropped and counted.
 
-#[cfg(feature = "log")]
 mod bugs;
-#[cfg(feature = "log")]
 mod call;
-#[cfg(feature = "log")]
 mod encode;
-#[cfg(feature = "log")]
 mod key_span;
-#[cfg(feature = "log")]
 mod log;
 #[cfg(test)]
 mod model_test;
-#[cfg(feature = "log")]
 mod parameters;
 mod policy;
-#[cfg(feature = "log")]
 mod reflect;
 mod request;
-#[cfg(not(feature = "log"))]
-mod without_log;
-#[cfg(feature = "log")]
 mod writer;
 
 pub use api::methods::RequestType;
-#[cfg(feature = "log")]
 pub use call::AuditedCall;
-#[cfg(feature = "log")]
 pub use log::AuditLog;
 pub use policy::{Level, Policy, Rule};
 pub use request::{KvRequest, request_descriptor};
-#[cfg(not(feature = "log"))]
-pub use without_log::{AuditLog, AuditedCall};
 
 use std::io;
 use std::sync::Arc;

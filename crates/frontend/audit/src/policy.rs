@@ -1,11 +1,8 @@
 //! Rules that decide which requests are recorded. The first rule that matches decides, as in Kubernetes' audit policy.
 
-#[cfg(feature = "log")]
 use super::bugs::AuditBug;
-#[cfg(feature = "log")]
 use super::key_span::KeySpan;
 use api::methods::RequestType;
-#[cfg(feature = "log")]
 use seeded_bugs::seeded_bug;
 
 /// How much of a request is recorded.
@@ -38,7 +35,6 @@ pub struct Policy(pub Vec<Rule>);
 
 /// Keys that a request visits.
 #[derive(Clone, Copy, Debug)]
-#[cfg(feature = "log")]
 pub(crate) enum Keys<'a> {
     /// All of them.
     Known(&'a [KeySpan<'a>]),
@@ -46,7 +42,6 @@ pub(crate) enum Keys<'a> {
     Unknown,
 }
 
-#[cfg(feature = "log")]
 impl Policy {
     /// Returns whether a request of this type can be recorded at all.
     pub(crate) fn can_record(&self, request: RequestType) -> bool {
@@ -87,7 +82,6 @@ impl Policy {
     }
 }
 
-#[cfg(feature = "log")]
 impl Rule {
     fn applies_to(&self, user: &str, request: RequestType) -> bool {
         self.has_type(request) && (self.users.is_empty() || self.users.iter().any(|name| name == user))

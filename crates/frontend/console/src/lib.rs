@@ -8,42 +8,31 @@
 //!
 //! The functions that take a view, such as [`Search::slice`], run one part of the same code without these limits.
 
-#[cfg(feature = "queries")]
 mod cursor;
-#[cfg(feature = "queries")]
 mod error;
-#[cfg(feature = "queries")]
 mod execution;
-#[cfg(feature = "queries")]
 mod formats;
-#[cfg(feature = "queries")]
 mod kubernetes;
-#[cfg(feature = "queries")]
 mod matching;
 mod problems;
-#[cfg(feature = "queries")]
 mod queries;
-#[cfg(feature = "queries")]
 mod ranges;
 
+pub use cursor::{Cursor, InvalidCursor};
+pub use error::QueryError;
+pub use execution::budget::Host;
+pub use execution::query::{Query, Step};
+pub use execution::source::{ChangeVisitor, HistoryRead, Leases, Source, Version, VersionVisitor};
+pub use formats::decode::decode;
+pub use formats::descriptors::{Descriptors, InvalidDescriptors};
+pub use matching::matcher::{InvalidPattern, Matcher};
 pub use problems::{kinds_in_status, problems, problems_with_health};
-#[cfg(feature = "queries")]
-pub use {
-    cursor::{Cursor, InvalidCursor},
-    error::QueryError,
-    execution::budget::Host,
-    execution::query::{Query, Step},
-    execution::source::{ChangeVisitor, HistoryRead, Leases, Source, Version, VersionVisitor},
-    formats::decode::decode,
-    formats::descriptors::{Descriptors, InvalidDescriptors},
-    matching::matcher::{InvalidPattern, Matcher},
-    queries::diff::{Diff, DiffSlice},
-    queries::history::{ChangeForm, History, HistorySlice},
-    queries::search::{Search, SearchSlice},
-    queries::size::{SizeSlice, measure},
-    queries::tree::{Tree, TreeSlice, count},
-    ranges::{starting_at, with_prefix},
-};
+pub use queries::diff::{Diff, DiffSlice};
+pub use queries::history::{ChangeForm, History, HistorySlice};
+pub use queries::search::{Search, SearchSlice};
+pub use queries::size::{SizeSlice, measure};
+pub use queries::tree::{Tree, TreeSlice, count};
+pub use ranges::{starting_at, with_prefix};
 
 /// Messages of the service.
 pub use model::pb::quorate::console::v1 as pb;

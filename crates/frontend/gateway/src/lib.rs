@@ -94,7 +94,6 @@ mod transport;
 
 pub use admission::client_limits;
 pub use audit;
-#[cfg(feature = "console")]
 pub use console::Descriptors;
 pub use console::pb::MemberStatus;
 pub use error::Error;

@@ -94,7 +94,6 @@ pub struct ConsoleOptions {
     /// `--enable-console`: serves it.
     pub enabled: bool,
     /// `--console-descriptors`: types of Kubernetes objects.
-    #[cfg(feature = "console")]
     pub descriptors: Option<console::Descriptors>,
     /// Directory whose disk is shown. Snapshots for slow clients are buffered there.
     pub data_dir: PathBuf,
@@ -136,7 +135,6 @@ impl Default for ConsoleOptions {
     fn default() -> ConsoleOptions {
         ConsoleOptions {
             enabled: true,
-            #[cfg(feature = "console")]
             descriptors: None,
             data_dir: PathBuf::from("."),
             memory_limit: 0,

@@ -1,7 +1,6 @@
 //! Starts and stops the gateway of a member.
 
 use crate::error::Error;
-#[cfg(feature = "discovery")]
 use crate::http::discovery::waiters::Waiters;
 use crate::options::Options;
 use crate::route::Router;
@@ -52,7 +51,6 @@ pub async fn serve(
             (options.concurrent_streams_max as usize).min(Semaphore::MAX_PERMITS),
         )),
         snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
-        #[cfg(feature = "discovery")]
         discovery_waiters: Waiters::new(),
         #[cfg(feature = "console")]
         queries: Default::default(),

@@ -111,7 +111,6 @@ pub use maintenance::downgrade::{downgrade, format_of};
 pub use maintenance::hash_cache::HashKv;
 pub use options::Options;
 pub use read::browse::{FoundVersion, FullVersion};
-#[cfg(feature = "inspection")]
 pub use read::browse_history::HistoryPart;
 pub use read::encoded_range::EncodedRange;
 pub use read::metered_view::MeteredView;

@@ -12,9 +12,7 @@ mod family;
 mod integrity;
 mod purge;
 
-#[cfg(feature = "testing")]
 pub mod contract;
-#[cfg(feature = "testing")]
 pub mod faulty;
 pub mod memory;
 pub mod rows;

@@ -15,20 +15,16 @@ pub(super) fn check_features(settings: &Settings) -> Result<(), SettingsError> {
         .any(|scheme| destination.starts_with(scheme));
     let missing = crate::flag::FLAGS.iter().filter_map(|flag| {
         let (name, key) = (flag.name, flag.key);
-        // etcd's further flags for discovery and tracing have no effect without these, so they may remain.
-        let is_source = matches!(name, "discovery" | "discovery-srv" | "discovery-endpoints");
         let feature = match name.split('-').next()? {
-            "audit" if !cfg!(feature = "audit") => "audit",
             "backup" if !cfg!(feature = "backup") && is_cloud => "cloud",
             "backup" if !cfg!(feature = "backup") => "backup",
-            _ if name.trim_start_matches("enable-").starts_with("console") && !cfg!(feature = "console") => "console",
-            _ if is_source && !cfg!(feature = "discovery") => "discovery",
-            _ if name == "enable-distributed-tracing" && !cfg!(feature = "otlp") => "otlp",
+            _ if name.trim_start_matches("enable-").starts_with("console") && !cfg!(feature = "console") => {
+                "console"
+            }
             _ => return None,
         };
-        let note = if is_source { ". A member with data needs no discovery" } else { "" };
         (!super::warnings::is_default(settings, flag)).then(|| format!(
-            "--{name} ({key}) is not in this build; remove the setting, or build with --features {feature}{note}"
+            "--{name} ({key}) is not in this build; remove the setting, or build with --features {feature}"
         ))
     });
     match Vec::from_iter(missing).join("\n") {

@@ -85,10 +85,8 @@ pub fn backup(values: &Values) -> Result<Option<Backup>, SettingsError> {
         false => Err(SettingsError(format!("--{name} must be at least {min:?}"))),
     };
     let second = Duration::from_secs(1);
-    #[cfg(feature = "backup")]
     let location = archive::Location::parse(&values.backup_destination);
     Ok(Some(Backup {
-        #[cfg(feature = "backup")]
         location: location.map_err(|error| SettingsError(format!("--backup-destination {error}")))?,
         interval: at_least("backup-interval", values.backup_interval, second / 10)?,
         snapshot_interval: at_least(

@@ -198,7 +198,6 @@ pub struct Storage {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Backup {
     /// Directory or cloud storage.
-    #[cfg(feature = "backup")]
     pub location: archive::Location,
     /// Time between two uploads of the log.
     pub interval: Duration,

@@ -1,6 +1,5 @@
 //! The section `audit` of a configuration file.
 
-#[cfg(feature = "otlp")]
 use crate::sections::audit_otlp::CollectorOutput;
 use gateway::audit::{Level, OpenOutput, Options, Policy, RequestType, Rule};
 use logging::rotation::{RotatingFile, Rotation};
@@ -72,18 +71,10 @@ impl AuditSettings {
     /// Rejects invalid URLs, and rules that cannot have an effect.
     pub fn check(&self) -> Result<(), SettingsError> {
         if self.output.is_empty() && self.rules != default_rules() {
-            let reason = match cfg!(feature = "audit") {
-                true => "has no effect without audit.output",
-                false => "is not in this build; remove the setting, or build with --features audit",
-            };
-            return Err(SettingsError(format!("audit.rules {reason}")));
-        }
-        if !cfg!(feature = "otlp") && self.output.contains("://") {
             return Err(SettingsError(
-                "audit.output must be a file name or stdout in this build; for a collector, build with --features otlp".to_owned(),
+                "audit.rules has no effect without audit.output".to_owned(),
             ));
         }
-        #[cfg(feature = "otlp")]
         if self.output.contains("://") && !self.collector().is_some_and(otlp::is_address) {
             return Err(SettingsError(format!(
                 "audit.output is {:?}, but must be a file name, stdout or otlp://HOST:PORT",
@@ -98,15 +89,10 @@ impl AuditSettings {
     }
 
     /// Returns the options of the gateway, or `None` if there is no audit log.
-    #[cfg_attr(
-        not(feature = "otlp"),
-        expect(unused_variables, reason = "only a collector gets the name")
-    )]
     pub fn options(&self, member_name: &str) -> Option<Options> {
         let open: OpenOutput = match (&*self.output, self.collector()) {
             ("", _) => return None,
             ("stdout", _) => Arc::new(|| Ok(Box::new(io::stdout()))),
-            #[cfg(feature = "otlp")]
             (_, Some(address)) => {
                 let options = otlp::Options {
                     address: address.to_owned(),
@@ -115,7 +101,7 @@ impl AuditSettings {
                 };
                 Arc::new(move || Ok(Box::new(CollectorOutput::new(&options)?)))
             }
-            (path, _) => {
+            (path, None) => {
                 let (path, rotation) = (
                     path.to_owned(),
                     Rotation::by_size(self.max_file_megabytes, self.max_files),

@@ -1,6 +1,5 @@
 //! The settings of single features, each with its own types and checks.
 
-#[cfg(feature = "otlp")]
 pub(crate) mod audit_otlp;
 pub(crate) mod audit_settings;
 pub mod discover;

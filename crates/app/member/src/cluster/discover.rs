@@ -1,6 +1,5 @@
 //! Discovery of the initial members: in DNS, in a running cluster, or at a discovery URL.
 
-#[cfg(feature = "discovery")]
 mod sources;
 
 use crate::cluster::peer_urls;
@@ -55,13 +54,8 @@ pub async fn first_members(config: &Config) -> anyhow::Result<InitialMembers> {
         service if service.is_service() && config.join => {
             bail!("discovery URL should not be set when joining existing initial cluster");
         }
-        #[cfg(feature = "discovery")]
         Source::Srv { domain, suffix } => sources::from_dns(config, &advertised, domain, suffix).await,
-        #[cfg(feature = "discovery")]
         Source::Registry(options) => sources::from_registry(config, advertised, options).await,
-        #[cfg(feature = "discovery")]
         Source::Url(url) => sources::from_url(config, advertised, url).await,
-        #[cfg(not(feature = "discovery"))]
-        _ => bail!("discovery needs the feature `discovery` of the crate `member`"),
     }
 }

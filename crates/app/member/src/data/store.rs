@@ -60,7 +60,7 @@ pub fn check_engine(config: &Config) -> anyhow::Result<()> {
 /// Returns the size of the row cache. Only RocksDB gives up its own memory for it.
 pub fn row_cache_bytes(storage: Storage) -> usize {
     match storage.engine {
-        #[cfg(feature = "rocksdb")]
+        #[cfg(feature = "rocksdb-engine")]
         Engine::RocksDb => {
             storage_rocksdb::reservable_bytes(usize::try_from(memory_bytes(storage)).unwrap_or(usize::MAX))
         }
@@ -77,7 +77,7 @@ fn memory_bytes(storage: Storage) -> u64 {
     }
 }
 
-#[cfg(feature = "rocksdb")]
+#[cfg(feature = "rocksdb-engine")]
 fn rocksdb(memory_bytes: u64, open_files_max: u16) -> anyhow::Result<StoreOpener> {
     let options = storage_rocksdb::Options {
         memory_bytes: usize::try_from(memory_bytes).unwrap_or(usize::MAX),
@@ -87,12 +87,12 @@ fn rocksdb(memory_bytes: u64, open_files_max: u16) -> anyhow::Result<StoreOpener
     Ok(Arc::new(move |dir| storage_rocksdb::open(dir, options)))
 }
 
-#[cfg(not(feature = "rocksdb"))]
+#[cfg(not(feature = "rocksdb-engine"))]
 fn rocksdb(_memory_bytes: u64, _open_files_max: u16) -> anyhow::Result<StoreOpener> {
     anyhow::bail!("this build has no RocksDB: set storage.backend to fjall, or build with --features rocksdb")
 }
 
-#[cfg(feature = "fjall")]
+#[cfg(feature = "fjall-engine")]
 fn fjall(memory_bytes: u64, open_files_max: u16) -> anyhow::Result<StoreOpener> {
     let options = storage_fjall::Options {
         memory_bytes,
@@ -102,7 +102,7 @@ fn fjall(memory_bytes: u64, open_files_max: u16) -> anyhow::Result<StoreOpener> 
     Ok(Arc::new(move |dir| storage_fjall::open(dir, options)))
 }
 
-#[cfg(not(feature = "fjall"))]
+#[cfg(not(feature = "fjall-engine"))]
 fn fjall(_memory_bytes: u64, _open_files_max: u16) -> anyhow::Result<StoreOpener> {
     anyhow::bail!(
         "this build has no fjall: set storage.backend to rocksdb, or build with --features fjall-engine"

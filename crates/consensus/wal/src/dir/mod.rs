@@ -1,16 +1,12 @@
 //! The file system interface of the log, with four implementations.
 
 mod disk;
-#[cfg(feature = "testing")]
 mod faulty;
-#[cfg(feature = "testing")]
 mod memory;
 mod no_sync;
 
 pub use disk::Disk;
-#[cfg(feature = "testing")]
 pub use faulty::FaultyDir;
-#[cfg(feature = "testing")]
 pub use memory::{CrashPolicy, MemoryDir};
 pub(crate) use no_sync::NoSync;
 

@@ -3,7 +3,6 @@
 mod access;
 mod console;
 pub(crate) mod content_encoding;
-#[cfg(feature = "discovery")]
 pub(crate) mod discovery;
 mod health;
 pub(crate) mod message;
@@ -91,7 +90,6 @@ async fn route(connection: &Connection, request: Request<ClientBody>) -> Respons
         _ if shared.options.console.enabled && console::is_browser_at_root(path, request.headers()) => {
             console::handle(request.method(), path, request.headers(), shared.options.json)
         }
-        #[cfg(feature = "discovery")]
         _ if access::is_discovery_path(path) => discovery::handle(connection, request).await,
         _ if shared.options.json && path.starts_with("/v3/") && json::socket::is_upgrade(&request) => {
             json::socket::handle(connection, request).await

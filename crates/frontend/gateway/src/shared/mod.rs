@@ -11,7 +11,6 @@ pub(crate) mod refused_calls;
 pub(crate) mod rpc_thread;
 pub(crate) mod slow_requests;
 
-#[cfg(feature = "discovery")]
 use crate::http::discovery::waiters::Waiters;
 use crate::options::Options;
 #[cfg(feature = "console")]
@@ -49,7 +48,6 @@ pub(crate) struct Shared {
     /// One permit per snapshot stream.
     pub snapshots: Arc<Semaphore>,
     /// Requests that wait for the registration of a member.
-    #[cfg(feature = "discovery")]
     pub discovery_waiters: Waiters,
     /// Runs the queries of the console.
     #[cfg(feature = "console")]

@@ -44,10 +44,6 @@ impl Log {
     }
 
     /// Frees the memory of the entries, and keeps the directory locked.
-    #[cfg_attr(
-        not(feature = "tools"),
-        expect(dead_code, reason = "only the tools keep the lock")
-    )]
     pub fn into_lock(self) -> wal::Disk {
         self.lock
     }

@@ -18,7 +18,6 @@
 //!
 //! [`NewMember`] creates a store and a log from a snapshot. With [`Staging`], a member does that for itself at its start.
 
-#[cfg(feature = "tools")]
 mod downgrade;
 mod etcd_members;
 mod import;
@@ -28,7 +27,6 @@ pub(crate) mod open;
 mod owner;
 pub(crate) mod placeholder;
 mod progress;
-#[cfg(feature = "tools")]
 mod revert;
 mod root_password;
 mod staging;
@@ -40,7 +38,6 @@ pub use crate::bugs::DataDirBug;
 pub use crate::files::disk::{Disk, Step};
 pub use crate::files::error::{Error, Result};
 pub use crate::files::layout::current_store;
-#[cfg(feature = "tools")]
 pub use downgrade::check_log_for_downgrade;
 pub use import::import_received_snapshot;
 pub use new_member::NewMember;

@@ -4,11 +4,9 @@
 //! and the receiver [`import`]. [`DataDir::convert`](crate::data_dir::DataDir::convert) changes the engine of a stopped
 //! member.
 
-#[cfg(feature = "tools")]
 mod convert;
 mod transfer;
 
-#[cfg(feature = "tools")]
 pub use convert::Converted;
 pub use transfer::{export, import, name_of};
 

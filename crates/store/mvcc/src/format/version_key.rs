@@ -31,7 +31,6 @@ pub fn row_key_bytes(key: &[u8]) -> usize {
 }
 
 /// Decodes the user key and the revision from a key in `versions`.
-#[cfg_attr(not(feature = "inspection"), allow(dead_code))]
 pub(crate) fn decode(row_key: &[u8]) -> Result<(Vec<u8>, RevisionKey)> {
     let corrupt = || Error::Corrupt("cannot decode the key of a versions row".into());
     let (escaped, revision) = row_key

@@ -136,7 +136,6 @@ impl<'a> KeyHistory<'a> {
     }
 
     /// Returns the position of the last change of a key before `before`, which is above the compacted revision.
-    #[cfg_attr(not(feature = "inspection"), allow(dead_code))]
     pub fn change_before(&mut self, key: &[u8], before: RevisionKey) -> Result<Option<RevisionKey>> {
         let Some(row) = self.snapshot.get(ColumnFamily::Current, key)? else {
             return Ok(None);
@@ -155,7 +154,6 @@ impl<'a> KeyHistory<'a> {
     }
 
     /// Returns the position of the change of `key` before the one at `at`, which is above the compacted revision.
-    #[cfg_attr(not(feature = "inspection"), allow(dead_code))]
     pub fn predecessor(&mut self, key: &[u8], at: RevisionKey) -> Result<Option<RevisionKey>> {
         if let Some(replaced) = self.replaced_by(at)? {
             return Ok(Some(replaced));

@@ -4,5 +4,4 @@ pub(crate) mod downgrade;
 mod export;
 pub(crate) mod hash;
 pub(crate) mod hash_cache;
-#[cfg(feature = "inspection")]
 mod verify;

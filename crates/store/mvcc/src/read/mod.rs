@@ -1,7 +1,6 @@
 //! Queries on one state of the store.
 
 pub(crate) mod browse;
-#[cfg(feature = "inspection")]
 pub(crate) mod browse_history;
 pub(crate) mod encoded_range;
 pub(crate) mod metered_view;

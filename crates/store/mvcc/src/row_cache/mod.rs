@@ -95,7 +95,6 @@ impl CachedBackend {
     }
 
     /// Returns the rows as they are stored.
-    #[cfg_attr(not(feature = "inspection"), allow(dead_code))]
     pub fn engine_snapshot(&self) -> Result<Arc<dyn Snapshot>> {
         Ok(self.engine.snapshot()?)
     }

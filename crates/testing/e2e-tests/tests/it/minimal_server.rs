@@ -47,10 +47,6 @@ fn a_missing_part_is_named() {
         ("check --backup-interval=7s", "backup"),
         ("check --storage-backend=fjall", "fjall-engine"),
         ("check --console-descriptors=types", "console"),
-        ("check --audit-output=stdout", "audit"),
-        ("check --discovery-srv=example.invalid", "discovery"),
-        ("check --discovery=http://127.0.0.1:1/token", "discovery"),
-        ("check --enable-distributed-tracing", "otlp"),
     ] {
         let output = Command::new(binary())
             .args(arguments.split(' '))

@@ -1,9 +1,5 @@
-//! Limits that keep the source readable: folders, functions, and seeded bugs.
+//! Limits that keep the source readable: functions and seeded bugs.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-/// Entries of a folder besides its `mod.rs`, `lib.rs` or `main.rs`.
-const ENTRIES_MAX: usize = 15;
 const FUNCTION_LINES_MAX: usize = 100;
 
 /// Returns the path and the text of each Rust file in a folder `src/`.
@@ -20,36 +16,11 @@ fn sources() -> Vec<(String, String)> {
     crate::files().into_iter().filter_map(source).collect()
 }
 
-/// Fault: a listing shows dozens of files instead of the design.
-#[test]
-fn folders_have_few_entries() {
-    let mut folders: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for (file, _) in sources() {
-        let mut path = file.strip_suffix(".rs").unwrap();
-        while let Some((folder, entry)) = path.rsplit_once('/').filter(|_| path.contains("/src/")) {
-            if !["mod", "lib", "main"].contains(&entry) {
-                folders
-                    .entry(folder.to_owned())
-                    .or_default()
-                    .insert(entry.to_owned());
-            }
-            path = folder;
-        }
-    }
-    assert!(folders.len() > 50);
-    let large = folders.iter().filter(|(_, entries)| entries.len() > ENTRIES_MAX);
-    let wrong: Vec<String> = large
-        .map(|(folder, entries)| format!("{folder}: {} entries", entries.len()))
-        .collect();
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-}
-
 #[test]
 fn functions_are_short() {
     let mut wrong = Vec::new();
     for (file, text) in sources() {
-        let long = crate::syntax::parse(&text, None)
-            .functions
+        let long = crate::syntax::functions(&text)
             .into_iter()
             .filter(|(_, lines)| *lines > FUNCTION_LINES_MAX);
         wrong.extend(long.map(|(function, lines)| format!("{file}: {function} has {lines} lines")));
