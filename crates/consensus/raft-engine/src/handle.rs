@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::consensus::Event;
 use crate::engine::directory;
 use crate::engine::shared::Shared;
+use crate::engine::sync::thread;
 use crate::engine::waiter::{ReadWaiter, TransferWaiter};
 use crate::{
     ConfChange, Health, MessageKind, PeerMessage, ProposeError, ReadCallback, Status, StepError,
@@ -296,7 +297,7 @@ impl Handle {
     pub fn stop(&self) {
         self.shared.events.close();
         let threads = std::mem::take(&mut *self.shared.threads.lock());
-        let own = std::thread::current().id();
+        let own = thread::current().id();
         for thread in threads.into_iter().filter(|thread| thread.thread().id() != own) {
             // Panics were caught and reported inside the thread.
             let _ = thread.join();

@@ -11,7 +11,7 @@ pub mod shared;
 mod shuttle_tests;
 pub mod single_threaded;
 mod stopwatch;
-mod sync;
+pub(crate) mod sync;
 pub mod waiter;
 pub mod workers;
 

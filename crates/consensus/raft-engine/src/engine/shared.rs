@@ -4,13 +4,13 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::thread::JoinHandle;
 use std::time::Instant;
 
 use super::event_queue::{EventBatch, EventQueue, QueueLimits};
 use super::raft_loop::RaftLoop;
 use super::stopwatch::Stopwatch;
 use super::sync::Mutex;
+use super::sync::thread::{self, JoinHandle};
 use super::workers::jobs::{ApplyJob, WriteJob};
 use super::workers::queue::Queue;
 use super::workers::{self, Workers};
@@ -104,7 +104,7 @@ impl Shared {
         body: impl FnOnce(&Arc<Self>) -> Result<(), Fault> + Send + 'static,
     ) -> std::io::Result<()> {
         let shared = self.clone();
-        let thread = std::thread::Builder::new()
+        let thread = thread::Builder::new()
             .name(name.to_string())
             .spawn(move || shared.run_guarded(|| body(&shared)))?;
         self.threads.lock().push(thread);

@@ -1,9 +1,13 @@
-//! Locks of the engine's threads: those of parking_lot, or those of shuttle, whose scheduler controls every
+//! The engine's threads and locks: those of std and parking_lot, or those of shuttle, whose scheduler controls every
 //! interleaving.
 
 #[cfg(not(feature = "shuttle"))]
 pub(crate) use parking_lot::{Condvar, Mutex};
+#[cfg(not(feature = "shuttle"))]
+pub(crate) use std::{thread, thread_local};
 
+#[cfg(feature = "shuttle")]
+pub(crate) use shuttle::{thread, thread_local};
 #[cfg(feature = "shuttle")]
 pub(crate) use under_shuttle::{Condvar, Mutex};
 
@@ -12,7 +16,7 @@ pub(crate) use under_shuttle::{Condvar, Mutex};
 pub(crate) mod seeded_bugs {
     use std::cell::Cell;
 
-    #[derive(Clone, Copy, PartialEq, Eq)]
+    #[derive(Clone, Copy, PartialEq, Eq, Debug)]
     pub(crate) enum SeededBug {
         /// After running the raft loop, a thread does not check the event queue again.
         SkipsRecheck,
@@ -24,6 +28,14 @@ pub(crate) mod seeded_bugs {
         WakesBlockedThread,
         /// A thread with inline jobs of both workers wakes no other one.
         KeepsBothWorkers,
+        /// The log writer discards the work that it has collected, even if it belongs to another engine.
+        ForgetsOtherEngine,
+        /// A thread that has collected work for one engine also accepts jobs from another.
+        CollectsForTwoEngines,
+        /// Dropping collected work wakes no thread.
+        DropsWithoutWake,
+        /// Stopping an engine does not wait for a job that a caller runs inline.
+        StopsDuringInlineJob,
     }
 
     thread_local! {

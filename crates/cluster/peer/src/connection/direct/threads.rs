@@ -15,8 +15,8 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-/// The log and the store can each block one.
-const THREADS: usize = 3;
+/// One more than the engine can block, so that heartbeats are still read while its disks hang.
+const THREADS: usize = InlineWork::BLOCKED_THREADS_MAX + 1;
 const EVENTS_MAX: usize = 32;
 
 const READABLE: EventData = EventData::new_u64(0);

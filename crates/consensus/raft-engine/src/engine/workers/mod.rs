@@ -8,16 +8,19 @@ pub(crate) mod schedule;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use wal::Wal;
 
 use self::schedule::{Schedule, Start, Step, Worker};
 use super::applier::Applier;
 use super::log_writer;
 use super::shared::Shared;
+#[cfg(feature = "shuttle")]
+use super::sync::seeded_bugs::{self, SeededBug};
+use super::sync::{self, Mutex};
 use crate::Fault;
 
-thread_local! {
+// Accessed through `with`, because shuttle's thread-locals lack the shorthands of std.
+sync::thread_local! {
     /// Set during [`InlineWork::collect`].
     static COLLECTED: RefCell<Option<InlineWork>> = const { RefCell::new(None) };
     static IS_IN_STEP: Cell<bool> = const { Cell::new(false) };
@@ -28,18 +31,22 @@ thread_local! {
 pub struct InlineWork(Option<Arc<Shared>>);
 
 impl InlineWork {
+    /// How many threads can block in [`InlineWork::run`] for one engine at a time: one for each worker.
+    #[doc(hidden)]
+    pub const BLOCKED_THREADS_MAX: usize = Worker::ALL.len();
+
     /// Runs `calls` to an engine, which must not block, and returns the work that they have left to this thread.
     pub fn collect(calls: impl FnOnce()) -> InlineWork {
         struct RestoreOnDrop(Option<InlineWork>);
         impl Drop for RestoreOnDrop {
             fn drop(&mut self) {
-                COLLECTED.set(self.0.take());
+                COLLECTED.with(|work| *work.borrow_mut() = self.0.take());
             }
         }
 
-        let _outer = RestoreOnDrop(COLLECTED.replace(Some(InlineWork(None))));
+        let _outer = RestoreOnDrop(COLLECTED.with(|work| work.replace(Some(InlineWork(None)))));
         calls();
-        COLLECTED.take().unwrap_or(InlineWork(None))
+        COLLECTED.with(RefCell::take).unwrap_or(InlineWork(None))
     }
 
     /// Returns whether the calls have left nothing to do.
@@ -57,6 +64,10 @@ impl InlineWork {
 
 impl Drop for InlineWork {
     fn drop(&mut self) {
+        #[cfg(feature = "shuttle")]
+        if seeded_bugs::is(SeededBug::DropsWithoutWake) {
+            return;
+        }
         self.0.iter().for_each(|shared| wake(shared));
     }
 }
@@ -84,6 +95,10 @@ impl Workers {
                 shared.log_time.start(shared.now());
                 log_writer::turn(shared, wal, shared.write_jobs.try_take())?;
                 let mut work = InlineWork::collect(|| shared.run_if_idle());
+                #[cfg(feature = "shuttle")]
+                if seeded_bugs::is(SeededBug::ForgetsOtherEngine) {
+                    work.0 = None;
+                }
                 // This thread finds the work in its schedule, unless a transport has called another engine of the process.
                 work.0.take_if(|engine| std::ptr::eq(&**engine, shared));
                 Ok(())
@@ -105,13 +120,24 @@ impl Workers {
 
 /// Returns whether this thread may block, and commits it to a job of this engine.
 pub(crate) fn takes_inline(shared: &Arc<Shared>) -> bool {
-    let take = |work: &mut InlineWork| Arc::ptr_eq(work.0.get_or_insert_with(|| shared.clone()), shared);
-    shared.workers.get().is_some() && COLLECTED.with_borrow_mut(|work| work.as_mut().is_some_and(take))
+    let take = |work: &mut InlineWork| {
+        let engine = work.0.get_or_insert_with(|| shared.clone());
+        #[cfg(feature = "shuttle")]
+        if seeded_bugs::is(SeededBug::CollectsForTwoEngines) {
+            return true;
+        }
+        Arc::ptr_eq(engine, shared)
+    };
+    shared.workers.get().is_some() && COLLECTED.with(|work| work.borrow_mut().as_mut().is_some_and(take))
 }
 
 /// Gives up the work that this thread has collected, because it stays busy.
 pub(crate) fn wake_for_collected() {
-    COLLECTED.with_borrow_mut(|work| work.iter_mut().for_each(|work| *work = InlineWork(None)));
+    COLLECTED.with(|work| {
+        if let Some(work) = work.borrow_mut().as_mut() {
+            *work = InlineWork(None);
+        }
+    });
 }
 
 pub(crate) fn add(shared: &Shared, worker: Worker, start: Start) {
@@ -138,16 +164,20 @@ pub(crate) fn run(shared: &Shared, thread: Option<Worker>) {
         return;
     };
     workers.schedule.run(thread, |step| {
-        let was_in_step = IS_IN_STEP.replace(true);
+        let was_in_step = IS_IN_STEP.with(|flag| flag.replace(true));
         shared.run_guarded(|| workers.step(shared, step));
-        IS_IN_STEP.set(was_in_step);
+        IS_IN_STEP.with(|flag| flag.set(was_in_step));
     });
 }
 
 /// Blocks until the last job of a stopped engine has ended on any thread, unless the caller is a callback of one.
 pub(crate) fn wait_for_finish(shared: &Shared) {
-    if let Some(workers) = shared.workers.get().filter(|_| !IS_IN_STEP.get()) {
+    if let Some(workers) = shared.workers.get().filter(|_| !IS_IN_STEP.with(Cell::get)) {
         run(shared, None);
+        #[cfg(feature = "shuttle")]
+        if seeded_bugs::is(SeededBug::StopsDuringInlineJob) {
+            return;
+        }
         workers.schedule.wait_for_finish();
     }
 }

@@ -37,13 +37,13 @@ pub(crate) enum Step {
 pub(crate) struct Schedule {
     state: Mutex<State>,
     /// One for the thread of each worker.
-    wake: [Condvar; 2],
+    wake: [Condvar; Worker::ALL.len()],
     finished: Condvar,
 }
 
 #[derive(Default)]
 struct State {
-    slots: [Slot; 2],
+    slots: [Slot; Worker::ALL.len()],
     is_closed: bool,
     is_finishing: bool,
     has_finished: bool,
@@ -58,6 +58,8 @@ struct Slot {
 }
 
 impl Worker {
+    pub(crate) const ALL: [Worker; 2] = [Worker::Log, Worker::Apply];
+
     fn other(self) -> Worker {
         match self {
             Worker::Log => Worker::Apply,
@@ -116,7 +118,7 @@ impl Schedule {
     }
 
     fn wake_from(&self, state: &mut State, least: Start) {
-        for worker in [Worker::Log, Worker::Apply] {
+        for worker in Worker::ALL {
             if state.ready(worker) >= Some(least) {
                 state.slot(worker).queued = Some(Start::Wake);
                 self.wake[state.thread_for(worker) as usize].notify_one();

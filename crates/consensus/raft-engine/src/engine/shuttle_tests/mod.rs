@@ -1,5 +1,7 @@
-//! Tests of the engine's threads under shuttle: each runs thousands of random interleavings. The environment variable
+//! Tests of the engine's threads under shuttle: each runs many random interleavings. The environment variable
 //! `SCHEDULES` sets the number. They are the same in every run, unless `SHUTTLE_RANDOM_SEED` selects others.
+
+mod inline_work;
 
 use std::sync::Arc;
 
@@ -17,11 +19,13 @@ use super::workers::schedule::{Schedule, Start, Step, Worker};
 const THREADS: u8 = 3;
 const PROPOSALS: u8 = 2;
 
-fn check_schedules(test: impl Fn() + Send + Sync + 'static) {
+fn schedules() -> usize {
     // The rarest seeded bug shows in one of about 5,000 schedules. Any seed must find a bug like it.
-    let count =
-        std::env::var("SCHEDULES").map_or(100_000, |text| text.parse().expect("SCHEDULES is a number"));
-    shuttle::check_random_with_seed(test, 0, count);
+    std::env::var("SCHEDULES").map_or(100_000, |text| text.parse().expect("SCHEDULES is a number"))
+}
+
+fn check_schedules(test: impl Fn() + Send + Sync + 'static) {
+    shuttle::check_random_with_seed(test, 0, schedules());
 }
 
 /// Replaces the raft loop and records the proposals that it gets.
