@@ -50,7 +50,7 @@ pub fn write(source: &Source<'_>, layout: FileLayout, out: &mut impl Write) -> R
     Ok(())
 }
 
-/// Like [`write`]. Calls `progress` with the bytes written and the total.
+/// Like [`write()`]. Calls `progress` with the bytes written and the total.
 pub fn write_with_progress(
     source: &Source<'_>,
     layout: FileLayout,
@@ -91,7 +91,7 @@ impl Write for Counted<'_> {
 /// Passes puts with their encoded `KeyValue` to a callback, in the order of their revisions, and the same ones each time.
 pub type Versions<'a> = &'a dyn Fn(&mut dyn FnMut(RevisionKey, &[u8]) -> io::Result<()>) -> io::Result<()>;
 
-/// Like [`write`], with `versions` instead of the keys of the source. For test data that no store has to hold.
+/// Like [`write()`], with `versions` instead of the keys of the source. For test data that no store has to hold.
 pub fn write_with_versions(source: &Source<'_>, versions: Versions<'_>, out: &mut impl Write) -> Result<()> {
     let layout = fill(
         source,

@@ -117,7 +117,7 @@ impl Store {
     }
 
     /// Lets the next commit change the store to [`FORMAT`](crate::FORMAT), which makes writes and compactions cheaper.
-    /// Earlier versions open such a store only after [`downgrade`](crate::maintenance::downgrade). Its space is freed by
+    /// Earlier versions open such a store only after [`downgrade`](crate::downgrade). Its space is freed by
     /// [`Store::purge_step`].
     pub fn allow_newest_format(&self, allowed: bool) {
         self.shared.allows_newest_format.store(allowed, Ordering::Relaxed);

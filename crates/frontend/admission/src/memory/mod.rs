@@ -3,7 +3,7 @@
 //!
 //! Each connection charges its bytes to its own [`ConnectionMemory`], which takes memory from the server's
 //! [`MemoryAccount`] in steps. Small requests and responses therefore never touch memory shared between threads. When
-//! the account runs short, [`policy`] decides: the client that uses most loses the connection that has made no progress
+//! the account runs short, `policy` decides: the client that uses most loses the connection that has made no progress
 //! for longest, or the new request is rejected with `too many requests`.
 
 mod account;

@@ -3,7 +3,7 @@
 //! Watchers with the same [`Interest`] share one upstream watch where that loses and repeats nothing:
 //!
 //! * A new watcher joins a shared watch that has not passed its start revision yet.
-//! * Any other watcher gets an upstream watch of its own. When it has caught up, [`WatchHub::merge`] moves it to an
+//! * Any other watcher gets an upstream watch of its own. When it has caught up, `WatchHub::merge` moves it to an
 //!   existing one.
 //! * A client that does not read its responses leaves the shared watch when its queue is full. When the queue has room
 //!   again, its watchers continue where they stopped, from the cluster's history.

@@ -9,7 +9,7 @@
 //!
 //! An ID in the log would come too late: the first append already mixes two logs. Members that run etcd or an earlier
 //! Quorate would also lose it when they apply the entry or send a snapshot. So each member has its [`Record`] in a
-//! [file](file) that those programs ignore, and the members agree on the ID outside raft.
+//! [file](mod@file) that those programs ignore, and the members agree on the ID outside raft.
 //!
 //! # Agreement
 //!
