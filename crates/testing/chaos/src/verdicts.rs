@@ -40,10 +40,36 @@ impl Verdict {
         })
     }
 
-    /// Returns whether a member has moved without `member update`. Others then cannot call it, which is a true problem.
-    pub fn has_stale_address(&self) -> bool {
+    /// Takes out what is true of a member that has moved without `member update`: the others cannot call it, so they lack its
+    /// status, and their links to it are broken. Returns whether the verdict had any of that.
+    pub(crate) fn excuse_stale_addresses(&mut self) -> bool {
         let host = |urls: &Value| Some(urls[0].as_str()?.rsplit_once(':')?.0.to_owned());
-        items(&self.0["members"]).any(|member| host(&member["peer_urls"]) != host(&member["client_urls"]))
+        let before = self.0.clone();
+        let moved: Vec<&Value> = items(&before["members"])
+            .filter(|member| host(&member["peer_urls"]) != host(&member["client_urls"]))
+            .map(|member| &member["id"])
+            .collect();
+        if let Some(Value::Array(members)) = self.0.get_mut("members") {
+            members.retain(|member| member["status"].is_object() || !moved.contains(&&member["id"]));
+        }
+        for health in self
+            .0
+            .get_mut("health")
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten()
+        {
+            let mut broken = items(&health["links"])
+                .filter(|link| link["is_broken"] == true)
+                .peekable();
+            let is_explained = broken.peek().is_some()
+                && broken.all(|link| moved.contains(&&link["to"]) || moved.contains(&&health["member"]));
+            drop(broken);
+            if is_explained && let Some(Value::Array(findings)) = health.get_mut("findings") {
+                findings.retain(|finding| finding["kind"] != "BROKEN_LINK");
+            }
+        }
+        self.0 != before
     }
 
     /// Fails if it reports an outage. The size of the cluster, its versions, its neighbours and this machine's free space
@@ -123,6 +149,43 @@ impl Verdicts {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_stale_address_excuses_only_the_calls_to_its_member() {
+        let member = |id: &str, listed: u8, actual: u8, status: Value| {
+            json!({
+                "id": id,
+                "peer_urls": [format!("http://10.0.0.{listed}:2380")],
+                "client_urls": [format!("http://10.0.0.{actual}:2379")],
+                "status": status,
+            })
+        };
+        let truth = json!({
+            "members": [member("1", 1, 1, json!({})), member("2", 2, 2, json!({})), member("3", 3, 9, Value::Null)],
+            "health": [{
+                "member": "1",
+                "findings": [{"kind": "BROKEN_LINK"}],
+                "links": [{"to": "2", "is_broken": false}, {"to": "3", "is_broken": true}],
+            }],
+        });
+        let mut verdict = Verdict(truth.clone());
+        assert!(verdict.excuse_stale_addresses());
+        verdict.check_healed().unwrap();
+        assert!(!verdict.excuse_stale_addresses());
+
+        for (field, seeded_bug) in [
+            ("/members/1/status", Value::Null),
+            ("/members/2/peer_urls/0", json!("http://10.0.0.9:2380")),
+            ("/health/0/findings/0/kind", json!("NO_LEADER")),
+            ("/health/0/links/0/is_broken", json!(true)),
+            ("/health/0/links/1/is_broken", json!(false)),
+        ] {
+            let mut verdict = Verdict(truth.clone());
+            *verdict.0.pointer_mut(field).unwrap() = seeded_bug;
+            verdict.excuse_stale_addresses();
+            assert!(verdict.check_healed().is_err(), "{field}");
+        }
+    }
 
     #[test]
     fn only_lasting_failures_contradict_a_healthy_verdict() {

@@ -4,6 +4,7 @@
 //! [`compare`] find the differences, and repeats them.
 
 mod compare;
+mod known_failures;
 pub mod options;
 mod outcome;
 mod report;

@@ -1,6 +1,7 @@
 //! The command line of the twin test.
 
 use super::compare::Kind;
+use super::known_failures::KNOWN_FAILURES;
 use super::schedule::{Ingredient, Procedure, Schedule, guests};
 use std::num::NonZeroUsize;
 use std::ops::Range;
@@ -62,10 +63,13 @@ pub struct TwinOptions {
     pub repeats: usize,
     /// Kinds of differences from etcd that are printed and counted, but do not fail the test
     #[arg(long, value_delimiter = ',')]
-    pub known: Vec<Kind>,
+    known: Vec<Kind>,
     /// The same for all differences from etcd that the last release has too
     #[arg(long, requires = "release")]
     pub regressions_only: bool,
+    /// Replay known-failures.txt. Fails if one of its schedules has become worse, or is no longer worse than etcd
+    #[arg(long, conflicts_with_all = ["seeds", "ingredients", "procedures", "guests", "known", "regressions_only"])]
+    pub known_failures: bool,
     /// Print the schedules without running them
     #[arg(long)]
     pub list: bool,
@@ -73,7 +77,26 @@ pub struct TwinOptions {
 
 impl TwinOptions {
     pub fn seeds(&self) -> impl Iterator<Item = u64> {
-        self.seeds.iter().cloned().flatten()
+        let ranges = if self.known_failures {
+            KNOWN_FAILURES
+                .iter()
+                .map(|known| known.seed..known.seed + 1)
+                .collect()
+        } else {
+            self.seeds.clone()
+        };
+        ranges.into_iter().flatten()
+    }
+
+    /// Returns whether this schedule may be worse than etcd in this respect.
+    pub(super) fn is_known(&self, seed: u64, kind: Kind) -> bool {
+        if self.known_failures {
+            KNOWN_FAILURES
+                .iter()
+                .any(|known| known.seed == seed && known.kinds.contains(&kind))
+        } else {
+            self.known.contains(&kind)
+        }
     }
 
     pub fn is_replay(&self) -> bool {

@@ -9,6 +9,8 @@ pub struct Outcome {
     /// The reason why the clusters could not even be set up.
     pub setup_error: Option<String>,
     pub clusters: BTreeMap<ClusterName, ClusterOutcome>,
+    /// Verdicts that have passed only because a member is listed under its old address.
+    pub excused_verdicts: usize,
 }
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]

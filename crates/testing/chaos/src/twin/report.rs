@@ -25,6 +25,7 @@ struct Category {
 #[derive(Default)]
 pub struct Summary {
     schedules: usize,
+    excused_verdicts: usize,
     counts: BTreeMap<Category, usize>,
     /// Seeds with a difference that counts, but that an option allows.
     tolerated: BTreeSet<u64>,
@@ -42,6 +43,7 @@ impl Summary {
     /// Counts the findings of a seed, and returns its report.
     pub fn add(&mut self, options: &TwinOptions, seed: u64, trial: &Trial) -> String {
         self.schedules += 1;
+        self.excused_verdicts += trial.outcomes[&Twin::Build].excused_verdicts;
         let mut groups: BTreeMap<Category, Vec<&Finding>> = BTreeMap::new();
         for finding in &trial.findings {
             let (standing, twin, kind) = (finding.standing, finding.twin, finding.difference.kind);
@@ -49,7 +51,7 @@ impl Summary {
                 .entry(Category { standing, twin, kind })
                 .or_default()
                 .push(finding);
-            let is_known = twin == Twin::Etcd && options.known.contains(&kind);
+            let is_known = twin == Twin::Etcd && options.is_known(seed, kind);
             let is_tolerated = is_known || (options.regressions_only && standing == Standing::Inherited);
             let seeds = if is_tolerated {
                 &mut self.tolerated
@@ -74,6 +76,12 @@ impl Summary {
                 "  {verdict}: {kind} ({count}): {}: {:.400}\n",
                 first.subject, first.detail
             );
+        }
+        let is_reproduced =
+            |finding: &Finding| finding.twin == Twin::Etcd && finding.standing != Standing::Better;
+        if options.known_failures && !trial.findings.iter().any(is_reproduced) {
+            self.failed.insert(seed);
+            report += "  NOT REPRODUCED: if this is fixed, remove it from known-failures.txt\n";
         }
         if options.is_replay() || !report.is_empty() {
             for (twin, outcome) in &trial.outcomes {
@@ -105,6 +113,7 @@ impl Summary {
         println!(
             "\ninherited: worse than etcd, like the last release. excepted: worse, but the twin has forked or lost writes"
         );
+        println!("{} verdicts excused by a stale address", self.excused_verdicts);
         println!(
             "{} twin schedules, {} tolerated as worse than etcd: {:?}, failed seeds: {:?}",
             self.schedules,

@@ -92,6 +92,7 @@ pub async fn take(site: &mut Site, setup_steps: usize) {
 /// Checks that a cluster whose members all serve ends up healthy. Call after [`take`].
 pub async fn check_verdicts(site: &mut Site) {
     let mut found = site.acknowledged.false_verdicts.take();
+    let mut excused = 0;
     for (name, cluster) in site
         .outcome
         .clusters
@@ -105,20 +106,25 @@ pub async fn check_verdicts(site: &mut Site) {
             .collect();
         for machine in cluster.serving() {
             let healed = async || match Verdict::ask(address(&site.host(machine))).await {
-                Some(verdict) if verdict.has_stale_address() => Ok(()),
-                Some(verdict) if verdict.members().all(|member| serving.contains(&member)) => {
-                    verdict.check_healed()
+                Some(mut verdict) if verdict.members().all(|member| serving.contains(&member)) => {
+                    let is_excused = verdict.excuse_stale_addresses();
+                    verdict.check_healed().map(|()| is_excused)
                 }
-                _ => Ok(()),
+                _ => Ok(false),
             };
-            if site.is_running(machine)
-                && let Err(error) = site.retry(machine, 2 * PATIENCE_SECONDS, healed).await
-            {
-                found.insert(*name, error.to_string());
-                break;
+            if !site.is_running(machine) {
+                continue;
+            }
+            match site.retry(machine, 2 * PATIENCE_SECONDS, healed).await {
+                Ok(is_excused) => excused += usize::from(is_excused),
+                Err(error) => {
+                    found.insert(*name, error.to_string());
+                    break;
+                }
             }
         }
     }
+    site.outcome.excused_verdicts = excused;
     for (name, detail) in found {
         site.outcome_of(name).false_verdict = Some(detail);
     }
