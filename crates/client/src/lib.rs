@@ -1,7 +1,4 @@
-//! Client for etcd's API: several endpoints, safe retries, token renewal, watches that resume, lease keep-alives, and
-//! the lock and election recipes of etcd's own client.
-//!
-//! Does not depend on the server. Stored values arrive as encoded bytes, see [`kv`].
+#![doc = include_str!("../README.md")]
 
 mod call;
 mod error;

@@ -1,14 +1,7 @@
-//! Assembles a member from the other crates, and starts and stops it. This is the only crate that chooses
-//! implementations.
+#![doc = include_str!("../README.md")]
 //!
-//! The server program calls [`run::run`]. Other programs and tests use [`Member`], with etcd's flags and any storage
-//! engine that implements [`storage::Backend`]:
-//!
-//! ```no_run
-#![doc = include_str!("../examples/embedded.rs")]
-//! ```
-//!
-//! The features `rocksdb` and `fjall` add the engines that `--storage-backend` selects for [`Member::start`].
+//! This crate assembles a member from the others, and is the only one that chooses implementations. The server program
+//! calls [`run::run`].
 
 pub mod check;
 mod cluster;

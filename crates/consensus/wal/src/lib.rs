@@ -1,12 +1,4 @@
-//! Write-ahead log for Raft: segments, checksums, group commit, torn tails, recovery.
-//!
-//! The files use etcd's framing, so etcd's log tools can read them. docs/development/formats.md describes the format.
-//! The log does not depend on Raft or on keys: an entry is an index, a term and opaque data, and the hard state is
-//! opaque data. It never waits on purpose and reads no clock: the caller of [`Wal::append`] and [`Wal::sync`] groups
-//! entries and measures time.
-//!
-//! [`Wal::open`] returns the log and what it contains ([`Recovered`]). [`MemoryDir`] and [`FaultyDir`] replace the disk
-//! in tests of crashes and errors.
+#![doc = include_str!("../README.md")]
 
 mod bugs;
 mod dir;

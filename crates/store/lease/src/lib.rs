@@ -1,12 +1,4 @@
-//! Leases, with their attached keys and their expiry, and the locks and elections that are built on them.
-//!
-//! Uses neither clock, disk nor raft, and does not know the values of keys. The caller passes the time, writes the
-//! rows, and deletes the keys of revoked leases.
-//!
-//! [`Lessor`] holds all leases. Every member applies [`Lessor::grant`] and [`Lessor::revoke`] from the log. Only the
-//! leader has deadlines, from [`Lessor::promote`] on: it renews leases and finds those that have expired.
-//!
-//! [`lock`] has the rules of locks and elections, and explains how they work.
+#![doc = include_str!("../README.md")]
 
 mod error;
 mod handover;

@@ -1,6 +1,4 @@
-//! Multi-version key-value store on a storage backend. Every write creates a new version of its keys. Reads can use any
-//! revision that is not compacted, and watchers read the history. The crate knows nothing of raft, lease expiry, users
-//! or clocks.
+#![doc = include_str!("../README.md")]
 //!
 //! # Revisions and versions
 //!

@@ -1,9 +1,4 @@
-//! Storage interface of Quorate, with an in-memory engine, an engine that injects errors, and contract tests for all
-//! engines. Independent of revisions, of the meaning of keys, and of raft.
-//!
-//! An engine implements [`Backend`] and must pass [`contract::suite`]. Writes are a [`Batch`], which is written as a
-//! whole. Reads use a [`Snapshot`]. Tests use [`memory::MemoryBackend`], which can lose its newest batches like a
-//! crash, and [`faulty::FaultyBackend`].
+#![doc = include_str!("../README.md")]
 
 mod backend;
 mod batch;

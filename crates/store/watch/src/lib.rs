@@ -1,8 +1,4 @@
-//! The watch hub delivers every committed change to the streams that watch its key: in order, exactly once, and in
-//! whole revisions. Unsynced watchers catch up from memory or from the store's history.
-//!
-//! The crate knows nothing of sockets, users, threads or clocks. A gateway owns the streams, a thread of the node calls
-//! [`Hub::tick`] with the time, and wake-ups use [`std::task::Waker`].
+#![doc = include_str!("../README.md")]
 //!
 //! # Streams and watchers
 //!

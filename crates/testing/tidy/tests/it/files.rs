@@ -71,7 +71,8 @@ fn lines_end_cleanly() {
 fn every_crate_has_a_description() {
     each(|file, text| {
         let is_root = file.ends_with("src/lib.rs") || file.ends_with("src/main.rs");
-        (is_root && !text.starts_with("//!")).then(|| "does not begin with a crate comment".to_owned())
+        let has_description = text.starts_with("//!") || text.starts_with("#![doc = include_str!");
+        (is_root && !has_description).then(|| "does not begin with a crate comment".to_owned())
     });
 }
 
