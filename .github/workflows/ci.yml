@@ -1,4 +1,4 @@
-# Runs every test, as `scripts/test` does on a developer's machine, and checks these workflows.
+# Runs every test, as `scripts/test --all` does on a developer's machine, and checks these workflows.
 name: CI
 on:
   push:
@@ -44,6 +44,21 @@ jobs:
       # Network faults and full disks need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
 
+  # The first commands of a new contributor, and of a user of the libraries.
+  first-steps:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
+        with:
+          persist-credentials: false
+          fetch-depth: 0
+      - run: rustup update --no-self-update stable
+      - run: scripts/cluster && env -u CI scripts/test && scripts/cluster stop
+      - run: scripts/test-examples
+
   semver:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
@@ -73,6 +88,7 @@ jobs:
           persist-credentials: false
       - run: rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
       - run: ROCKSDB_LIB_DIR=auto cargo check --locked -p server -p ctl -p utl
+      - run: ROCKSDB_LIB_DIR=auto cargo check --locked -p server --no-default-features --features rocksdb-engine
 
   # The server runs only on Linux, but its tools also run on the laptops of operators.
   macos:

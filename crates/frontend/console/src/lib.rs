@@ -8,6 +8,9 @@
 //!
 //! The functions that take a view, such as [`Search::slice`], run one part of the same code without these limits.
 
+// Only the allocator of the tests needs it.
+#![forbid(unsafe_code)]
+
 mod cursor;
 mod error;
 mod execution;

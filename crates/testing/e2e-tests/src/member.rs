@@ -57,7 +57,7 @@ pub fn server_binary() -> PathBuf {
         .join("quorate");
     assert!(
         binary.exists(),
-        "{} is missing: cargo build --bin quorate",
+        "{} is missing: run these tests with scripts/test CRATE, or set QUORATE_BIN",
         binary.display()
     );
     binary
