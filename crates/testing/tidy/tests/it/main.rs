@@ -4,6 +4,7 @@ mod alerts;
 mod circles;
 mod edges;
 mod files;
+mod indexes;
 mod links;
 mod linters;
 mod names;
