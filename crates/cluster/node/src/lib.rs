@@ -83,7 +83,7 @@ mod store;
 mod tasks;
 
 pub use error::{Error, Result};
-pub use handle::keys::{KeyRead, NewestVersion};
+pub use handle::keys::{CredentialsBug, KeyRead, NewestVersion};
 pub use handle::maintenance::SnapshotSource;
 pub use handle::members::MemberChange;
 pub use handle::pending_calls::{CallResult, PendingCalls, ReadPermit};

@@ -93,3 +93,13 @@ seeded_bugs::declare! {
         LeaderStaysBehind,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs in the choice of a successor, which the simulator must find.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    pub enum HandoverBug {
+        /// A slow leader overlooks a fast member that sends no reports, which then needs a second election.
+        NeedlessDetour,
+    }
+}

@@ -98,7 +98,7 @@ mod state_machine;
 mod status;
 mod transport;
 
-pub use bugs::{DelayBug, EngineBug, LearnerBug, LogLossBug, RoundTripBug};
+pub use bugs::{DelayBug, EngineBug, HandoverBug, LearnerBug, LogLossBug, RoundTripBug};
 pub use encoding::change::{ChangeKind, ConfChange, ConfChangeStep, Transition};
 pub use encoding::configuration::{Configuration, InvalidConfChange};
 pub use encoding::message::{MessageKind, PeerMessage};

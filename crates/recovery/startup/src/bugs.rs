@@ -92,3 +92,15 @@ seeded_bugs::declare! {
         PointerNotSynced,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs that stop the wrong one of two histories, which the simulator must find.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    pub enum YieldBug {
+        /// A new cluster of one stops when another cluster adds its address as a member.
+        AddedAddressYields,
+        /// A cluster that has grown yields to an old copy of its first member.
+        GrownClusterYields,
+    }
+}

@@ -40,7 +40,7 @@ mod settings;
 mod start;
 mod supervisor;
 
-pub use bugs::{AuthorityBug, LinkBug, PromotionBug, StartBug};
+pub use bugs::{AuthorityBug, LinkBug, PromotionBug, StartBug, YieldBug};
 pub use environment::{
     Activity, Addition, Answer, Environment, Fetched, Network, NewReplica, Node, NodeView, Restored,
 };

@@ -30,6 +30,7 @@ fn likely_plot(name: &str) -> Option<Plot> {
     Some(match name {
         "VoteNotPersisted" | "SentBeforeDurable" => Plot::Stress(Stress::Votes),
         "AuthNotRestored" | "AuthWithoutAppliedIndex" | "OldTokenAccepted" => Plot::Stress(Stress::Users),
+        "CredentialsBug" => Plot::Stress(Stress::Users),
         "CorruptionTruncated" => Plot::Stress(Stress::FlippedBits),
         "WatchNotRestored" | "LogReleasedAfterSnapshot" => Plot::Stress(Stress::LaggingWatches),
         "SnapshotWithoutLeases" | "LogReleasedEarly" => Plot::Stress(Stress::Snapshots),
@@ -53,6 +54,7 @@ fn likely_plot(name: &str) -> Option<Plot> {
         | "ReadSkipsGrants" => Plot::Stress(Stress::Grants(3)),
         "GrantWithoutQuorum" => Plot::Stress(Stress::Grants(5)),
         "SlowLeaderStays" => Plot::Scenario(Scenario::SlowLeader(Part::Log)),
+        "NeedlessDetour" => Plot::Scenario(Scenario::SlowLeaderAmongOlder),
         "StalledStoreLeads" => Plot::Scenario(Scenario::StalledLeader(Part::Store)),
         "HandoverToSlowMember" => Plot::Scenario(Scenario::AllSlow(Part::Log)),
         "PriorityOfSlowMember" | "PriorityOverridesOperator" => Plot::Scenario(Scenario::Priority),
@@ -99,6 +101,8 @@ fn likely_plot(name: &str) -> Option<Plot> {
         "UsurperContinues" | "RestoreAlwaysWins" => action("begin beside a quorum"),
         "ForcedOutMembersContinue" | "RestoreReplacesNothing" => action("replace a lost cluster"),
         "YieldForgotten" | "SiblingsContinue" | "ForcedClusterKeepsId" => action("force after an outage"),
+        "AddedAddressYields" => action("add an unrelated cluster"),
+        "GrownClusterYields" => action("roll back the first member"),
         "HistoryBug" => action("restore and undo"),
         "AuthorityBug" => action("reuse a machine"),
         "UnwatchedAddressUnused" => action("lose a member behind a partition"),
@@ -127,7 +131,7 @@ impl Bug {
             ($($bugs:ty)*) => { $(paths.extend(<$bugs>::ALL.iter().map(|bug| bug.path()));)* };
         }
         add!(wal::WalBug node::GuestBug node::IntegrityBug node::OverlapBug node::ReadyBug node::SiteBug);
-        add!(node::WakeupBug);
+        add!(node::CredentialsBug node::WakeupBug raft_engine::HandoverBug startup::YieldBug);
         add!(raft_engine::DelayBug raft_engine::EngineBug raft_engine::LearnerBug);
         add!(raft_engine::LogLossBug raft_engine::RoundTripBug);
         add!(startup::AuthorityBug startup::LinkBug startup::PromotionBug startup::StartBug);
@@ -167,6 +171,12 @@ impl Bug {
             })),
         }
         found
+    }
+
+    /// Returns whether the ordinary run of a seed fails with the bug. The caller must know that it passes without it.
+    #[doc(hidden)]
+    pub fn breaks(self, seed: u64) -> bool {
+        self.with(|| run_seed(seed, None, false).err()).is_some()
     }
 
     /// Returns the first of these ordinary runs that fails with the bug, and passes without it.

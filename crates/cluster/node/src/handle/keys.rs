@@ -8,6 +8,7 @@ use bytes::Bytes;
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, Rejection, Request, Response, Revision};
 use mvcc::{EncodedRange, MeteredView, Read, View};
+use seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -16,6 +17,18 @@ use tokio::sync::oneshot;
 const SHORT_LIMIT: i64 = 500;
 /// Maximum number of short ranges of several keys in a transaction that runs on the thread of its caller.
 const SHORT_SCANS_MAX: usize = 4;
+
+seeded_bugs::declare! {
+    /// Bugs that reject current credentials as old, which the simulator must find.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    pub enum CredentialsBug {
+        /// An administrator is rejected because of entries that the member has yet to apply.
+        ChangeRejectedEarly,
+        /// The same for a serializable read.
+        ReadRejectedEarly,
+    }
+}
 
 /// A read for [`Handle::get_now`].
 pub struct KeyRead<'a> {
@@ -49,6 +62,12 @@ impl Handle {
 
     /// Rejects old credentials. Revokes a permission that the request is meant to reduce, because a grant alone would
     /// not always do that; see [`auth::AuthSnapshot::revocation_before`].
+    #[seeded_bug(
+        CredentialsBug::ChangeRejectedEarly,
+        if self.auth().is_enabled() && self.raft().status().last_index > self.applied().0 {
+            return Err(Rejection::AuthOldRevision.into());
+        }
+    )]
     async fn prepare_permission_change(&self, request: &Request, caller: &Caller) -> Result<()> {
         let auth = self.auth();
         auth.admit(caller.principal(), request)?;
@@ -167,6 +186,12 @@ impl Handle {
 
     /// Returns the newest view if the caller may read the range. Permissions are read first: a change of them is applied
     /// before keys that it protects.
+    #[seeded_bug(
+        CredentialsBug::ReadRejectedEarly,
+        if request.serializable && self.auth().is_enabled() && self.raft().status().last_index > self.applied().0 {
+            return Err(Rejection::AuthOldRevision.into());
+        }
+    )]
     fn authorized_view(&self, request: &pb::RangeRequest, caller: &Caller) -> Result<Arc<View>> {
         let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
         self.auth().require_read(caller.principal(), &keys)?;

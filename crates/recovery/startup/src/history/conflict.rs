@@ -7,7 +7,7 @@ use super::absences::{Finding, SERVICE_MAX_MS};
 use super::profile::{Origin, Profile, overlap};
 use super::promotion;
 use crate::founding::{Stage, is_outvoted};
-use crate::{AuthorityBug, StartBug};
+use crate::{AuthorityBug, StartBug, YieldBug};
 use membership::Member;
 use seeded_bugs::seeded_bug;
 
@@ -202,6 +202,8 @@ fn has_data_of(other: &Profile, own: &Profile, listed: &Member) -> bool {
 }
 
 #[seeded_bug(StartBug::UsurperContinues, return None)]
+#[seeded_bug(YieldBug::GrownClusterYields, own.members.len() == 1 => other.members.len() == 1)]
+#[seeded_bug(YieldBug::GrownClusterYields, has_place && kept_working => _ || own.shares_founding(other))]
 fn displaced(evidence: &Evidence<'_>) -> Option<Conflict> {
     let own = evidence.own;
     let quorum = evidence.profiles.iter().find(|other| {
@@ -226,6 +228,10 @@ fn displaced(evidence: &Evidence<'_>) -> Option<Conflict> {
 }
 
 /// Returns whether a member has just begun empty and alone, at an address where a working cluster awaits an initial member.
+#[seeded_bug(
+    YieldBug::AddedAddressYields,
+    other.awaits_founder_at(..) => other.member_at(own.advertised()).is_some_and(|it| it.client_urls.is_empty())
+)]
 fn has_missed_founding(own: &Profile, other: &Profile) -> bool {
     let age_ms = own.details.as_ref().and_then(|details| details.age_ms);
     let is_new = !own.has_served() || age_ms.is_some_and(|age| age < SERVICE_MAX_MS);

@@ -10,6 +10,7 @@ use model::pb::etcdserverpb as pb;
 use node::Error;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
@@ -107,15 +108,16 @@ impl SharedState {
     }
 
     /// Checks a response and wakes the client that waits for it.
-    pub fn on_response(&mut self, number: u64, response: node::Result<CallResponse>) {
+    pub fn on_response(&mut self, number: u64, response: node::Result<CallResponse>, applied: Range<u64>) {
         let Some(Waiting {
             member,
-            pending,
+            mut pending,
             response: to,
         }) = self.waiting.remove(&number)
         else {
             return;
         };
+        pending.applied = applied;
         let check = self.checker.end(&pending, &response, self.now);
         self.record(&format!("#{number} returned {}", summarize(&response)));
         self.check(check);

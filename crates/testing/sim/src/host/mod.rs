@@ -45,6 +45,8 @@ pub struct Delays {
     pub disk_percent: Option<u64>,
     /// Time added to each write of the log.
     pub sync_delay: Nanos,
+    /// Duration of the longest write of the log since a scenario has reset it.
+    pub(crate) longest_sync: Nanos,
     /// Time added to each turn of the applier.
     pub apply_delay: Nanos,
     /// Nothing is applied before this time.

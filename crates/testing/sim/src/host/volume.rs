@@ -72,6 +72,8 @@ pub struct Volume {
     pub has_joined: bool,
     /// Whether it began as a first member of a cluster without data.
     pub has_founded: bool,
+    /// The operator's `--initial-cluster` at its restore or first start.
+    pub(crate) initial_cluster: Option<String>,
     /// Whether all starts since it was forced had the flag.
     pub has_force_flag: bool,
     /// Whether it was copied from a volume that has continued since.

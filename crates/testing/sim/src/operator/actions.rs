@@ -1,6 +1,7 @@
 //! The operator's actions, right and wrong, and the faults between them.
 
 mod meetings;
+mod newcomers;
 mod promotion;
 mod standby;
 
@@ -108,6 +109,15 @@ pub const ACTIONS: [(&str, Action); 49] = [
     }),
 ];
 
+/// Actions that need an undisturbed cluster. No seed draws them: a run asks for one by name, and takes it once.
+const DIRECTED_ACTIONS: [(&str, Action); 3] = [
+    ("miss a bootstrap", |run, host| run.miss_bootstrap(host)),
+    ("add an unrelated cluster", |run, _| run.add_unrelated_cluster()),
+    ("roll back the first member", |run, _| {
+        run.roll_back_first_member()
+    }),
+];
+
 impl Operator<'_> {
     /// Founds a cluster of three, or grows one as kubeadm does.
     pub(super) fn install(&mut self) -> Result<(), Violation> {
@@ -193,12 +203,14 @@ impl Operator<'_> {
             kinds = vec![
                 *ACTIONS
                     .iter()
+                    .chain(&DIRECTED_ACTIONS)
                     .find(|(name, _)| *name == only)
                     .ok_or("unknown action")?,
             ];
         }
         // A repeated action often takes the quorum away, which hides a fork that the first one has caused.
         let steps = match only {
+            Some(only) if DIRECTED_ACTIONS.iter().any(|(name, _)| *name == only) => 1,
             Some(_) if self.sim.config.crash.is_some() => 1,
             Some(_) if self.sim.rng.percent(50) => 1,
             _ => self.sim.rng.within(2, 6),
@@ -528,6 +540,7 @@ impl Operator<'_> {
             token: token.to_owned(),
             ..Flags::default()
         };
+        self.sim.hosts[host].volume.initial_cluster = Some(flags.initial_cluster.clone());
         self.sim.hosts[host]
             .volume
             .restore(snapshot, &flags.founder()?, bump)

@@ -132,6 +132,9 @@ impl Operator<'_> {
             .filter(|_| host.was_blank && started.members.is_empty() && !started.is_forced);
         self.checks.restored[number] = backup.and_then(|backup| backup.members().ok());
         let volume = &mut host.volume;
+        volume
+            .initial_cluster
+            .get_or_insert_with(|| host.flags.initial_cluster.clone());
         volume.has_joined = (volume.has_joined || started.is_joining) && !started.is_forced;
         volume.has_founded =
             (volume.has_founded || !(started.is_joining || started.members.is_empty())) && !started.is_forced;
@@ -140,6 +143,8 @@ impl Operator<'_> {
             volume.yielded_at = None;
         }
         if started.is_forced {
+            // A force names no other member.
+            volume.initial_cluster = Some(String::new());
             // A member belongs to its cluster from its first start on, even if it has never become ready.
             let joined = volume.last_founding.map(|founding| founding.0);
             let founding = volume
@@ -192,6 +197,7 @@ impl Operator<'_> {
         let (node, volume) = (&process.node, &mut host.volume);
         if let Some(founding) = node.founding() {
             self.checks.founded_at.entry(founding).or_insert(self.sim.now);
+            self.checks.acts.note_bootstrap(founding, volume);
         }
         let (is_new, applied) = (
             is_serving && !std::mem::replace(&mut member.has_served, true),

@@ -74,8 +74,8 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// All machines lose their disks, and begin again without the backup.
-    fn found_again(&mut self) -> Result<(), Violation> {
+    /// Gives all machines empty disks, and the flags for a new cluster without the backup.
+    pub(super) fn prepare_bootstrap(&mut self) -> Result<(), Violation> {
         for host in 0..HOSTS {
             self.wipe(host)?;
             let flags = &mut self.sim.hosts[host].flags;
@@ -85,6 +85,12 @@ impl Operator<'_> {
                 .iter_mut()
                 .for_each(|backup| backup.restore_on_start = false);
         }
+        Ok(())
+    }
+
+    /// All machines lose their disks, and begin again without the backup.
+    fn found_again(&mut self) -> Result<(), Violation> {
+        self.prepare_bootstrap()?;
         (0..VOTERS).for_each(|host| self.start(host));
         Ok(())
     }

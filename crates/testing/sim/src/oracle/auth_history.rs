@@ -5,7 +5,7 @@
 //! last one seen before the call and the current one must reject it.
 
 use super::auth_model::{self, Alarms, AuthInfo, AuthModel};
-use super::{Check, KvModel};
+use super::{Check, KvModel, PendingCall};
 use crate::call::User;
 use crate::world::time::{Nanos, show};
 use bytes::Bytes;
@@ -25,6 +25,10 @@ pub struct AuthHistory {
     rejected_values: BTreeMap<Bytes, Rejection>,
     /// Number of log entries rejected because of permissions or alarms.
     pub forbidden: u64,
+    /// Number of changes of users and roles that were rejected because another change overtook them.
+    pub(crate) overtaken_changes: u64,
+    /// The same for reads and deletes.
+    pub(crate) overtaken_reads: u64,
 }
 
 /// Users and roles, valid from an entry of the log on.
@@ -33,6 +37,8 @@ struct State {
     auth: AuthModel,
     /// Revision of the keys at that entry.
     from: i64,
+    /// Index of that entry.
+    index: u64,
 }
 
 #[derive(Debug)]
@@ -52,6 +58,7 @@ impl Default for AuthHistory {
         let first = State {
             auth: AuthModel::default(),
             from: 0,
+            index: 0,
         };
         AuthHistory {
             states: vec![first],
@@ -60,6 +67,8 @@ impl Default for AuthHistory {
             changes: Vec::new(),
             rejected_values: BTreeMap::new(),
             forbidden: 0,
+            overtaken_changes: 0,
+            overtaken_reads: 0,
         }
     }
 }
@@ -82,7 +91,14 @@ impl AuthHistory {
 
     /// Checks a command of the log and returns whether the KV model must apply it. Changes to users, roles and alarms
     /// are applied here.
-    pub fn apply(&mut self, command: &Command, values: &[Bytes], kv_model: &KvModel, now: Nanos) -> bool {
+    pub fn apply(
+        &mut self,
+        index: u64,
+        command: &Command,
+        values: &[Bytes],
+        kv_model: &KvModel,
+        now: Nanos,
+    ) -> bool {
         let caller = AuthInfo {
             name: &command.username,
             revision: command.auth_revision,
@@ -98,7 +114,7 @@ impl AuthHistory {
         };
         if alarm.is_some() || request.changes_permissions() {
             if outcome.is_ok() {
-                outcome = self.change(request, kv_model.revision);
+                outcome = self.change(index, request, kv_model.revision);
             }
             if let Some(alarm) = alarm {
                 auth_model::alarm(&mut self.alarms, alarm);
@@ -121,26 +137,36 @@ impl AuthHistory {
         outcome.is_ok()
     }
 
-    fn change(&mut self, request: &Request, revision: i64) -> Result<(), Rejection> {
+    fn change(&mut self, index: u64, request: &Request, revision: i64) -> Result<(), Rejection> {
         let mut next = self.current().clone();
         next.change(request)?;
         if next != *self.current() {
             self.states.push(State {
                 auth: next,
                 from: revision,
+                index,
             });
         }
         Ok(())
     }
 
+    /// Returns whether the member of a call has applied a change of users or roles during it. Nothing else can outdate a
+    /// token that was current when the call arrived.
+    fn was_overtaken(&self, call: &PendingCall) -> bool {
+        self.states
+            .iter()
+            .any(|state| call.applied.contains(&state.index))
+    }
+
     /// Checks the response to a request about users, roles or alarms: the log must contain it with the same outcome.
     pub fn check_change(
         &mut self,
-        user: &str,
+        call: &PendingCall,
         request: &Request,
         outcome: Result<(), Rejection>,
-        began: Nanos,
     ) -> Check {
+        let user = call.user.name.as_str();
+        let began = call.began;
         let same = |change: &&mut Change| {
             !change.acknowledged
                 && change.at >= began
@@ -153,9 +179,10 @@ impl AuthHistory {
         let has_run =
             |change: &Change| change.at >= began && change.user == user && change.request == *request;
         if outcome == Err(Rejection::AuthOldRevision)
-            && self.states.len() > 1
+            && self.was_overtaken(call)
             && !self.changes.iter().any(has_run)
         {
+            self.overtaken_changes += 1;
             return Ok(());
         }
         // The oldest one: a later change may belong to a later call.
@@ -204,8 +231,8 @@ impl AuthHistory {
 
     /// Checks a rejection because of permissions or an alarm. `values` are those that the request would have written.
     pub fn check_rejected(
-        &self,
-        user: &User,
+        &mut self,
+        call: &PendingCall,
         request: &Request,
         values: &[Bytes],
         rejection: Rejection,
@@ -221,11 +248,16 @@ impl AuthHistory {
         ) {
             return Ok(());
         }
+        let user = &call.user;
         let right = match values {
             [] if rejection == Rejection::NoSpace => true,
             // The member resolved the token and checked the permissions at different times: some change came in
             // between.
-            [] if rejection == Rejection::AuthOldRevision && user.revision == 0 => self.states.len() > 1,
+            [] if rejection == Rejection::AuthOldRevision && user.revision == 0 => {
+                let was_overtaken = self.was_overtaken(call);
+                self.overtaken_reads += u64::from(was_overtaken);
+                was_overtaken
+            }
             // The token is older than the last change, or newer than the member's state.
             [] if rejection == Rejection::AuthOldRevision => {
                 let mut states = self.states[since..].iter();
@@ -261,4 +293,30 @@ fn authorize(auth: &AuthModel, user: &User, request: &Request, kv_model: &KvMode
         revision,
     };
     auth.authorize(caller, request, &kv_model.leases)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::call::Call;
+    use crate::oracle::Checker;
+    use model::pb::etcdserverpb as pb;
+
+    #[test]
+    fn only_a_change_during_the_call_outdates_an_administrator() {
+        let add_role = |name: &str| {
+            Request::AuthRoleAdd(pb::AuthRoleAddRequest {
+                name: name.to_owned(),
+            })
+        };
+        let mut checker = Checker::default();
+        checker.auth.change(5, &add_role("first"), 1).unwrap();
+        let mut call = checker.begin(Call::Manage(add_role("second")), User::root(), 0);
+        let response = Err(Rejection::AuthOldRevision.into());
+        for (applied, is_accepted) in [(3..5, false), (5..6, true), (6..9, false)] {
+            call.applied = applied;
+            assert_eq!(checker.end(&call, &response, 0).is_ok(), is_accepted, "{call:?}");
+        }
+        assert_eq!(checker.auth.overtaken_changes, 1);
+    }
 }

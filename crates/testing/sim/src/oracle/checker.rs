@@ -18,6 +18,7 @@ use model::pb::etcdserverpb::response_op::Response;
 use model::{Command, Rejection, Request};
 use node::Error;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// Call without a response yet.
 #[derive(Clone, Debug)]
@@ -28,6 +29,8 @@ pub struct PendingCall {
     pub user: User,
     /// Start of the call.
     pub began: Nanos,
+    /// Indexes of the entries that its member has applied during the call. Empty until the response arrives.
+    pub(crate) applied: Range<u64>,
     /// Newest revision that any client had seen at the start of the call.
     min_revision: i64,
     /// Newest state of users and roles that any client had seen at the start of the call.
@@ -150,7 +153,10 @@ impl Checker {
         }
         let before = self.kv_model.revision;
         let values = values(&command.request);
-        if !self.auth.apply(command, &values, &self.kv_model, now) {
+        if !self
+            .auth
+            .apply(self.applied, command, &values, &self.kv_model, now)
+        {
             return Ok(());
         }
         let outcome = self.kv_model.apply(&command.request);
@@ -194,6 +200,7 @@ impl Checker {
             call,
             user,
             began: now,
+            applied: 0..0,
             min_revision: self.newest_seen,
             auth_state: self.auth.newest_seen(),
         }
@@ -279,10 +286,7 @@ impl Checker {
                 Ok(())
             }
             (Call::KeepAlive(id), CallResponse::KeepAlive(_)) => self.leases.renewed(id.0, pending.began),
-            (Call::Manage(request), CallResponse::Ok) => {
-                self.auth
-                    .check_change(&pending.user.name, request, Ok(()), pending.began)
-            }
+            (Call::Manage(request), CallResponse::Ok) => self.auth.check_change(pending, request, Ok(())),
             _ => Ok(()),
         }
     }
@@ -435,16 +439,14 @@ impl Checker {
             Call::Delete(delete) => (Some(Request::DeleteRange(delete.clone())), false),
             Call::Txn(txn) => (Some(Request::Txn(txn.clone())), is_old(txn)),
             Call::Manage(request) => {
-                return self
-                    .auth
-                    .check_change(&pending.user.name, request, Err(rejection), pending.began);
+                return self.auth.check_change(pending, request, Err(rejection));
             }
             _ => (None, false),
         };
         if let Some(request) = request {
             let since = if old { 0 } else { pending.auth_state };
             self.auth
-                .check_rejected(&pending.user, &request, &values, rejection, since, &self.kv_model)?;
+                .check_rejected(pending, &request, &values, rejection, since, &self.kv_model)?;
         }
         for value in values {
             if self.values.contains_key(&value) {

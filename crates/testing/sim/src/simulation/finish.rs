@@ -217,6 +217,11 @@ impl Simulation {
             totals.count("renewed", checker.leases.renewed);
             totals.count("locks", shared.locks);
             totals.count("forbidden", checker.auth.forbidden);
+            totals.count(
+                "exempt rejections: overtaken change",
+                checker.auth.overtaken_changes,
+            );
+            totals.count("exempt rejections: overtaken read", checker.auth.overtaken_reads);
         }
         totals
     }

@@ -109,7 +109,7 @@ impl Simulation {
             }
             (_, Message::Snapshot(..)) => Message::SnapshotReport(id, false),
             (_, Message::PeerRequest(number, _)) if notices => Message::PeerResponse(number, Err(broken)),
-            (_, Message::Call(number, ..)) if notices => Message::Response(number, Err(broken)),
+            (_, Message::Call(number, ..)) if notices => Message::Response(number, Err(broken), 0..0),
             (_, Message::Watch(number, ..)) => Message::WatchResponse(number, None),
             // A stream that has lost a message ends.
             (_, Message::WatchResponse(number, _)) => {
@@ -125,14 +125,14 @@ impl Simulation {
         if let Endpoint::Host(host) = envelope.to {
             return self.deliver_to_host(host, envelope, sent);
         }
-        let (Message::Response(number, _) | Message::WatchResponse(number, _)) = envelope.message else {
+        let (Message::Response(number, ..) | Message::WatchResponse(number, _)) = envelope.message else {
             return;
         };
         let history = SharedState::history_of(number);
         let mut shared = self.histories.all[history].shared.lock();
         shared.now = self.now;
         match envelope.message {
-            Message::Response(_, response) => shared.on_response(number, response),
+            Message::Response(_, response, applied) => shared.on_response(number, response, applied),
             Message::WatchResponse(_, response) => {
                 let events = response.as_ref().map_or(0, |response| response.events.len());
                 self.trace.lock().add_to_hash(number << 8 | events as u64);

@@ -67,6 +67,7 @@ impl Simulation {
         let delays = &mut host.delays;
         if result.write {
             let time = disk_time(&mut self.rng, delays.disk_percent.unwrap_or(100)) + delays.sync_delay;
+            delays.longest_sync = delays.longest_sync.max(time);
             self.queue.push(
                 delays.stalled_until.max(now) + time,
                 Event::Written(number, host.incarnation),

@@ -19,6 +19,12 @@ const HANDOVER_TIME: Nanos = 5 * SECOND;
 /// Time for which leadership must then stay where it is.
 const QUIET_TIME: Nanos = 6 * SECOND;
 
+/// Duration of a sync from which a disk looks slow for a moment. More than 99 of 100 syncs take under a quarter of it.
+const HICCUP: Nanos = 50 * MILLI;
+
+/// Delay of a leader beside which no hiccup of another disk matters.
+const VERY_SLOW: Nanos = 400 * MILLI;
+
 /// Longer than any scenario.
 const FOR_EVER: Nanos = 3600 * SECOND;
 
@@ -64,22 +70,7 @@ impl Simulation {
             }
             Scenario::Priority => self.play_priority(leader, follower),
             Scenario::PowerFailureAheadOfLog => self.play_power_failure(leader),
-            Scenario::SlowLeaderAmongOlder => {
-                self.config.older_members = true;
-                self.expect_failures_at(0);
-                self.node(leader)?
-                    .raft()
-                    .transfer_leader(self.hosts[0].member_id, Box::new(drop));
-                for id in (2..self.config.members).step_by(2) {
-                    self.change(id, |host| host.set_priority(0));
-                }
-                self.run_for(SECOND)?;
-                self.change(0, |host| host.slow_down(Part::Log, delay));
-                // Members without reports are timed in heartbeats, which cannot always show that they are four times as
-                // fast. Another member then leads first, and passes the leadership on.
-                let detours = u64::from(delay < 4 * self.config.heartbeat);
-                self.expect_handovers(1 + detours, |next| next % 2 == 1)
-            }
+            Scenario::SlowLeaderAmongOlder => self.play_slow_leader_among_older(delay, 0),
             Scenario::BusyLeaderWithoutLog => self.play_hanging_log(leader),
             Scenario::BusyFollowerWithoutLog => self.play_hanging_log(follower),
             Scenario::AllLogsHang => self.play_hanging_logs(leader, follower, None),
@@ -110,6 +101,44 @@ impl Simulation {
                 self.run_for(SECOND / 2)
             }
         }
+    }
+
+    /// `hiccup` is added to the syncs of h1, a preferred member, until the leader hands over.
+    fn play_slow_leader_among_older(&mut self, delay: Nanos, hiccup: Nanos) -> Result<(), Violation> {
+        self.config.older_members = true;
+        self.expect_failures_at(0);
+        self.node(self.current_leader()?.0)?
+            .raft()
+            .transfer_leader(self.hosts[0].member_id, Box::new(drop));
+        for id in (2..self.config.members).step_by(2) {
+            self.change(id, |host| host.set_priority(0));
+        }
+        self.run_for(SECOND)?;
+        self.change(0, |host| host.slow_down(Part::Log, delay));
+        self.hosts[1].slow_down(Part::Log, hiccup);
+        for host in &mut self.hosts {
+            host.delays.longest_sync = 0;
+        }
+        let (first, term) = self.current_leader()?;
+        let deadline = self.now + HANDOVER_TIME;
+        while self.now < deadline && self.node(first)?.is_leader() {
+            self.run_for(100 * MILLI)?;
+        }
+        self.hosts[1].slow_down(Part::Log, 0);
+        // If the disks of all preferred members were slow too, another member may lead until they have recovered.
+        let mut preferred = (0..self.config.members).filter(|id| self.config.is_older(*id));
+        let may_detour =
+            delay < VERY_SLOW && preferred.all(|id| self.hosts[id].delays.longest_sync >= HICCUP);
+        self.run_for(deadline - self.now)?;
+        let (leader, reached) = self.current_leader()?;
+        if !self.config.is_older(leader) {
+            return Err(format!("h{leader} leads five seconds after h0 became slow"));
+        }
+        if may_detour && reached == term + 2 {
+            self.count("exempt elections: detour");
+            return self.expect_leader(leader, reached, QUIET_TIME);
+        }
+        self.expect_leader(leader, term + 1, QUIET_TIME)
     }
 
     fn play_power_failure(&mut self, leader: usize) -> Result<(), Violation> {
@@ -204,23 +233,15 @@ impl Simulation {
 
     /// Checks that one election brings an expected leader in time, and that it stays.
     fn expect_handover(&mut self, is_expected: impl Fn(usize) -> bool) -> Result<(), Violation> {
-        self.expect_handovers(1, is_expected)
-    }
-
-    fn expect_handovers(
-        &mut self,
-        elections_max: u64,
-        is_expected: impl Fn(usize) -> bool,
-    ) -> Result<(), Violation> {
         let (before, term) = self.current_leader()?;
         self.run_for(HANDOVER_TIME)?;
-        let (leader, reached) = self.current_leader()?;
+        let (leader, _) = self.current_leader()?;
         if !is_expected(leader) {
             return Err(format!(
                 "h{leader} leads five seconds after a change under h{before}"
             ));
         }
-        self.expect_leader(leader, reached.clamp(term + 1, term + elections_max), QUIET_TIME)
+        self.expect_leader(leader, term + 1, QUIET_TIME)
     }
 
     fn expect_leader(&mut self, id: usize, term: u64, time: Nanos) -> Result<(), Violation> {
@@ -248,5 +269,28 @@ impl Simulation {
         self.heal();
         self.run_for(3 * SECOND)?;
         self.expect_lagging(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::SimConfig;
+    use crate::run::run_with;
+
+    /// Random hiccups seldom come at the right moment.
+    #[test]
+    fn hiccup_of_the_preferred_member_causes_a_counted_detour() {
+        let config = SimConfig {
+            members: 3,
+            ..Scenario::SlowLeaderAmongOlder.config(0)
+        };
+        let report = run_with(0, Some(config), |sim| {
+            sim.found()?;
+            sim.run_for(2 * SECOND)?;
+            sim.play_slow_leader_among_older(210 * MILLI, 130 * MILLI)
+        });
+        let report = report.unwrap_or_else(|failure| panic!("{failure}"));
+        assert_eq!(report.totals["exempt elections: detour"], 1);
     }
 }

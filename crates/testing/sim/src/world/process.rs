@@ -304,12 +304,13 @@ impl Process {
     fn call(&self, id: usize, number: u64, call: Call, user: &User, outbox: Outbox) {
         let node = self.node.clone();
         let caller = user.caller(&node);
+        let first_unapplied = node.applied().0 + 1;
         self.runtime.spawn(async move {
             let response = serve(&node, call, &caller).await;
             outbox.put(
                 Endpoint::Host(id),
                 Endpoint::Clients,
-                Message::Response(number, response),
+                Message::Response(number, response, first_unapplied..node.applied().0 + 1),
             );
         });
     }

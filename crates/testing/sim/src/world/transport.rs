@@ -48,8 +48,8 @@ pub enum Message {
     PeerResponse(u64, Result<PeerResponse>),
     /// Call of a client, by number, with its user.
     Call(u64, Call, User),
-    /// Response to it.
-    Response(u64, Result<CallResponse>),
+    /// Response to it. For the checks, it has the indexes of the entries that the member has applied during the call.
+    Response(u64, Result<CallResponse>, std::ops::Range<u64>),
     /// Opens a watch, by number. The last field is the reader's delay between responses, in milliseconds.
     Watch(u64, pb::WatchCreateRequest, u64),
     /// Requests a progress notification on a watch.

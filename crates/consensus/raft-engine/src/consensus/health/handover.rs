@@ -176,6 +176,7 @@ impl HandoverPolicy {
     }
 
     #[seeded_bug(SeededBug::HandoverToSlowMember, is_known && FASTER * candidate.delay_ms <= own_ms => true)]
+    #[seeded_bug(crate::HandoverBug::NeedlessDetour, 2 * time.tick_ms => FASTER * time.tick_ms)]
     fn for_disks(&mut self, time: Time, leader: &Leader<'_>, candidates: &[Candidate]) -> Option<Handover> {
         let handover = self.trouble(time, leader).and_then(|(reason, own_ms)| {
             let is_faster = |candidate: &&Candidate| {

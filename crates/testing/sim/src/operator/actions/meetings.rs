@@ -30,7 +30,7 @@ impl Operator<'_> {
     }
 
     /// Founds an empty cluster of one with another token. Returns whether it serves.
-    fn found_alone(&mut self, host: usize) -> Result<bool, Violation> {
+    pub(super) fn found_alone(&mut self, host: usize) -> Result<bool, Violation> {
         self.wipe(host)?;
         let flags = Flags {
             name: format!("h{host}"),
@@ -56,7 +56,7 @@ impl Operator<'_> {
     }
 
     /// Expects that either `host` or the two others serve, and that the other side has yielded.
-    fn expect_winner(&mut self, what: &str, host: usize, wins: bool) -> Result<(), Violation> {
+    pub(super) fn expect_winner(&mut self, what: &str, host: usize, wins: bool) -> Result<(), Violation> {
         self.expect(what, 15 * SECOND, |run| {
             (0..VOTERS).all(|other| match (other == host) == wins {
                 true => run.sim.hosts[other].serving().is_some(),

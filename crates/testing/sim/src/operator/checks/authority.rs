@@ -1,6 +1,7 @@
 //! The opposite of the check for forks: a member stops for good only after an act of the operator that means this. The
 //! check knows what the operator has done and when, and nothing of the evidence that members use.
 
+use crate::host::volume::Volume;
 use crate::operator::steps::{HOSTS, Operator};
 use crate::oracle::Violation;
 use crate::world::time::{Nanos, SECOND};
@@ -9,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Time within which the order of two events at different machines is not defined.
 const SIMULTANEOUS: Nanos = 2 * SECOND;
 
-/// Time after its start in which a member that began alone counts as a part of a bootstrap that has gone wrong.
-const BOOTSTRAP: Nanos = 30 * SECOND;
+/// The most service that the manual lets a missed bootstrap cost. It limits an exemption, and justifies no stop.
+const LOST_SERVICE_MAX: Nanos = 30 * SECOND;
 
 /// The acts of the operator, and the state of the clusters at that time.
 #[derive(Default)]
@@ -24,9 +25,19 @@ pub struct Acts {
     pub kept: Option<u128>,
     /// The foundings that had a quorum, at each step.
     quorums: BTreeMap<Nanos, BTreeSet<u128>>,
+    /// The `--initial-cluster` with which the operator has begun each founding.
+    bootstraps: BTreeMap<u128, String>,
 }
 
 impl Acts {
+    pub(super) fn note_bootstrap(&mut self, founding: u128, volume: &Volume) {
+        if !volume.has_joined
+            && let Some(members) = &volume.initial_cluster
+        {
+            self.bootstraps.entry(founding).or_insert_with(|| members.clone());
+        }
+    }
+
     fn quorums_around(&self, time: Nanos) -> impl Iterator<Item = &BTreeSet<u128>> {
         self.quorums
             .range(time - SIMULTANEOUS..=time + SIMULTANEOUS)
@@ -84,50 +95,71 @@ impl Operator<'_> {
         }
     }
 
-    /// Returns whether `member list` of a cluster with a quorum, other than `own`, shows this host as unstarted.
-    fn is_unstarted_member(&self, host: usize, own: u128) -> bool {
-        let (quorums, url) = (self.quorums(), format!("http://h{host}:2380"));
-        let nodes = self.sim.hosts.iter().filter_map(|other| other.node());
-        let mut others = nodes.filter(|node| {
-            node.founding()
-                .is_some_and(|id| id != own && quorums.contains(&id))
+    /// Returns whether the operator has named this host as an initial member of another cluster, which works without it.
+    ///
+    /// etcd would serve two histories at the addresses of that one cluster, and the twin test accepts a stop where etcd
+    /// forks. An address that only `member add` has named can belong to an unrelated cluster, which etcd leaves alone.
+    fn has_missed_bootstrap(&self, host: usize, own: u128) -> bool {
+        let url = &self.sim.hosts[host].url;
+        let mut intended = self.quorums();
+        intended.retain(|founding| {
+            let members = self.checks.acts.bootstraps.get(founding);
+            *founding != own && members.is_some_and(|members| members.contains(url))
         });
-        others.any(|node| {
-            let cluster = node.cluster();
-            cluster
-                .members()
-                .any(|member| member.peer_urls.contains(&url) && member.client_urls.is_empty())
+        (0..HOSTS).any(|other| {
+            let founding = self.sim.hosts[other].node().and_then(|node| node.founding());
+            // A machine that has run in that cluster, or was removed from it, may have been reused on purpose.
+            founding.is_some_and(|founding| intended.contains(&founding))
+                && self
+                    .listed(other, host)
+                    .is_some_and(|member| member.client_urls.is_empty())
         })
     }
 
-    pub(in crate::operator) fn check_authority(&self, host: usize, outcome: &str) -> Result<(), Violation> {
-        let (acts, volume) = (&self.checks.acts, &self.sim.hosts[host].volume);
+    /// Returns the counter of the exemption that covers a stop for which the operator has not asked.
+    fn exemption(&self, host: usize, outcome: &str) -> Option<&'static str> {
+        let volume = &self.sim.hosts[host].volume;
+        let has_lost_little = self.sim.now < volume.served_since? + LOST_SERVICE_MAX + SIMULTANEOUS;
+        let has_restored = !self.checks.acts.restores.is_empty();
+        match outcome {
+            // A copy knows nothing of the time in which its original has worked.
+            "stops: usurper" if volume.is_copy => Some("exempt stops: old copy"),
+            "stops: replaced" | "stops: old site" if volume.is_copy && has_restored => {
+                Some("exempt stops: old copy")
+            }
+            "stops: usurper" if has_lost_little && self.has_missed_bootstrap(host, volume.founding?) => {
+                Some("exempt stops: missed bootstrap")
+            }
+            _ => None,
+        }
+    }
+
+    pub(in crate::operator) fn check_authority(
+        &mut self,
+        host: usize,
+        outcome: &str,
+    ) -> Result<(), Violation> {
+        let acts = &self.checks.acts;
+        let volume = &self.sim.hosts[host].volume;
         let Some((own, since)) = volume.founding.zip(volume.served_since) else {
             return Ok(());
         };
-        // A copy knows nothing of the time in which its original has worked.
-        let is_copy = self
-            .sim
-            .hosts
-            .iter()
-            .any(|host| host.volume.is_copy && host.volume.founding == Some(own));
-        let was_lost =
-            |time: &Nanos| is_copy || acts.quorums_around(*time).any(|quorums| !quorums.contains(&own));
+        let was_lost = |time: &Nanos| acts.quorums_around(*time).any(|quorums| !quorums.contains(&own));
         let is_meant = match outcome {
             "stops: replaced" | "stops: old site" => {
                 acts.forced.contains(&own) || acts.restores.iter().any(was_lost)
             }
-            "stops: usurper" => {
-                let is_young = self.sim.now < since + BOOTSTRAP + SIMULTANEOUS;
-                is_copy
-                    || acts.quorums_around(since).flatten().any(|other| *other != own)
-                    || (is_young && self.is_unstarted_member(host, own))
-            }
+            "stops: usurper" => acts.quorums_around(since).flatten().any(|other| *other != own),
             "stops: dropped" => acts.has_chosen,
             _ => true,
         };
-        is_meant
-            .then_some(())
-            .ok_or(format!("h{host} {outcome}, which the operator has not asked for"))
+        if is_meant {
+            return Ok(());
+        }
+        let Some(exemption) = self.exemption(host, outcome) else {
+            return Err(format!("h{host} {outcome}, which the operator has not asked for"));
+        };
+        self.sim.count(exemption);
+        Ok(())
     }
 }
