@@ -16,6 +16,12 @@ impl Totals {
         other.0.iter().for_each(|(name, times)| self.count(name, *times));
     }
 
+    /// Returns each name with its count.
+    #[doc(hidden)]
+    pub fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.0.iter().map(|(name, times)| (*name, *times))
+    }
+
     /// Returns the share of the operator's acknowledged writes that old copies have exempted from the checks for a loss.
     pub fn exempt_percent(&self) -> f64 {
         100.0 * self["exempt writes"] as f64 / self["acknowledged writes"].max(1) as f64

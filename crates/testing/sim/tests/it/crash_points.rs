@@ -63,13 +63,27 @@ fn check(seeds: std::ops::Range<u64>, members: usize, patterns: usize) -> Totals
 /// Catches acknowledged writes that are not durable, a log truncated or released too early, a recovered state that does
 /// not match the log, and a failed start after a power failure, also of a new data directory.
 #[test]
+#[cfg_attr(not(feature = "bugs"), ignore = "needs the feature bugs")]
 fn single_member_recovers_all_acknowledged_writes() {
     let report = check(support::seeds(1..2), 1, 3);
     assert!(report["answered"] + report["rejected"] >= 1900, "{report:?}");
 }
 
+/// The sample's share of the test above.
+#[cfg(not(feature = "bugs"))]
+#[test]
+fn single_member_recovers_in_a_short_run() {
+    let config = SimConfig {
+        faults_for: SECOND,
+        ..busy(1, 1)
+    };
+    let report = crash_points(1, config, 1).unwrap_or_else(|failure| panic!("{failure}"));
+    assert!(report.totals["restarts"] >= 50, "{report:?}");
+}
+
 /// Catches votes and append responses that are not durable, and half-installed snapshots.
 #[test]
+#[cfg_attr(not(feature = "bugs"), ignore = "needs the feature bugs")]
 fn members_recover_votes_and_reported_log() {
     let report = check(support::seeds(5..6), 3, 3);
     assert!(report["answered"] >= 500, "{report:?}");
@@ -78,17 +92,17 @@ fn members_recover_votes_and_reported_log() {
 
 /// Catches crash points that detect nothing.
 #[cfg(feature = "bugs")]
-#[test]
-fn crash_points_detect_seeded_durability_bugs() {
-    for bug in [
-        SeededBug::FsyncSkipped,
-        SeededBug::LogReleasedEarly,
-        SeededBug::AppliedIndexLate,
-    ] {
-        seeded_bugs::switch_on(Some(bug));
-        let report = crash_points(1, busy(1, 1), 6);
-        seeded_bugs::switch_on(None);
-        let found = report.expect_err("the seeded bug was not found");
-        println!("{bug:?}: {}", found.violation);
-    }
+fn detect(bug: SeededBug) {
+    seeded_bugs::switch_on(Some(bug));
+    let report = crash_points(1, busy(1, 1), 6);
+    seeded_bugs::switch_on(None);
+    let found = report.expect_err("the seeded bug was not found");
+    println!("{bug:?}: {}", found.violation);
+}
+
+#[cfg(feature = "bugs")]
+full_tests! {
+    skipped_fsync_is_detected => detect(SeededBug::FsyncSkipped),
+    early_release_of_the_log_is_detected => detect(SeededBug::LogReleasedEarly),
+    late_applied_index_is_detected => detect(SeededBug::AppliedIndexLate),
 }

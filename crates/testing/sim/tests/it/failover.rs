@@ -22,6 +22,7 @@ fn run(seeds: std::ops::Range<u64>, faults: FaultKinds) -> Totals {
 }
 
 #[test]
+#[cfg_attr(not(feature = "bugs"), ignore = "needs the feature bugs")]
 fn healthy_members_serve_all_requests() {
     let faults = FaultKinds {
         kill: true,
@@ -36,6 +37,7 @@ fn healthy_members_serve_all_requests() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "bugs"), ignore = "needs the feature bugs")]
 fn healthy_members_serve_all_requests_beside_slow_and_stalled_disks() {
     let faults = FaultKinds {
         stall: true,
@@ -47,6 +49,7 @@ fn healthy_members_serve_all_requests_beside_slow_and_stalled_disks() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "bugs"), ignore = "needs the feature bugs")]
 fn wrong_suspicion_deposes_no_leader() {
     let faults = FaultKinds {
         suspicion: true,

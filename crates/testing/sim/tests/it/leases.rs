@@ -7,7 +7,8 @@ use sim::{FaultKinds, SECOND, SimConfig, run_seed};
 #[test]
 fn paused_leader_does_not_expire_renewed_leases() {
     let mut expired = 0;
-    for seed in 0..20 {
+    let seeds = if crate::IS_FULL { 20 } else { 2 };
+    for seed in 0..seeds {
         let config = SimConfig {
             members: 3,
             clients: 1,
@@ -27,5 +28,5 @@ fn paused_leader_does_not_expire_renewed_leases() {
             Err(failure) => panic!("{failure}"),
         }
     }
-    assert!(expired > 200, "only {expired} leases expired");
+    assert!(expired > 10 * seeds, "only {expired} leases expired");
 }

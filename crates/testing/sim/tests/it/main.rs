@@ -1,9 +1,27 @@
 //! Tests of the simulator, and the seeds that every change must pass.
+//!
+//! By default, only a sample runs. The feature `bugs` adds the other seeds and the search for seeded bugs.
+
+/// Whether all seeds run, instead of a sample.
+const IS_FULL: bool = cfg!(feature = "bugs");
+
+/// Declares tests that the sample leaves out. Long work is split into several, so that each stays within its timeout.
+macro_rules! full_tests {
+    ($($name:ident => $body:expr,)*) => {$(
+        #[test]
+        #[cfg_attr(not(feature = "bugs"), ignore = "needs the feature bugs")]
+        fn $name() {
+            $body;
+        }
+    )*};
+}
 
 mod crash_points;
+mod exemptions;
 mod failover;
 mod leases;
 mod operator;
+mod parts;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;
 mod seeds;

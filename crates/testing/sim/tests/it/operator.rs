@@ -2,28 +2,29 @@
 
 use sim::{Loss, Plot, crash_after_each_step, run_seed};
 
-#[test]
-fn each_procedure_survives_a_crash_after_each_step() {
+/// Checks that a procedure survives a crash after each of its steps.
+fn crash_throughout(action: &'static str, steps_min: u64) {
     const LOSSES: [Loss; 4] = [Loss::AllButLast, Loss::All, Loss::Nothing, Loss::Half];
-    for (action, steps_min) in [
-        ("interrupt a founding", 20),
-        ("add a member", 4),
-        ("force", 10),
-        ("lose all disks", 40),
-        ("damage a store", 30),
-        ("damage a log", 40),
-        ("go back to etcd and forth", 30),
-        ("change the engine", 9),
-        ("lose the first site", 10),
-    ] {
-        let steps = crash_after_each_step(0, Plot::Operator(Some(action)), |step| LOSSES[step as usize % 4]);
-        let steps = steps.unwrap_or_else(|failure| panic!("{failure}"));
-        assert!(steps >= steps_min, "{action} has only {steps} steps");
-    }
+    let steps = crash_after_each_step(0, Plot::Operator(Some(action)), |step| LOSSES[step as usize % 4]);
+    let steps = steps.unwrap_or_else(|failure| panic!("{failure}"));
+    assert!(steps >= steps_min, "{action} has only {steps} steps");
+}
+
+full_tests! {
+    bootstrap_survives_each_crash => crash_throughout("interrupt a founding", 20),
+    member_add_survives_each_crash => crash_throughout("add a member", 4),
+    force_survives_each_crash => crash_throughout("force", 10),
+    restore_survives_each_crash => crash_throughout("lose all disks", 40),
+    store_repair_survives_each_crash => crash_throughout("damage a store", 30),
+    log_repair_survives_each_crash => crash_throughout("damage a log", 40),
+    migration_survives_each_crash => crash_throughout("go back to etcd and forth", 30),
+    conversion_survives_each_crash => crash_throughout("change the engine", 9),
+    promotion_survives_each_crash => crash_throughout("lose the first site", 10),
 }
 
 /// As `docs/emergency.md` says, both sides take writes. A force of one member must end that, and keep all earlier writes.
 #[test]
+#[cfg_attr(not(feature = "bugs"), ignore = "needs the feature bugs")]
 fn a_clone_and_its_original_can_fork_their_cluster() {
     let plot = Plot::Operator(Some("run a clone beside its original"));
     let run =

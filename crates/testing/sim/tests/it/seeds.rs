@@ -3,36 +3,60 @@
 //! A failing seed is reported with its last events. `cargo run -p sim -- --seed N --trace` reproduces it.
 //! `QUORATE_SEEDS` selects other seeds.
 
-use sim::{Damage, Failure, Plot, Scenario, Totals, run_seed, run_seeds, threads};
+use crate::parts::{self, Counts};
+use sim::{Damage, Plot, Scenario, Totals, run_seed, run_seeds, threads};
 use std::ops::{ControlFlow, Range};
 
 /// Default seeds.
-const SEEDS: Range<u64> = 0..1000;
+pub(crate) const SEEDS: Range<u64> = 0..1000;
 
-/// Runs seeds until the first failure.
-fn run(seeds: Range<u64>, totals: &mut Totals) -> Result<(), Box<Failure>> {
-    let mut outcome = Ok(());
+/// Runs seeds, and panics at the first failure.
+fn run(seeds: Range<u64>) -> Counts {
+    let mut totals = Totals::default();
     let one = |seed| run_seed(seed, None, false);
-    run_seeds(seeds, threads(), one, |_, ended| match ended {
-        Ok(report) => {
-            totals.add(&report.totals);
-            ControlFlow::Continue(())
-        }
-        Err(failure) => {
-            outcome = Err(failure);
-            ControlFlow::Break(())
-        }
+    run_seeds(seeds, threads(), one, |_, ended| {
+        totals.add(&ended.unwrap_or_else(|failure| panic!("{failure}")).totals);
+        ControlFlow::Continue(())
     });
-    outcome
+    totals
+        .counts()
+        .map(|(name, count)| (name.to_owned(), count))
+        .collect()
 }
 
+#[cfg(not(feature = "bugs"))]
 #[test]
-fn faults_cause_no_violation() {
-    let mut totals = Totals::default();
-    if let Err(failure) = run(support::seeds(SEEDS), &mut totals) {
-        panic!("{failure}");
+fn faults_cause_no_violation_in_a_sample() {
+    let totals = run(support::seeds(0..50));
+    assert!(totals["answered"] > 0, "{totals:?}");
+}
+
+/// The part that finishes last also checks the totals of all.
+fn run_part(part: u64) {
+    let seeds = support::seeds(SEEDS);
+    let counts = run(parts::part_of(&seeds, part));
+    if let Some(totals) = parts::finish(&seeds, part, &counts).unwrap() {
+        println!("{totals:#?}");
+        check_totals(&totals);
     }
-    println!("{totals:#?}");
+}
+
+// One for each of `parts::PARTS`.
+full_tests! {
+    faults_cause_no_violation_0 => run_part(0),
+    faults_cause_no_violation_1 => run_part(1),
+    faults_cause_no_violation_2 => run_part(2),
+    faults_cause_no_violation_3 => run_part(3),
+    faults_cause_no_violation_4 => run_part(4),
+    faults_cause_no_violation_5 => run_part(5),
+    faults_cause_no_violation_6 => run_part(6),
+    faults_cause_no_violation_7 => run_part(7),
+    faults_cause_no_violation_8 => run_part(8),
+    faults_cause_no_violation_9 => run_part(9),
+}
+
+fn check_totals(totals: &Counts) {
+    let total = |name: &str| totals.get(name).copied().unwrap_or(0);
     // Catches changes that let the runs test nothing.
     for (name, per_hundred_seeds) in [
         ("simulated seconds", 2000),
@@ -46,35 +70,49 @@ fn faults_cause_no_violation() {
         ("expired", 100),
         ("forbidden", 150),
     ] {
-        assert!(100 * totals[name] > per_hundred_seeds * totals["seeds"], "{name}");
+        assert!(100 * total(name) > per_hundred_seeds * total("seeds"), "{name}");
     }
     let outcomes = "stops: replaced, stops: usurper, stops: dropped, stops: has yielded, stops: outvoted, stops: used ID, \
         stops: copy, stops: second force, crashes within a step, repairs of a store, repairs of a log, runs of etcd, \
         migrations of a cluster, conversions, second ballots, recoveries by force, recoveries by replacement, \
         logs that end before their stores, stores that end before their logs begin, promotions of the standby";
     for name in outcomes.split(", ") {
-        assert!(totals[name] > 0, "no run has reached {name:?}");
+        assert!(total(name) > 0, "no run has reached {name:?}");
     }
-    assert!(totals.exempt_percent() <= 2.0);
+    assert!(100 * total("exempt writes") <= 2 * total("acknowledged writes"));
+    // Catches an exemption that has become the rule.
+    for (name, per_thousand_seeds) in [
+        ("exempt stops: missed bootstrap", 10),
+        ("exempt stops: old copy", 10),
+        ("exempt rejections: overtaken change", 10),
+        ("exempt rejections: overtaken read", 1000),
+        ("exempt elections: detour", 2),
+    ] {
+        assert!(
+            1000 * total(name) <= per_thousand_seeds * total("seeds"),
+            "{name}"
+        );
+    }
 }
 
-/// The ordinary seeds can leave one out.
-#[test]
-fn each_scenario_and_each_damage_passes() {
-    for plot in Scenario::all()
-        .into_iter()
-        .map(Plot::Scenario)
-        .chain(Damage::ALL.map(Plot::Damage))
-    {
+/// Runs each plot, because the ordinary seeds can leave one out.
+fn run_each(plots: impl IntoIterator<Item = Plot>) {
+    for plot in plots {
         for seed in support::seeds(0..3) {
             run_seed(seed, Some(plot.config(seed)), false).unwrap_or_else(|failure| panic!("{failure}"));
         }
     }
 }
 
+full_tests! {
+    each_scenario_passes => run_each(Scenario::all().into_iter().map(Plot::Scenario)),
+    each_scenario_of_damage_passes => run_each(Damage::ALL.map(Plot::Damage)),
+}
+
 #[test]
 fn same_seed_gives_same_run() {
-    for seed in 0..12 {
+    let seeds = if crate::IS_FULL { 12 } else { 3 };
+    for seed in 0..seeds {
         let hash = |seed| match run_seed(seed, None, false) {
             Ok(report) => report.hash,
             Err(failure) => failure.hash,
