@@ -5,7 +5,7 @@
 /// Whether all seeds run, instead of a sample.
 const IS_FULL: bool = cfg!(feature = "bugs");
 
-/// Declares tests that the sample leaves out. Long work is split into several, so that each stays within its timeout.
+/// Declares tests that the sample leaves out.
 macro_rules! full_tests {
     ($($name:ident => $body:expr,)*) => {$(
         #[test]
@@ -21,7 +21,6 @@ mod exemptions;
 mod failover;
 mod leases;
 mod operator;
-mod parts;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;
 mod seeds;

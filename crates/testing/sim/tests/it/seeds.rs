@@ -3,12 +3,14 @@
 //! A failing seed is reported with its last events. `cargo run -p sim -- --seed N --trace` reproduces it.
 //! `QUORATE_SEEDS` selects other seeds.
 
-use crate::parts::{self, Counts};
 use sim::{Damage, Plot, Scenario, Totals, run_seed, run_seeds, threads};
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 /// Default seeds.
 pub(crate) const SEEDS: Range<u64> = 0..1000;
+
+type Counts = BTreeMap<String, u64>;
 
 /// Runs seeds, and panics at the first failure.
 fn run(seeds: Range<u64>) -> Counts {
@@ -31,31 +33,12 @@ fn faults_cause_no_violation_in_a_sample() {
     assert!(totals["answered"] > 0, "{totals:?}");
 }
 
-/// The part that finishes last also checks the totals of all.
-fn run_part(part: u64) {
-    let seeds = support::seeds(SEEDS);
-    let counts = run(parts::part_of(&seeds, part));
-    if let Some(totals) = parts::finish(&seeds, part, &counts).unwrap() {
-        println!("{totals:#?}");
-        check_totals(&totals);
-    }
-}
-
-// One for each of `parts::PARTS`.
 full_tests! {
-    faults_cause_no_violation_0 => run_part(0),
-    faults_cause_no_violation_1 => run_part(1),
-    faults_cause_no_violation_2 => run_part(2),
-    faults_cause_no_violation_3 => run_part(3),
-    faults_cause_no_violation_4 => run_part(4),
-    faults_cause_no_violation_5 => run_part(5),
-    faults_cause_no_violation_6 => run_part(6),
-    faults_cause_no_violation_7 => run_part(7),
-    faults_cause_no_violation_8 => run_part(8),
-    faults_cause_no_violation_9 => run_part(9),
+    faults_cause_no_violation => check_totals(&run(support::seeds(SEEDS))),
 }
 
 fn check_totals(totals: &Counts) {
+    println!("{totals:#?}");
     let total = |name: &str| totals.get(name).copied().unwrap_or(0);
     // Catches changes that let the runs test nothing.
     for (name, per_hundred_seeds) in [
