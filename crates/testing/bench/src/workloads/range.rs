@@ -233,11 +233,12 @@ mod tests {
     fn an_interval_never_leaves_the_keys() {
         let options = options(&["--keys", "1000"]);
         let mut read = Read::new(&options, Shape::interval(100));
+        let end = Keys::new(&options).key(1000);
         for number in 0..1000 {
             let mut body = Vec::new();
             read.request(number, 0, &mut body);
             let request = RangeRequest::decode(&body[..]).unwrap();
-            assert!(request.range_end <= Keys::new(&options).key(1000));
+            assert!(request.range_end <= end);
         }
     }
 }
