@@ -198,6 +198,7 @@ mod tests {
         };
         change(&mut cluster);
         Outcome {
+            excused_verdicts: 0,
             setup_error: None,
             clusters: [(ClusterName('A'), cluster)].into(),
         }
