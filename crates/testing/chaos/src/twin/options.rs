@@ -67,7 +67,7 @@ pub struct TwinOptions {
     /// The same for all differences from etcd that the last release has too
     #[arg(long, requires = "release")]
     pub regressions_only: bool,
-    /// Replay known-failures.txt. Fails if one of its schedules has become worse, or is no longer worse than etcd
+    /// Replay known-failures.txt. Fails if one of its schedules is worse than etcd in a way that is not listed
     #[arg(long, conflicts_with_all = ["seeds", "ingredients", "procedures", "guests", "known", "regressions_only"])]
     pub known_failures: bool,
     /// Print the schedules without running them

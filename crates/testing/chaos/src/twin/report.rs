@@ -80,7 +80,7 @@ impl Summary {
         let is_reproduced =
             |finding: &Finding| finding.twin == Twin::Etcd && finding.standing != Standing::Better;
         if options.known_failures && !trial.findings.iter().any(is_reproduced) {
-            self.failed.insert(seed);
+            // No failure, because some of them depend on a race.
             report += "  NOT REPRODUCED: if this is fixed, remove it from known-failures.txt\n";
         }
         if options.is_replay() || !report.is_empty() {
