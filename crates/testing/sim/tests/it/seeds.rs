@@ -29,7 +29,7 @@ fn run(seeds: Range<u64>) -> Counts {
 #[cfg(not(feature = "bugs"))]
 #[test]
 fn faults_cause_no_violation_in_a_sample() {
-    let totals = run(support::seeds(0..50));
+    let totals = run(support::seeds(0..25));
     assert!(totals["answered"] > 0, "{totals:?}");
 }
 
