@@ -5,6 +5,7 @@
 
 use crate::catch_up::HistoryCursor;
 use crate::state::State;
+use crate::state::progress::Occasion;
 use crate::stats::EventCounters;
 use crate::stream::queue::Queue;
 use crate::sync::Mutex;
@@ -74,11 +75,22 @@ impl Hub {
                 .for_each_watcher(|state, _, from| state.resume(stream, from));
         }
         let (due, next_report, has_closed) = self.shared.with_state(|state, _| {
-            let due = state.progress_timer.take_due(now);
+            let mut due = Vec::from_iter(
+                state
+                    .progress_timer
+                    .take_due(now)
+                    .into_iter()
+                    .map(|stream| (stream, Occasion::Interval)),
+            );
+            // The store can be a moment ahead of the hub, whose revision the reports have.
+            let compacted = state.store.view().compacted().min(state.revision);
+            let overtaken = state.progress_timer.take_compacted(compacted);
+            due.extend(overtaken.into_iter().map(|stream| (stream, Occasion::Compaction)));
             (due, state.progress_timer.next(), state.remove_closed())
         });
-        for stream in due {
-            let report = |state: &mut State, wakers: &mut _, from| state.report_idle(stream, from, wakers);
+        for (stream, occasion) in due {
+            let report =
+                |state: &mut State, wakers: &mut _, from| state.report_idle(stream, occasion, from, wakers);
             self.shared.for_each_watcher(report);
         }
         if self.shared.catch_up()? || has_closed {

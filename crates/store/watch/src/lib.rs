@@ -43,6 +43,9 @@
 //! A progress response says "you have seen everything up to revision R". Kubernetes serves reads from its cache on that
 //! promise. Such responses share the queue with the events, so they cannot overtake them. A stream with a watcher that
 //! is not synced gets none, because the statement would be false for that watcher.
+//!
+//! Watchers with `progress_notify` also get one after each compaction. A client that reconnects then resumes from a
+//! revision that still exists, however long its keys have been idle.
 
 mod catch_up;
 mod error;

@@ -153,6 +153,7 @@ impl EffectRunner {
         }
         if compact {
             node.wakeups.compaction.wake();
+            node.wakeups.watch.wake();
         }
         if permissions {
             node.wakeups.watch.wake();

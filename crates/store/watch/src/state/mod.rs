@@ -8,7 +8,7 @@
 
 pub(crate) mod index;
 mod invariants;
-mod progress;
+pub(crate) mod progress;
 mod requests;
 pub(crate) mod ring;
 pub(crate) mod watcher;
@@ -69,6 +69,8 @@ pub(crate) const WATCHERS_PER_STEP: usize = 1000;
 impl State {
     pub fn new(store: Store, options: &Options) -> State {
         let revision = store.view().revision();
+        let mut progress_timer = ProgressTimer::new(options.progress_interval);
+        progress_timer.take_compacted(store.view().compacted());
         State {
             ring: Ring::new(revision, options.ring_revisions_max, options.ring_bytes_max),
             revision,
@@ -76,7 +78,7 @@ impl State {
             watchers: WatcherSlab::default(),
             unsynced: BTreeSet::new(),
             streams: BTreeMap::new(),
-            progress_timer: ProgressTimer::new(options.progress_interval),
+            progress_timer,
             deferred_progress: None,
             closed: Vec::new(),
             index: Index::large(),

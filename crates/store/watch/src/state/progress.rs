@@ -1,5 +1,6 @@
 //! Timer for the progress reports to idle watchers.
 
+use model::Revision;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
@@ -10,6 +11,16 @@ pub(crate) struct ProgressTimer {
     /// Due time of each stream; `None` until the next tick, which has the current time.
     streams: HashMap<u64, Option<Duration>>,
     unscheduled: Vec<u64>,
+    /// The compacted revision at the last tick.
+    compacted: Revision,
+}
+
+/// The occasion of a progress report.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    Interval,
+    /// A client resumes from the last revision that it was told, which must not fall behind the compacted one.
+    Compaction,
 }
 
 impl ProgressTimer {
@@ -19,6 +30,7 @@ impl ProgressTimer {
             due: BTreeSet::new(),
             streams: HashMap::new(),
             unscheduled: Vec::new(),
+            compacted: Revision::NEVER_COMPACTED,
         }
     }
 
@@ -58,6 +70,14 @@ impl ProgressTimer {
             self.schedule(stream, if next > now { next } else { now + interval });
         }
         streams
+    }
+
+    /// Returns all streams, in order, if the store has been compacted since the last call.
+    pub(crate) fn take_compacted(&mut self, compacted: Revision) -> BTreeSet<u64> {
+        match std::mem::replace(&mut self.compacted, compacted) < compacted {
+            true => self.streams.keys().copied().collect(),
+            false => BTreeSet::new(),
+        }
     }
 
     /// Returns when the next stream is due.

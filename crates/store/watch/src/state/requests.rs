@@ -1,5 +1,6 @@
 //! Handling of client requests and their responses.
 
+use super::progress::Occasion;
 use super::watcher::{Entry, SyncState, Watcher, requested_range};
 use super::{State, Stream, WATCHERS_PER_STEP};
 use crate::NO_WATCH;
@@ -66,7 +67,7 @@ impl State {
         }
         let next = match watcher.start {
             Revision(0) => current.next(),
-            start => start,
+            start => self.ring.skip_unmatched(start, &watcher.range),
         };
         let queue = watcher.queue.clone();
         let id = self.watchers.insert(Entry {
@@ -149,10 +150,16 @@ impl State {
         }
     }
 
-    /// Sends progress responses to the watchers of a stream that requested them, if they are synced and received no
-    /// event since the last report. Begins with watch id `from` and visits a limited number of watchers. Returns the
-    /// watch id to continue with, if there are more.
-    pub fn report_idle(&mut self, stream_id: u64, from: i64, wakers: &mut Vec<Waker>) -> Option<i64> {
+    /// Sends progress responses to the watchers of a stream that requested them, if they are synced. The interval's report
+    /// leaves out those that received an event since the last one. Begins with watch id `from` and visits a limited
+    /// number of watchers. Returns the watch id to continue with, if there are more.
+    pub fn report_idle(
+        &mut self,
+        stream_id: u64,
+        occasion: Occasion,
+        from: i64,
+        wakers: &mut Vec<Waker>,
+    ) -> Option<i64> {
         let stream = self.streams.get(&stream_id)?;
         let mut watchers = stream.ids.range(from..);
         for (_, id) in watchers.by_ref().take(WATCHERS_PER_STEP) {
@@ -164,12 +171,13 @@ impl State {
                 continue;
             };
             let synced = matches!(entry.sync_state, SyncState::Synced { .. });
-            if entry.idle && synced && entry.watcher.start <= self.revision {
+            let is_due = entry.idle || occasion == Occasion::Compaction;
+            if is_due && synced && entry.watcher.start <= self.revision {
                 stream
                     .queue
                     .enqueue_progress(entry.watcher.watch_id, self.revision, wakers);
             }
-            entry.idle = true;
+            entry.idle |= occasion == Occasion::Interval;
         }
         watchers.next().map(|(watch_id, _)| *watch_id)
     }

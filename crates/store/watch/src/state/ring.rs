@@ -1,7 +1,7 @@
 //! Keeps the newest revisions in memory, for watchers that lag slightly.
 
 use bytes::Bytes;
-use model::Revision;
+use model::{KeyRange, Revision};
 use mvcc::RevisionChanges;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -105,6 +105,22 @@ impl Ring {
             last == newest,
             "the ring ends at revision {last}, the hub is at {newest}"
         );
+    }
+
+    /// Returns the first revision from `from` on that may change a key in `range`, after a short look. Clients often watch
+    /// from the revision of their last read, and have missed nothing.
+    pub(crate) fn skip_unmatched(&self, from: Revision, range: &KeyRange) -> Revision {
+        const CHANGES_MAX: usize = 64;
+        if from <= self.evicted_up_to {
+            return from;
+        }
+        let (first, mut seen) = ((from.0 - self.evicted_up_to.0 - 1) as usize, 0);
+        let unmatched = self.revisions.iter().skip(first).take_while(|revision_events| {
+            let changes = &revision_events.changes.changes;
+            seen += changes.len();
+            seen <= CHANGES_MAX && !changes.iter().any(|change| range.contains(&change.key))
+        });
+        Revision(from.0 + unmatched.count() as i64)
     }
 
     /// Removes everything. The next revision must come after `evicted_up_to`.
