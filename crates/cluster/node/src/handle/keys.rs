@@ -15,6 +15,8 @@ use tokio::sync::oneshot;
 
 /// Maximum limit of a [short](is_short) range.
 const SHORT_LIMIT: i64 = 500;
+/// Maximum number of keys that a short range filters or sorts.
+const SHORT_KEYS_MAX: u64 = 1000;
 /// Maximum number of short ranges of several keys in a transaction that runs on the thread of its caller.
 const SHORT_SCANS_MAX: usize = 4;
 
@@ -121,7 +123,7 @@ impl Handle {
         if request.revision > 0 {
             self.node.wakeups.upkeep.wake_by(started + SOON);
         }
-        let result = match is_short(&request) {
+        let result = match is_short(&request, &view.view) {
             true => read(&view, &request),
             false => self.node.blocking_read(move || read(&view, &request)).await?,
         };
@@ -180,8 +182,27 @@ impl Handle {
         if !request.serializable {
             self.node.require_voter_or_replica()?;
             self.node.read_barrier().await?;
+        } else if self.is_ahead(request) {
+            self.try_to_catch_up().await;
         }
         self.authorized_view(request, caller)
+    }
+
+    /// Returns whether a range names a revision that this member has not reached.
+    #[doc(hidden)]
+    pub fn is_ahead(&self, request: &pb::RangeRequest) -> bool {
+        request.revision > 0 && request.revision > self.view().revision().0
+    }
+
+    /// The client may have its revision from another member. A serializable read must get an answer without a quorum
+    /// too, so this waits no longer than an election takes.
+    async fn try_to_catch_up(&self) {
+        // Boxed, because the state of all reads would grow.
+        let _ = Box::pin(tokio::time::timeout(
+            2 * self.election_timeout(),
+            self.node.read_barrier(),
+        ))
+        .await;
     }
 
     /// Returns the newest view if the caller may read the range. Permissions are read first: a change of them is applied
@@ -214,6 +235,8 @@ impl Handle {
         } else if request.success.is_empty() && request.failure.is_empty() {
             // Its client has not asked for a serializable read. It usually checks that it holds a lock.
             self.catch_up_with_followers().await;
+        } else if ranges(&request).any(|range| self.is_ahead(range)) {
+            self.try_to_catch_up().await;
         }
         let leases = LeaseKeys(&self.node.state.lessor);
         self.auth().authorize_txn(caller.principal(), &request, &leases)?;
@@ -222,17 +245,10 @@ impl Handle {
             memory: caller.memory.clone(),
         };
         let mut scans = 0;
-        let inline = request
-            .success
-            .iter()
-            .chain(&request.failure)
-            .all(|op| match &op.request {
-                Some(pb::request_op::Request::RequestRange(range)) => {
-                    scans += usize::from(!range.range_end.is_empty());
-                    is_short(range) && scans <= SHORT_SCANS_MAX
-                }
-                _ => true,
-            });
+        let inline = ranges(&request).all(|range| {
+            scans += usize::from(!range.range_end.is_empty());
+            is_short(range, &view.view) && scans <= SHORT_SCANS_MAX
+        });
         let inline = inline && request.compare.iter().all(|compare| compare.range_end.is_empty());
         self.node.metrics.txns.inc();
         let response = match inline {
@@ -293,16 +309,34 @@ impl Handle {
     }
 }
 
+/// Returns the ranges in both branches of a transaction that only reads.
+fn ranges(request: &pb::TxnRequest) -> impl Iterator<Item = &pb::RangeRequest> {
+    request
+        .success
+        .iter()
+        .chain(&request.failure)
+        .filter_map(|op| match &op.request {
+            Some(pb::request_op::Request::RequestRange(range)) => Some(range),
+            _ => None,
+        })
+}
+
 /// Returns whether a range reads only a few keys and skips few others. Other ranges could delay the requests of the same
 /// thread.
-fn is_short(request: &pb::RangeRequest) -> bool {
+fn is_short(request: &pb::RangeRequest, view: &View) -> bool {
     let filtered = [
         request.min_mod_revision,
         request.max_mod_revision,
         request.min_create_revision,
         request.max_create_revision,
     ] != [0; 4];
-    let is_limited = (1..=SHORT_LIMIT).contains(&request.limit) && !filtered && request.sort_order == 0;
+    // A filter or a sort visits all keys, whatever the limit. Locks and elections use both.
+    let has_few_keys = || {
+        let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
+        request.revision <= 0 && view.count_max(&keys) <= SHORT_KEYS_MAX
+    };
+    let is_limited = (1..=SHORT_LIMIT).contains(&request.limit)
+        && (!filtered && request.sort_order == 0 || has_few_keys());
     request.range_end.is_empty() || request.count_only || is_limited
 }
 

@@ -136,7 +136,8 @@ impl KvCalls {
         let message = match kind {
             RequestKind::Range => {
                 let range = pb::RangeRequest::decode(message).ok()?;
-                reads_one_key(&range).then_some(RequestMessage::Range(range))?
+                let must_wait = range.serializable && shared.node.is_ahead(&range);
+                (reads_one_key(&range) && !must_wait).then_some(RequestMessage::Range(range))?
             }
             _ => {
                 // Without a valid caller, the request is rejected after its validation.

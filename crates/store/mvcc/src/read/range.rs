@@ -254,6 +254,8 @@ struct Selection<'a> {
     arena: Arena,
     entries: Vec<SortEntry>,
     bytes: usize,
+    /// The numeric sort key that a further candidate must beat. It loses a tie, because its key is higher.
+    cutoff: Option<i64>,
 }
 
 struct SortEntry {
@@ -271,7 +273,7 @@ enum SortKey {
 impl Selection<'_> {
     /// Minimum number of candidates at which the worst are dropped. A sorted and limited response from a large range
     /// thus takes the memory of the response, not of the range.
-    const PRUNE_LEN_MIN: usize = 1024;
+    const PRUNE_LEN_MIN: usize = 8;
 
     fn new<'a>(plan: &'a Plan<'a>) -> Selection<'a> {
         Selection {
@@ -279,6 +281,7 @@ impl Selection<'_> {
             arena: Arena::default(),
             entries: Vec::new(),
             bytes: 0,
+            cutoff: None,
         }
     }
 
@@ -291,6 +294,9 @@ impl Selection<'_> {
             self.entries
                 .select_nth_unstable_by(limit, |a, b| a.compare(b, order));
             self.entries.truncate(limit + 1);
+            if let SortKey::Number(worst) = self.entries[limit].sort_key {
+                self.cutoff = Some(worst);
+            }
             self.bytes = self.entries.iter().map(SortEntry::bytes).sum();
         }
     }
@@ -322,6 +328,12 @@ impl RangeSink for Selection<'_> {
 
     fn push(&mut self, _key: &[u8], found: VersionRef<'_>) -> Result<()> {
         if !self.plan.passes_filters(found.head())? {
+            return Ok(());
+        }
+        if let (Some(cutoff), Some((target, order))) = (self.cutoff, self.plan.sort)
+            && let Some(number) = sort_number(target, &Fields::parse(found.head())?)
+            && (number == cutoff || (number < cutoff) == (order == SortOrder::Descend))
+        {
             return Ok(());
         }
         let kv = self.plan.strip(found, &mut self.arena)?;
@@ -430,11 +442,17 @@ impl SortKey {
     fn of(target: SortTarget, kv: &Bytes) -> Result<SortKey> {
         let fields = Fields::parse(kv)?;
         Ok(match target {
-            SortTarget::Key => SortKey::Unsorted,
-            SortTarget::Version => SortKey::Number(fields.version),
-            SortTarget::Create => SortKey::Number(fields.create),
-            SortTarget::Mod => SortKey::Number(fields.modified),
             SortTarget::Value => SortKey::Value(kv.slice_ref(fields.value)),
+            _ => sort_number(target, &fields).map_or(SortKey::Unsorted, SortKey::Number),
         })
+    }
+}
+
+fn sort_number(target: SortTarget, fields: &Fields<'_>) -> Option<i64> {
+    match target {
+        SortTarget::Version => Some(fields.version),
+        SortTarget::Create => Some(fields.create),
+        SortTarget::Mod => Some(fields.modified),
+        SortTarget::Key | SortTarget::Value => None,
     }
 }
