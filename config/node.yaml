@@ -146,6 +146,8 @@ auth-token-ttl: 300
 bcrypt-cost: 10
 # Passwords that are checked at the same time, each on one core. 0 stands for half the cores, and at least two.
 max-password-checks: 0
+# Number of users whose verified password is remembered in memory, as a keyed hash. With 0, every login runs bcrypt.
+password-cache-size: 10000
 
 # --- Limits -----------------------------------------------------------------------------------------------------------
 # Bytes of data above which writes are rejected. 0 means 2 GiB, a negative number means no limit.
@@ -169,6 +171,8 @@ max-txn-keys: 1000000
 # Time without a leader after which the member sends clients to other members, if they are known to cope.
 # Empty means three times `election-timeout`. With 0, all requests wait as in etcd, also at a member that lags.
 leader-loss-timeout: ""
+# Send all clients away then, including Python and JSON clients, as version 0.2 did. They must handle the errors themselves.
+leader-loss-all-clients: false
 # Concurrent calls per connection. This default means 10000.
 max-concurrent-streams: 4294967295
 # Ping clients that are silent for the interval, and disconnect those that do not answer within the timeout.
@@ -305,7 +309,7 @@ rpc-threads: 0
 # Memory for requests and unread responses of all clients, in bytes. 0 means a quarter of what the process may use. When it
 # is used up, connections without progress are closed.
 client-memory-bytes: 0
-# Time between progress notifications on idle watches. 0s means 10 minutes.
+# Time between progress notifications on idle watches. 0s means 10 minutes. Each compaction sends one too.
 watch-progress-notify-interval: 0s
 socket-options:
   # Let several processes listen on the same port.

@@ -167,6 +167,10 @@ impl Running {
             .keep_segments(crate::data::data_dir::kept_segments(config));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         node.limit_password_checks(config.password_checks_max.unwrap_or((cores / 2).max(2)));
+        prepared
+            .tokens
+            .passwords()
+            .set_capacity(config.password_cache_size);
         if config.replica {
             node.serve_as_replica();
         }
@@ -365,7 +369,11 @@ impl Running {
         });
         let (clients, (stop, stopped)) = (clients.collect(), oneshot::channel());
         let (node, registry) = (self.node.clone(), self.prepared.registry.clone());
-        let serving = gateway::serve(options, clients, node, registry, async { drop(stopped.await) });
+        let mut more = gateway::MoreOptions::default();
+        more.leader_loss_all_clients = config.leader_loss_all_clients;
+        let serving = gateway::serve_with(options, more, clients, node, registry, async {
+            drop(stopped.await)
+        });
         self.gateway = Some((stop, tokio::spawn(serving)));
     }
 

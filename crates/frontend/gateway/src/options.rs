@@ -88,6 +88,15 @@ pub struct Options {
     pub client_limits: client_limits::Options,
 }
 
+/// Further options. [`Options`] cannot get new fields, because programs construct it.
+#[doc(hidden)]
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct MoreOptions {
+    /// `--leader-loss-all-clients`: [`Options::leader_loss_timeout`] applies to every client, even during an outage.
+    pub leader_loss_all_clients: bool,
+}
+
 /// Options of the console service.
 #[derive(Clone)]
 pub struct ConsoleOptions {

@@ -3,7 +3,7 @@
 use crate::call::client_version::ClientVersion;
 use crate::call::connection::Connection;
 use crate::call::kv_calls::KvCalls;
-use crate::call::mobility::Mobility;
+use crate::call::mobility::{Library, Mobility};
 use crate::call::response_body::ResponseBody;
 use crate::call::rpc;
 use crate::messages::request_body::RequestSource;
@@ -46,12 +46,16 @@ impl Application for Router {
     }
 
     fn connect(&self, client: Arc<Client>) -> Connection {
+        let mobility = Mobility::new();
+        if self.rpc_thread.shared.more.leader_loss_all_clients {
+            mobility.identify(|| Library::Any);
+        }
         Connection {
             client,
             rpc_thread: Arc::clone(&self.rpc_thread),
             services: Arc::clone(&self.services),
             version: ClientVersion::default(),
-            mobility: Arc::new(Mobility::new()),
+            mobility: Arc::new(mobility),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::http::discovery::waiters::Waiters;
-use crate::options::Options;
+use crate::options::{MoreOptions, Options};
 use crate::route::Router;
 use crate::services::{Recording, SNAPSHOTS_MAX, member_status};
 use crate::shared::Shared;
@@ -27,12 +27,33 @@ const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Serves clients until `shutdown` resolves, then drains. While draining, no connections are accepted, and long-lived
 /// streams such as watches end at once with `etcdserver: server stopped`. Other calls can finish within
 /// [`Options::drain_timeout`]; connections still open after that are closed. Needs a tokio runtime for the listeners.
+pub async fn serve(
+    options: Options,
+    listeners: Vec<Listener>,
+    node: node::Handle,
+    registry: prometheus::Registry,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    serve_with(
+        options,
+        MoreOptions::default(),
+        listeners,
+        node,
+        registry,
+        shutdown,
+    )
+    .await
+}
+
+/// Like [`serve`], with further options.
+#[doc(hidden)]
 #[expect(
     clippy::disallowed_methods,
     reason = "an edge: the console shows how long the member has been running"
 )]
-pub async fn serve(
+pub async fn serve_with(
     options: Options,
+    more: MoreOptions,
     listeners: Vec<Listener>,
     node: node::Handle,
     registry: prometheus::Registry,
@@ -58,6 +79,7 @@ pub async fn serve(
         slow_requests: SlowRequests::default(),
         started: Instant::now(),
         options,
+        more,
         registry,
         phase: transport.phase.subscribe(),
         leaderless,

@@ -131,6 +131,7 @@ impl StateMachine {
         self.writer.restore(backend).map_err(Error::Keys)?;
         let loaded = load(self.writer.view().snapshot().as_ref(), &self.options)?;
         *self.state.lessor.lock() = loaded.lessor;
+        self.auth.skip_to(loaded.auth.snapshot());
         self.auth = loaded.auth;
         self.cluster = loaded.cluster;
         self.alarms = loaded.alarms;

@@ -13,6 +13,7 @@ mod key_range_set;
 mod keys;
 mod manage;
 pub mod password;
+mod password_cache;
 mod permission_order;
 mod permission_tree;
 mod rows;
@@ -24,8 +25,9 @@ mod tokens;
 
 pub use authorize::{LeaseKeys, NoLeases};
 pub use error::Error;
+pub use password_cache::{Fingerprint, PasswordCache, PasswordCacheBug};
 pub use rows::Row;
 pub use snapshot::{AuthSnapshot, Credentials, Principal};
 pub use status_tokens::STATUS_TOKEN_PREFIX;
 pub use store::AuthStore;
-pub use tokens::{Identity, Tokens};
+pub use tokens::{Identity, TokenHold, Tokens};

@@ -2,8 +2,8 @@
 
 use crate::Identity;
 use model::{LogIndex, Rejection};
-use parking_lot::RwLock;
-use std::collections::HashMap;
+use parking_lot::{Mutex, RwLock};
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,12 +11,19 @@ use std::time::Duration;
 
 /// Length of the random prefix before the dot.
 pub(crate) const PREFIX_LEN: usize = 16;
+/// Tokens that no stream holds take some 15 MB at this number. A client that logs in for each request can get there in
+/// seconds.
+const IDLE_TOKENS_MAX: usize = 100_000;
+/// A prefix, a dot and a log index are shorter.
+const TOKEN_LEN_MAX: usize = 64;
 
 /// Tokens are created on every member when their command is applied, and used from any thread. Using a token takes only
 /// a read lock, because its deadline is atomic.
 pub(crate) struct SimpleTokens {
     ttl: Duration,
     tokens: RwLock<HashMap<String, Token>>,
+    /// Number of open streams by token. Locked after `tokens`.
+    held: Mutex<HashMap<String, usize>>,
 }
 
 struct Token {
@@ -33,6 +40,7 @@ impl SimpleTokens {
         SimpleTokens {
             ttl,
             tokens: RwLock::default(),
+            held: Mutex::default(),
         }
     }
 
@@ -48,7 +56,11 @@ impl SimpleTokens {
                 user: user.into(),
                 deadline: AtomicU64::new(UNSET),
             };
-            self.tokens.write().insert(token.clone(), new_token);
+            let (mut tokens, held) = (self.tokens.write(), self.held.lock());
+            if tokens.len() >= IDLE_TOKENS_MAX + held.len() {
+                evict(&mut tokens, &held);
+            }
+            tokens.insert(token.clone(), new_token);
         }
         token
     }
@@ -58,7 +70,7 @@ impl SimpleTokens {
         let found = tokens.get(token).or_else(|| tokens.get(&from_old_form(token)?));
         let found = found.ok_or(Rejection::InvalidAuthToken)?;
         let now = millis(now);
-        if found.deadline.load(Ordering::Relaxed) <= now {
+        if found.deadline.load(Ordering::Relaxed) <= now && !self.held.lock().contains_key(token) {
             return Err(Rejection::InvalidAuthToken);
         }
         found.deadline.store(self.deadline(now), Ordering::Relaxed);
@@ -72,6 +84,31 @@ impl SimpleTokens {
     pub fn has_old_form(&self, token: &str) -> bool {
         let tokens = self.tokens.read();
         !tokens.contains_key(token) && from_old_form(token).is_some_and(|token| tokens.contains_key(&token))
+    }
+
+    /// Returns false, and holds nothing, if the token is malformed or has expired.
+    pub(crate) fn hold(&self, token: &str, now: Duration) -> bool {
+        let (tokens, mut held) = (self.tokens.read(), self.held.lock());
+        let is_due = tokens
+            .get(token)
+            .is_some_and(|found| found.deadline.load(Ordering::Relaxed) <= millis(now));
+        if token.len() > TOKEN_LEN_MAX || is_due && !held.contains_key(token) {
+            return false;
+        }
+        *held.entry(token.to_owned()).or_default() += 1;
+        true
+    }
+
+    /// Ends a hold, which counts as a use.
+    pub(crate) fn release(&self, token: &str) {
+        let (tokens, mut held) = (self.tokens.read(), self.held.lock());
+        if let Some(found) = tokens.get(token) {
+            found.deadline.store(UNSET, Ordering::Relaxed);
+        }
+        match held.get_mut(token) {
+            Some(streams @ 2..) => *streams -= 1,
+            _ => drop(held.remove(token)),
+        }
     }
 
     pub fn remove_expired(&self, now: Duration) {
@@ -90,7 +127,13 @@ impl SimpleTokens {
             tokens.values().any(is_expired)
         };
         if any_expired {
-            self.tokens.write().retain(|_, token| !is_expired(token));
+            let (mut tokens, held) = (self.tokens.write(), self.held.lock());
+            tokens.retain(|name, token| {
+                if is_expired(token) && held.contains_key(name) {
+                    *token.deadline.get_mut() = UNSET;
+                }
+                !is_expired(token)
+            });
         }
     }
 
@@ -105,6 +148,28 @@ impl SimpleTokens {
     fn deadline(&self, now: u64) -> u64 {
         now.saturating_add(millis(self.ttl)).min(UNSET - 1)
     }
+}
+
+/// Removes a quarter of the tokens that no stream holds: the least recently used ones of the users that have most.
+fn evict(tokens: &mut HashMap<String, Token>, held: &HashMap<String, usize>) {
+    let mut users: HashMap<&str, Vec<(u64, Option<LogIndex>)>> = HashMap::new();
+    for (name, token) in tokens.iter().filter(|(name, _)| !held.contains_key(*name)) {
+        users
+            .entry(&token.user)
+            .or_default()
+            .push((token.deadline.load(Ordering::Relaxed), index_of(name)));
+    }
+    let mut ranked: Vec<(usize, Option<LogIndex>)> = Vec::new();
+    for mut own in users.into_values() {
+        own.sort_unstable();
+        ranked.extend(own.into_iter().rev().map(|(_, index)| index).enumerate());
+    }
+    ranked.sort_unstable();
+    let evicted: HashSet<Option<LogIndex>> = ranked[ranked.len() / 4 * 3..]
+        .iter()
+        .map(|(_, index)| *index)
+        .collect();
+    tokens.retain(|name, _| !evicted.contains(&index_of(name)));
 }
 
 impl fmt::Debug for SimpleTokens {
@@ -225,5 +290,36 @@ mod tests {
         ] {
             assert_eq!(index_of(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn a_hold_delays_expiry_but_neither_revives_nor_protects_a_token() {
+        let (tokens, at) = (SimpleTokens::new(Duration::from_secs(10)), Duration::from_secs);
+        assert!(tokens.hold("abcdefghijklmnop.1", at(0)));
+        let [held, idle, revoked] = [("a", 1), ("a", 2), ("b", 3)]
+            .map(|(user, index)| tokens.assign(user, "abcdefghijklmnop", LogIndex(index)));
+        let works = |token: &str, seconds| tokens.identify(token, at(seconds), 1).is_ok();
+        assert!(tokens.hold(&revoked, at(0)));
+        tokens.remove_expired(at(0));
+        assert!(!tokens.hold(&idle, at(11)) && !works(&idle, 11) && works(&held, 11));
+        tokens.invalidate_user("b");
+        (12..100).for_each(|seconds| tokens.remove_expired(at(seconds)));
+        assert!(works(&held, 100) && !works(&revoked, 100));
+        tokens.release(&held);
+        tokens.remove_expired(at(200));
+        assert!(works(&held, 209) && !works(&held, 220));
+    }
+
+    #[test]
+    fn a_flood_of_logins_evicts_only_the_idle_tokens_of_its_user() {
+        let tokens = SimpleTokens::new(Duration::from_secs(10));
+        let login = |user, index: usize| tokens.assign(user, "abcdefghijklmnop", LogIndex(index as u64));
+        let (quiet, held, first) = (login("quiet", 0), login("busy", 1), login("busy", 2));
+        assert!(tokens.hold(&held, Duration::ZERO));
+        let flood = Vec::from_iter((3..IDLE_TOKENS_MAX + 100).map(|index| login("busy", index)));
+        let works = [&quiet, &held, &first, &flood[flood.len() - 200]]
+            .map(|token| tokens.identify(token, Duration::ZERO, 1).is_ok());
+        assert_eq!(works, [true, true, false, true]);
+        assert!(tokens.tokens.read().len() <= IDLE_TOKENS_MAX);
     }
 }

@@ -61,6 +61,25 @@ impl AuthStore {
         &self.snapshot
     }
 
+    /// Invalidates the credentials that the commands between this state and `newer` would have ended. Call when a snapshot
+    /// takes the place of these commands.
+    #[doc(hidden)]
+    pub fn skip_to(&self, newer: &AuthSnapshot) {
+        self.tokens.passwords().clear();
+        if !newer.enabled {
+            self.tokens.invalidate_all();
+        }
+        for (name, old) in &self.snapshot.users {
+            if newer
+                .users
+                .get(name)
+                .is_none_or(|new| new.user.password != old.user.password)
+            {
+                self.tokens.invalidate_user(name);
+            }
+        }
+    }
+
     /// Returns the tokens of this member.
     pub fn tokens(&self) -> &Arc<Tokens> {
         &self.tokens

@@ -3,8 +3,9 @@
 use crate::jwt::Jwt;
 use crate::simple::{self, PREFIX_LEN, SimpleTokens};
 use crate::status_tokens::{Lifetime, StatusTokens};
-use crate::{Error, Principal};
+use crate::{Error, PasswordCache, Principal};
 use model::{LogIndex, Rejection};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// User identified by a token or a certificate.
@@ -31,6 +32,23 @@ impl Identity {
 pub struct Tokens {
     kind: Kind,
     status: StatusTokens,
+    /// Kept here because whatever ends a user's tokens must also end the cached password.
+    passwords: PasswordCache,
+}
+
+/// Keeps a simple token from expiring until it is dropped. The token can still be revoked.
+#[doc(hidden)]
+pub struct TokenHold {
+    tokens: Arc<Tokens>,
+    token: String,
+}
+
+impl Drop for TokenHold {
+    fn drop(&mut self) {
+        if let Kind::Simple(tokens) = &self.tokens.kind {
+            tokens.release(&self.token);
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -66,6 +84,7 @@ impl Tokens {
         Ok(Tokens {
             kind,
             status: StatusTokens::default(),
+            passwords: PasswordCache::new(),
         })
     }
 
@@ -144,6 +163,24 @@ impl Tokens {
         self.status.identify(token, now, current_revision)
     }
 
+    /// Counts a simple token as in use, even if this member has yet to learn of it. Returns `None` for other tokens.
+    #[doc(hidden)]
+    pub fn hold(self: &Arc<Self>, token: &str, now: Duration) -> Option<TokenHold> {
+        let Kind::Simple(tokens) = &self.kind else {
+            return None;
+        };
+        tokens.hold(token, now).then(|| TokenHold {
+            tokens: Arc::clone(self),
+            token: token.to_owned(),
+        })
+    }
+
+    /// Returns the passwords that this member has verified.
+    #[doc(hidden)]
+    pub fn passwords(&self) -> &PasswordCache {
+        &self.passwords
+    }
+
     /// Removes expired tokens. Call about once per second.
     pub fn remove_expired(&self, now: Duration) {
         if let Kind::Simple(tokens) = &self.kind {
@@ -160,6 +197,7 @@ impl Tokens {
     }
 
     pub(crate) fn invalidate_user(&self, user: &str) {
+        self.passwords.remove(user);
         if let Kind::Simple(tokens) = &self.kind {
             tokens.invalidate_user(user);
         }
@@ -167,6 +205,7 @@ impl Tokens {
 
     pub(crate) fn invalidate_all(&self) {
         self.status.invalidate_all();
+        self.passwords.clear();
         if let Kind::Simple(tokens) = &self.kind {
             tokens.invalidate_all();
         }

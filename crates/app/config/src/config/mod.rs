@@ -75,6 +75,8 @@ pub struct Config {
     pub request_bytes_max: usize,
     /// Time without a leader after which clients are sent to other members. `None`: never.
     pub leader_loss_timeout: Option<Duration>,
+    /// Whether that applies to all clients, and not only to those that are known to cope.
+    pub leader_loss_all_clients: bool,
     /// A leader hands over to a healthy member with a higher priority.
     pub leader_priority: u16,
     /// Requests at followers may take one round trip between members instead of two.
@@ -125,6 +127,8 @@ pub struct Config {
     pub bcrypt_cost: u32,
     /// Passwords that are checked at the same time; `None` to follow the number of cores.
     pub password_checks_max: Option<usize>,
+    /// Users whose verified password is cached; 0 turns the cache off.
+    pub password_cache_size: usize,
     /// Token type: `simple` or `jwt,…`.
     pub auth_token: String,
     /// Lifetime of an unused simple token.
@@ -283,6 +287,7 @@ impl Config {
             leader_loss_timeout: derived::leader_loss_timeout(&values.leader_loss_timeout, election_timeout)?,
             leader_priority: derived::leader_priority(values.leader_priority)?,
             one_round_trip: values.one_round_trip,
+            leader_loss_all_clients: values.leader_loss_all_clients,
             auto_handover: values.auto_handover,
             request_bytes_max: values.max_request_bytes as usize,
             concurrent_streams_max: or(values.max_concurrent_streams.try_into().unwrap_or(0), u32::MAX),
@@ -308,6 +313,7 @@ impl Config {
             progress_interval: or(values.watch_progress_notify_interval, Duration::from_secs(600))
                 .max(Duration::from_millis(100)),
             bcrypt_cost: derived::bcrypt_cost(&values, &mut warnings),
+            password_cache_size: values.password_cache_size as usize,
             password_checks_max: Some(values.max_password_checks as usize).filter(|max| *max > 0),
             auth_token: values.auth_token.clone(),
             auth_token_ttl: Duration::from_secs(or(values.auth_token_ttl, 300)),

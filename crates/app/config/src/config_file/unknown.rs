@@ -20,6 +20,7 @@ const SECURITY_KEYS: &[&str] = &[
     "discovery-config.client.secure",
     "host-whitelist",
     "max-password-checks",
+    "password-cache-size",
     "peer-transport-security",
     "tls-",
 ];

@@ -161,6 +161,8 @@ flags! {
             "Cost of hashing a password, 4 to 31; +1 doubles it";
         "max-password-checks" Unsigned, "N", "0" => Full,
             "Passwords checked at once; 0 is half the cores";
+        "password-cache-size" Unsigned, "N", "10000" => Full,
+            "Users whose verified password is cached; 0 for none";
     }
 
     "Logging" {
@@ -234,6 +236,8 @@ flags! {
             "Most keys that a transaction may visit";
         "leader-loss-timeout" Text, "TIME", "" => Full,
             "Send clients away after this time without a leader [3s]";
+        "leader-loss-all-clients" Bool, "", "false" => Full,
+            "Send all clients away then, as version 0.2 did";
         "max-concurrent-streams" Unsigned, "N", "4294967295" => Full,
             "Most calls at a time on a connection [10000]";
         "grpc-keepalive-interval" Duration, "TIME", "2h" => Full,

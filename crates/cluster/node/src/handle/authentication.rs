@@ -2,6 +2,7 @@
 
 use super::Handle;
 use super::keys::unexpected;
+use crate::state::password_checks::Login;
 use crate::{Caller, Result};
 use auth::{AuthSnapshot, Credentials, Identity, password};
 use model::pb::etcdserverpb as pb;
@@ -18,7 +19,7 @@ const QUORUM_PATIENCE: Duration = Duration::from_millis(500);
 impl Handle {
     /// Verifies the password and returns a token. A simple token is replicated to all members first. Verifying takes
     /// some 60 ms of CPU time and runs on a few blocking threads, so that many logins do not starve other requests.
-    /// Clients, identified by their address, take turns.
+    /// Clients, identified by their address, take turns. A password that has been verified before takes no time.
     pub async fn authenticate(
         &self,
         request: pb::AuthenticateRequest,
@@ -135,6 +136,12 @@ impl Handle {
         is_applied.then(|| self.identify_applied(token))
     }
 
+    /// Keeps a simple token from expiring for as long as a stream is open.
+    #[doc(hidden)]
+    pub fn hold_token(&self, token: &str) -> Option<auth::TokenHold> {
+        self.node.options.tokens.hold(token, self.node.clock.now())
+    }
+
     fn identify_applied(&self, token: &str) -> Result<Caller> {
         let revision = self.auth().revision();
         let now = self.node.clock.now();
@@ -144,13 +151,13 @@ impl Handle {
 
     /// Sets the number of passwords that are checked at the same time. Call before clients are served.
     pub fn limit_password_checks(&self, max: usize) {
-        self.node.password_checks.set_limit(max);
+        self.node.password_checks.queue.set_limit(max);
     }
 
     /// Hashes a password for a command (`hashed_password`), with the concurrency limit of password checks. Only for
     /// administrators: they do not take turns with logins from their address.
     pub async fn hash_password(&self, password: String) -> Result<String> {
-        let _permit = self.node.password_checks.acquire(None, "").await;
+        let _permit = self.node.password_checks.queue.acquire(None, "").await;
         let cost = self.node.options.bcrypt_cost;
         Ok(self
             .node
@@ -181,12 +188,28 @@ impl Handle {
             Err(Rejection::AuthFailed) => (None, auth.dummy_hash(&request.name)),
             Err(rejection) => return Err(rejection.into()),
         };
-        let _permit = self.node.password_checks.acquire(client, &request.name).await;
-        let password = request.password.clone();
-        let matches = self
-            .node
-            .blocking(move || password::verify(&password, &hash))
-            .await?;
+        let (password, stored_hash) = (request.password.clone(), hash.clone());
+        let (counter, is_inline) = (
+            self.node.metrics.password_checks.clone(),
+            self.node.single_threaded,
+        );
+        // Can outlive the call, so it must not keep the node alive.
+        let verify = async move {
+            counter.inc();
+            let bcrypt = move || password::verify(&password, &stored_hash);
+            match is_inline {
+                true => Some(bcrypt()),
+                false => tokio::task::spawn_blocking(bcrypt).await.ok(),
+            }
+        };
+        let login = Login {
+            address: client,
+            user: &request.name,
+            stored_hash: &hash,
+            password: &request.password,
+        };
+        let verdict = self.node.password_checks.check(login, verify).await;
+        let matches = verdict.ok_or(Rejection::Stopped)?;
         match revision {
             Some(revision) if matches => Ok(revision),
             _ => Err(Rejection::AuthFailed.into()),

@@ -55,6 +55,31 @@ impl Handle {
     /// Renews leases in order, through the leader. Returns the TTLs of the first ones, at least of one; call again for
     /// the others. Fails only if the first lease cannot be renewed.
     pub async fn keep_alives(&self, ids: &[LeaseId], caller: &Caller) -> Result<Vec<i64>> {
+        self.renew(self.renewable(ids, caller)?).await
+    }
+
+    /// Like [`Handle::keep_alives`], but may wait for a fraction of a heartbeat interval, to share a request to the leader.
+    #[doc(hidden)]
+    pub async fn keep_alives_in_batch(&self, ids: &[LeaseId], caller: &Caller) -> Result<Vec<i64>> {
+        let (ids, node) = (self.renewable(ids, caller)?, &self.node);
+        if let Some(leader) = node.leader().filter(|leader| *leader != node.member) {
+            let peers = node.options.peers.clone();
+            let send =
+                async move |batch: Vec<LeaseId>| peers.keep_alives(leader, &batch).await.unwrap_or_default();
+            let batched = node.renewals.renew(ids, node.options.heartbeat / 4, send);
+            // Another client's lease can hold a batch up, if it has expired or is unknown. Each client then asks alone.
+            if let Ok(ttls) = tokio::time::timeout(node.options.election_timeout / 4, batched).await
+                && !ttls.is_empty()
+            {
+                return Ok(ttls);
+            }
+        }
+        // Boxed, because the state of all renewals would grow.
+        Box::pin(self.renew(ids)).await
+    }
+
+    /// Returns the leases before the first one that the caller may not renew. Fails if that is the very first.
+    fn renewable<'a>(&self, ids: &'a [LeaseId], caller: &Caller) -> Result<&'a [LeaseId]> {
         self.node.require_voter_or_replica()?;
         let leases = LeaseKeys(&self.node.state.lessor);
         let auth = self.auth();
@@ -66,7 +91,10 @@ impl Handle {
                 Err(_) => break,
             }
         }
-        let ids = &ids[..allowed];
+        Ok(&ids[..allowed])
+    }
+
+    async fn renew(&self, ids: &[LeaseId]) -> Result<Vec<i64>> {
         let ttls = self
             .forward_to_leader(
                 || self.keep_alives_as_leader(ids),

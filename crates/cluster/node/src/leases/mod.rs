@@ -3,4 +3,5 @@
 
 mod handover;
 pub(crate) mod leader_lease;
+pub(crate) mod renewal_batches;
 pub(crate) mod revocations;

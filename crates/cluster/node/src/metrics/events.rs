@@ -24,6 +24,8 @@ metrics! {
         lagging: IntGauge = "quorate_member_lagging";
         /// Requests whose application took unusually long.
         slow_applies: IntCounter = "etcd_server_slow_apply_total";
+        /// Logins for which bcrypt has run, because their password was wrong or not cached.
+        password_checks: IntCounter = "quorate_password_checks_total";
         /// Leader changes seen by this member.
         leader_changes: IntCounter = "etcd_server_leader_changes_seen_total";
         /// Proposals that timed out.

@@ -1,8 +1,9 @@
 //! A running node: its state and its raft engine.
 
-use super::password_queue::PasswordQueue;
+use super::password_checks::PasswordChecks;
 use super::shared::Shared;
 use crate::leases::leader_lease::LeaderLease;
+use crate::leases::renewal_batches::RenewalBatches;
 use crate::{Error, Result};
 use model::{MemberId, Rejection};
 use parking_lot::Mutex;
@@ -21,7 +22,8 @@ pub(crate) struct NodeInner {
     pub keeps_etcd_version: bool,
     pub shared: Arc<Shared>,
     pub engine: raft_engine::Handle,
-    pub password_checks: Arc<PasswordQueue>,
+    pub password_checks: Arc<PasswordChecks>,
+    pub renewals: RenewalBatches,
     /// Held during a membership change proposed by this member.
     pub member_changes: tokio::sync::Mutex<()>,
     leader_lease: Mutex<LeaderLease>,
@@ -43,9 +45,10 @@ impl NodeInner {
     pub fn new(shared: Arc<Shared>, engine: raft_engine::Handle, single_threaded: bool) -> NodeInner {
         NodeInner {
             keeps_etcd_version: shared.options.keep_cluster_version,
+            password_checks: PasswordChecks::new(shared.options.tokens.clone()),
+            renewals: RenewalBatches::default(),
             shared,
             engine,
-            password_checks: PasswordQueue::new(),
             member_changes: tokio::sync::Mutex::default(),
             leader_lease: Mutex::default(),
             threads: Mutex::default(),

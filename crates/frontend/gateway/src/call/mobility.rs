@@ -35,6 +35,8 @@ pub(crate) enum Library {
     Quorate {
         has_other_endpoints: bool,
     },
+    /// Any library, if the operator has declared that all clients cope.
+    Any,
     Unknown,
 }
 
@@ -97,6 +99,7 @@ impl Mobility {
             Some(Library::Quorate { has_other_endpoints }) => {
                 *has_other_endpoints || cause != Some(Cause::Lag)
             }
+            Some(Library::Any) => true,
             Some(Library::Unknown) | None => false,
         };
         if leaves { Patience::Leaves } else { Patience::Waits }

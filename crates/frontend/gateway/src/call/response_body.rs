@@ -80,6 +80,8 @@ impl Body for ResponseBody {
 pub(super) struct StreamChecks {
     pub termination: Termination,
     pub permission: Option<Box<PermissionCheck>>,
+    /// A stream cannot replace its token, so an open one counts as a use of it.
+    pub _token: Option<Box<auth::TokenHold>>,
 }
 
 /// The response messages of a call. Counts them, and records how the call ended.

@@ -140,6 +140,7 @@ async fn call_method(
         }
     };
     let timeout = timeout(request.headers());
+    let token = hold_token(connection, method, &request);
     let (mut parts, source) = request.into_parts();
     let (rpc, account) = (Arc::clone(rpc_thread), call.account.clone());
     let body = RequestBody::new(
@@ -164,10 +165,25 @@ async fn call_method(
         let checks = StreamChecks {
             termination,
             permission,
+            _token: token.map(Box::new),
         };
         RpcBody::response(call, memory, Some(charge), response, Some(checks), None)
     };
     response.map(ResponseBody::Rpc)
+}
+
+fn hold_token(
+    connection: &Connection,
+    method: Method,
+    request: &Request<RequestSource>,
+) -> Option<auth::TokenHold> {
+    if !method.kind().is_long_lived() {
+        return None;
+    }
+    match Credentials::from_headers(request.headers(), request.extensions()) {
+        Credentials::Token(token) => connection.rpc_thread.shared.node.hold_token(&token),
+        _ => None,
+    }
 }
 
 /// Opens the account of a call under the name of its user. Fails if the call is refused before the user is known, because

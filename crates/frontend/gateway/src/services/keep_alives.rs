@@ -14,6 +14,8 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::time::Instant;
 use tonic::{Request, Status, Streaming};
 
 /// Maximum number of leases renewed with one request to the leader.
@@ -22,6 +24,8 @@ const BATCH_MAX: usize = 1000;
 const WAITING_FREE: usize = 256;
 /// Maximum number of requests that may wait. Their memory is charged to the client.
 const WAITING_MAX: usize = 1 << 16;
+/// A client that pauses this long renews on a timer, so a few milliseconds of delay do not slow it down.
+const PAUSE_MIN: Duration = Duration::from_millis(400);
 
 /// Responses of a keep-alive stream.
 pub(super) struct KeepAlives {
@@ -36,6 +40,7 @@ pub(super) struct KeepAlives {
     /// Charge for more than [`WAITING_FREE`] of them.
     charge: Option<Charge>,
     renewal: Option<Renewal>,
+    renewed_at: Option<Instant>,
     responses: VecDeque<pb::LeaseKeepAliveResponse>,
 }
 
@@ -52,6 +57,7 @@ impl KeepAlives {
             waiting: VecDeque::new(),
             charge: None,
             renewal: None,
+            renewed_at: None,
             responses: VecDeque::new(),
         }
     }
@@ -94,12 +100,17 @@ impl KeepAlives {
     fn renew(&self) -> Renewal {
         let ids: Vec<LeaseId> = self.waiting.iter().take(BATCH_MAX).copied().collect();
         let (shared, credentials) = (Arc::clone(&self.shared), self.credentials.clone());
+        let can_wait = self.renewed_at.is_some_and(|time| time.elapsed() >= PAUSE_MIN);
         Box::pin(async move {
             let caller = shared.identify(&credentials).await?;
             // Must be read before the renewal. A lease reported as alive must not have been revoked at a revision below
             // the one in the header.
             let header = shared.header();
-            let ttls = shared.node.keep_alives(&ids, &caller).await.map_err(status)?;
+            let ttls = match can_wait {
+                true => shared.node.keep_alives_in_batch(&ids, &caller).await,
+                false => shared.node.keep_alives(&ids, &caller).await,
+            };
+            let ttls = ttls.map_err(status)?;
             let response = |(id, ttl): (&LeaseId, i64)| pb::LeaseKeepAliveResponse {
                 header: Some(header),
                 id: id.0,
@@ -123,6 +134,7 @@ impl Stream for KeepAlives {
             if let Some(renewal) = &mut this.renewal {
                 let renewed = ready!(renewal.as_mut().poll(cx));
                 this.renewal = None;
+                this.renewed_at = Some(Instant::now());
                 match renewed {
                     Ok(responses) => {
                         this.waiting.drain(..responses.len());

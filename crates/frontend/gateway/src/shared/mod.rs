@@ -12,7 +12,7 @@ pub(crate) mod rpc_thread;
 pub(crate) mod slow_requests;
 
 use crate::http::discovery::waiters::Waiters;
-use crate::options::Options;
+use crate::options::{MoreOptions, Options};
 #[cfg(feature = "console")]
 use crate::services::QueryThread;
 use crate::transport::client::Phase;
@@ -31,6 +31,7 @@ use tokio::sync::{Semaphore, watch};
 pub(crate) struct Shared {
     pub node: node::Handle,
     pub options: Options,
+    pub more: MoreOptions,
     pub metrics: Metrics,
     pub registry: prometheus::Registry,
     pub phase: watch::Receiver<Phase>,

@@ -196,7 +196,11 @@ pub(crate) async fn monitor(shared: Arc<Shared>, timeout: Duration) {
         let is_lagging = *lag.borrow_and_update();
         let decision = detector.update(has_leader, started.elapsed());
         let cause = match decision {
-            Decision::Refuse if shared.node.raft().health().others_lack_quorum => Some(Cause::Outage),
+            Decision::Refuse
+                if !shared.more.leader_loss_all_clients && shared.node.raft().health().others_lack_quorum =>
+            {
+                Some(Cause::Outage)
+            }
             Decision::Refuse => Some(Cause::CutOff),
             _ => is_lagging.then_some(Cause::Lag),
         };

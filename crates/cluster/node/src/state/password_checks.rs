@@ -1,0 +1,177 @@
+//! Checks passwords, with a cache that does not speed up guessing.
+//!
+//! A hit is answered at once, so a guesser could cancel every attempt that takes longer. A login may therefore look at
+//! the cache only if it can pay for a miss: either it has its turn in the [`PasswordQueue`], or its address has *credit*.
+//! After a miss, bcrypt runs even if the client has left, and only then does the address get its credit back. All
+//! guessers together are thus never more than [`CREDITS`] guesses ahead of bcrypt, and other addresses do not wait.
+
+#[cfg(test)]
+mod tests;
+
+use super::password_queue::{PasswordQueue, Permit};
+use auth::{Fingerprint, Tokens};
+use parking_lot::Mutex;
+use seeded_bugs::seeded_bug;
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Weak};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+
+/// Addresses that can owe a check at the same time. With IPv6, a guesser has any number of addresses.
+const CREDITS: usize = 256;
+
+seeded_bugs::declare! {
+    /// Bugs that the model of logins must find.
+    #[allow(unreachable_pub, dead_code)]
+    pub enum LoginBug {
+        /// An address keeps its credit after a miss.
+        MissNotCharged,
+        /// Each further address is a free guess.
+        UnlimitedCredits,
+        /// A guesser uses up the credit of other addresses.
+        CreditShared,
+        /// A wrong password is remembered.
+        FailureCached,
+    }
+}
+
+/// A password to check.
+pub(crate) struct Login<'a> {
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) user: &'a str,
+    pub(crate) stored_hash: &'a [u8],
+    pub(crate) password: &'a str,
+}
+
+/// Whether a password was correct; `None` until that is known.
+type Verdict = watch::Receiver<Option<bool>>;
+
+pub(crate) struct PasswordChecks {
+    pub(crate) queue: Arc<PasswordQueue>,
+    tokens: Arc<Tokens>,
+    credits: Arc<Semaphore>,
+    /// One permit for each address that has logins under way.
+    addresses: Mutex<HashMap<Option<IpAddr>, Weak<Semaphore>>>,
+    /// Checks that identical logins can wait for.
+    running: Mutex<HashMap<Fingerprint, Verdict>>,
+}
+
+type Credit = [OwnedSemaphorePermit; 2];
+
+impl PasswordChecks {
+    pub(crate) fn new(tokens: Arc<Tokens>) -> Arc<PasswordChecks> {
+        Arc::new(PasswordChecks {
+            queue: PasswordQueue::new(),
+            tokens,
+            credits: Arc::new(Semaphore::new(CREDITS)),
+            addresses: Mutex::default(),
+            running: Mutex::default(),
+        })
+    }
+
+    /// Returns whether the password is correct, or `None` if the check was aborted. `verify` runs bcrypt.
+    pub(crate) async fn check(
+        self: &Arc<Self>,
+        login: Login<'_>,
+        verify: impl Future<Output = Option<bool>> + Send + 'static,
+    ) -> Option<bool> {
+        let cache = self.tokens.passwords();
+        let fingerprint = cache.fingerprint(login.user, login.stored_hash, login.password);
+        let (credit, turn) = tokio::select! {
+            biased;
+            Some(credit) = self.credit(login.address), if fingerprint.is_some() => (Some(credit), None),
+            turn = self.queue.acquire(login.address, login.user) => (None, Some(turn)),
+        };
+        let (mut verdict, check) = {
+            let mut running = self.running.lock();
+            if fingerprint.is_some_and(|fingerprint| cache.contains(login.user, fingerprint)) {
+                return Some(true);
+            }
+            match fingerprint.and_then(|fingerprint| running.get(&fingerprint)) {
+                Some(verdict) => (verdict.clone(), None),
+                None => {
+                    let (sender, verdict) = watch::channel(None);
+                    running.extend(fingerprint.map(|fingerprint| (fingerprint, verdict.clone())));
+                    let check = Check {
+                        checks: Arc::clone(self),
+                        address: login.address,
+                        user: login.user.to_owned(),
+                        fingerprint,
+                        verdict: sender,
+                    };
+                    (verdict, Some(check))
+                }
+            }
+        };
+        match check {
+            Some(check) => drop(tokio::spawn(check.run(credit, turn, verify))),
+            None => drop((credit, turn)),
+        }
+        *verdict.wait_for(Option::is_some).await.ok()?
+    }
+
+    #[seeded_bug(LoginBug::CreditShared, address => None)]
+    #[seeded_bug(LoginBug::UnlimitedCredits, self.credits.add_permits(1))]
+    async fn credit(&self, address: Option<IpAddr>) -> Option<Credit> {
+        let own = self.semaphore_of(address).acquire_owned().await.ok()?;
+        Some([own, Arc::clone(&self.credits).acquire_owned().await.ok()?])
+    }
+
+    fn semaphore_of(&self, address: Option<IpAddr>) -> Arc<Semaphore> {
+        let mut addresses = self.addresses.lock();
+        if let Some(semaphore) = addresses.get(&address).and_then(Weak::upgrade) {
+            return semaphore;
+        }
+        if addresses.len() == addresses.capacity() {
+            addresses.retain(|_, semaphore| semaphore.strong_count() > 0);
+            // So that the next sweep is as many insertions away as it will cost.
+            let active = addresses.len();
+            addresses.reserve(active);
+        }
+        let semaphore = Arc::new(Semaphore::new(1));
+        addresses.insert(address, Arc::downgrade(&semaphore));
+        semaphore
+    }
+}
+
+/// One run of bcrypt. It has a task of its own, which no client can cancel.
+struct Check {
+    checks: Arc<PasswordChecks>,
+    address: Option<IpAddr>,
+    user: String,
+    fingerprint: Option<Fingerprint>,
+    verdict: watch::Sender<Option<bool>>,
+}
+
+impl Check {
+    #[seeded_bug(LoginBug::MissNotCharged, credit => { drop(_); None })]
+    #[seeded_bug(LoginBug::FailureCached, verdict == Some(true) => true)]
+    async fn run(
+        self,
+        credit: Option<Credit>,
+        turn: Option<Permit>,
+        verify: impl Future<Output = Option<bool>>,
+    ) {
+        let _credit: Option<Credit> = credit;
+        let _turn = match turn {
+            Some(turn) => turn,
+            None => self.checks.queue.acquire(self.address, &self.user).await,
+        };
+        let verdict = verify.await;
+        if let Some(fingerprint) = self.fingerprint.filter(|_| verdict == Some(true)) {
+            self.checks
+                .tokens
+                .passwords()
+                .insert(self.user.clone(), fingerprint);
+        }
+        self.verdict.send_replace(verdict);
+    }
+}
+
+impl Drop for Check {
+    fn drop(&mut self) {
+        if let Some(fingerprint) = &self.fingerprint {
+            self.checks.running.lock().remove(fingerprint);
+        }
+    }
+}
