@@ -20,6 +20,9 @@ use support::SplitMix64;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 
+/// Quiet clients, each with its own connection, lease and watch.
+const FLEET_SIZE: usize = 12;
+
 /// The running clients.
 struct Clients {
     ledger: Arc<Ledger>,
@@ -190,12 +193,17 @@ impl Clients {
             writers.push(tokio::spawn(ledger.clone().write(caller.clone())));
             tokio::spawn(ledger.clone().read(caller.clone()));
             let caller = Caller::new(testbed, member).await;
-            tokio::spawn(leases::hold(caller.clone()));
+            tokio::spawn(leases::hold(caller.clone(), leases::Pace::EAGER));
             let random = SplitMix64(support::mix(seed) ^ member as u64);
             tokio::spawn(leases::compete(caller.clone(), Arc::clone(&holders), random));
             watching.push(vec![caller]);
         }
         watching.push(watching.concat());
+        for instance in 0..FLEET_SIZE {
+            let caller = Caller::new(testbed, instance % testbed.hosts.len()).await;
+            tokio::spawn(leases::hold(caller.clone(), leases::Pace::FLEET));
+            watching.push(vec![caller]);
+        }
         let watchers = watching.into_iter().map(|callers| {
             let watched = Arc::<Mutex<Watched>>::default();
             tokio::spawn(watch::watch(callers, ledger.clone(), watched.clone()));

@@ -11,7 +11,25 @@ use support::SplitMix64;
 use tokio::time::{MissedTickBehavior, sleep};
 
 const TTL: Duration = Duration::from_secs(2);
-const RENEWAL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// The TTL of a client's leases, and the time between its renewals.
+#[derive(Clone, Copy)]
+pub(crate) struct Pace {
+    ttl: Duration,
+    interval: Duration,
+}
+
+impl Pace {
+    pub(crate) const EAGER: Pace = Pace {
+        ttl: TTL,
+        interval: Duration::from_millis(300),
+    };
+    /// A third of the TTL, as client libraries do. Members forward such renewals in batches.
+    pub(crate) const FLEET: Pace = Pace {
+        ttl: Duration::from_secs(3),
+        interval: Duration::from_secs(1),
+    };
+}
 
 /// Lease of a client.
 struct Lease {
@@ -20,11 +38,11 @@ struct Lease {
     confirmed: Duration,
 }
 
-async fn grant(caller: &mut Caller) -> Option<Lease> {
+async fn grant(caller: &mut Caller, ttl: Duration) -> Option<Lease> {
     let confirmed = caller.history.now();
     let id = caller
         .client
-        .lease_grant(TTL.as_secs() as i64, None)
+        .lease_grant(ttl.as_secs() as i64, None)
         .await
         .ok()?
         .id();
@@ -32,10 +50,10 @@ async fn grant(caller: &mut Caller) -> Option<Lease> {
 }
 
 /// Renews one lease after the other, each until it ends.
-pub async fn hold(mut caller: Caller) {
+pub(crate) async fn hold(mut caller: Caller, Pace { ttl, interval }: Pace) {
     loop {
-        if let Some(mut lease) = grant(&mut caller).await {
-            while renew(&mut caller, &mut lease).await.is_none() {
+        if let Some(mut lease) = grant(&mut caller, ttl).await {
+            while renew(&mut caller, &mut lease, interval).await.is_none() {
                 caller.rest().await;
             }
             let (history, member) = (&caller.history, caller.member);
@@ -43,8 +61,8 @@ pub async fn hold(mut caller: Caller) {
                 "lease {:x}, renewed at m{member} at {:.3?}, has ended",
                 lease.id, lease.confirmed
             );
-            if history.now() < lease.confirmed + TTL {
-                history.violation(Check::Leases, format!("{text} before its TTL of {TTL:?}"));
+            if history.now() < lease.confirmed + ttl {
+                history.violation(Check::Leases, format!("{text} before its TTL of {ttl:?}"));
             } else if !history.excuses_expiry(member, lease.confirmed) {
                 history.violation(
                     Check::Leases,
@@ -61,7 +79,7 @@ pub async fn hold(mut caller: Caller) {
 }
 
 /// Sends renewals without waiting for their responses. Returns when the lease has ended, or `None` if the stream breaks.
-async fn renew(caller: &mut Caller, lease: &mut Lease) -> Option<()> {
+async fn renew(caller: &mut Caller, lease: &mut Lease, interval: Duration) -> Option<()> {
     let history = &caller.history;
     let began = history.now();
     // Opening the stream is the first renewal.
@@ -71,7 +89,7 @@ async fn renew(caller: &mut Caller, lease: &mut Lease) -> Option<()> {
     };
     lease.confirmed = began;
     let mut sent = VecDeque::new();
-    let mut ticks = tokio::time::interval(RENEWAL_INTERVAL);
+    let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
@@ -98,7 +116,7 @@ pub async fn compete(mut caller: Caller, holders: Arc<Holders>, mut random: Spli
     let history = caller.history.clone();
     loop {
         sleep(5 * caller.pause).await;
-        let Some(lease) = grant(&mut caller).await else {
+        let Some(lease) = grant(&mut caller, TTL).await else {
             continue;
         };
         let began = history.now();

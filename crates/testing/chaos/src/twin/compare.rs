@@ -164,8 +164,10 @@ impl Comparison<'_> {
             if let (Session::Ended(cause), Session::Alive) = (&own.watch, &twin.watch) {
                 self.add(Kind::EndedWatches, name, cause.clone());
             }
-            if let (Session::Ended(cause), Session::Alive) = (&own.lease, &twin.lease) {
-                self.add(Kind::EndedLeases, name, cause.clone());
+            for leases in [(&own.lease, &twin.lease), (&own.fleet, &twin.fleet)] {
+                if let (Session::Ended(cause), Session::Alive) = leases {
+                    self.add(Kind::EndedLeases, name, cause.clone());
+                }
             }
         }
     }

@@ -60,6 +60,8 @@ pub struct ClientOutcome {
     pub is_waiting: bool,
     pub watch: Session,
     pub lease: Session,
+    /// The leases of its fleet, if it has one.
+    pub fleet: Session,
 }
 
 /// State of a watch or a lease.

@@ -28,6 +28,7 @@ mod failover;
 mod failover_times;
 mod failpoints;
 mod faults;
+mod fleet;
 mod growth;
 mod grpc_proxy;
 mod grpc_proxy_load;

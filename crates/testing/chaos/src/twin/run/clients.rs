@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 pub const WATCHED: &str = "watched";
 /// The prefix of the keys that must not get lost.
 pub const WRITTEN: &str = "written/";
-const PAUSE: Duration = Duration::from_millis(500);
+pub(super) const PAUSE: Duration = Duration::from_millis(500);
 /// Longer than the timeout of a server, and than any stall.
 const PATIENCE_SECONDS: u64 = 40;
 /// Far from the durations of most stalls, so that chance does not decide whether a lease survives.
@@ -62,7 +62,13 @@ impl Application {
             turn += 1;
             sleep(PAUSE / 2).await;
         }
+        let fleet = async {
+            if self.machine.is_none() && matches!(self.protocol, Protocol::Grpc) {
+                super::fleet::run(&self, &acknowledged).await;
+            }
+        };
         tokio::join!(
+            fleet,
             self.request(&acknowledged),
             self.watch(),
             self.sample_verdicts(&acknowledged),
@@ -79,7 +85,7 @@ impl Application {
         self.outcome.borrow_mut().is_waiting |= is_waiting;
     }
 
-    async fn connection(&self, turn: usize) -> Connection {
+    pub(super) async fn connection(&self, turn: usize) -> Connection {
         while self.connections.borrow().is_empty() {
             sleep(PAUSE).await;
         }
@@ -192,20 +198,22 @@ impl Application {
         }
     }
 
-    async fn hold_lease(&self, acknowledged: &Acknowledged) {
-        let mut turn = 0;
-        let lease = loop {
+    pub(super) async fn grant(&self, turn: &mut usize, acknowledged: &Acknowledged) -> i64 {
+        loop {
             match self
-                .call(&mut turn, async |connection| {
-                    connection.grant(LEASE_SECONDS).await
-                })
+                .call(turn, async |connection| connection.grant(LEASE_SECONDS).await)
                 .await
             {
                 // Chance would decide whether a lease from that time is in the backup.
                 Ok(lease) if acknowledged.waived.get() != Some(self.cluster) => break lease,
                 _ => sleep(PAUSE).await,
             }
-        };
+        }
+    }
+
+    async fn hold_lease(&self, acknowledged: &Acknowledged) {
+        let mut turn = 0;
+        let lease = self.grant(&mut turn, acknowledged).await;
         loop {
             self.outcome.borrow_mut().lease = Session::Unknown;
             match self

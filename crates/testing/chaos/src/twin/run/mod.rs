@@ -2,6 +2,7 @@
 
 mod census;
 mod clients;
+mod fleet;
 mod guests;
 mod operator;
 mod protocol;

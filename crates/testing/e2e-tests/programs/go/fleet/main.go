@@ -1,0 +1,211 @@
+// Runs a fleet of services against three members, through kills and restarts. Each instance has its own client, login,
+// lease and watches. Prints one JSON line for each phase, and fails if an instance loses anything.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math"
+	"os"
+	"runtime"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
+)
+
+const patience = 90 * time.Second
+
+var (
+	server      = flag.String("server", "", "a server with etcd's flags")
+	serverFlags = flag.String("flags", "", "further flags for the server")
+	size        = flag.Int("instances", 5000, "size of the fleet")
+	users       = flag.Int("users", 20, "number of users; 0 turns authentication off")
+	ttl         = flag.Int("ttl", 10, "TTL of the leases in seconds")
+	phaseList   = flag.String("phases", "idle,setting,lock,kill-leader,kill-follower,restart", "phases after the start")
+)
+
+type fleet struct {
+	*cluster
+	admin     *clientv3.Client
+	instances []*instance
+	version   int64
+}
+
+var phases = map[string]func(*fleet){
+	"idle":          func(*fleet) { time.Sleep(10 * time.Second) },
+	"setting":       (*fleet).publishLargeSettings,
+	"lock":          (*fleet).passLock,
+	"kill-leader":   func(f *fleet) { f.interrupt(f.leader(), syscall.SIGKILL, *ttl) },
+	"kill-follower": func(f *fleet) { f.interrupt((f.leader()+1)%3, syscall.SIGKILL, *ttl) },
+	"restart": func(f *fleet) {
+		for member := range f.members {
+			f.interrupt(member, syscall.SIGTERM, 0)
+		}
+		time.Sleep(time.Duration(*ttl) * time.Second)
+	},
+}
+
+func main() {
+	// The members end with the thread that has started them.
+	runtime.LockOSThread()
+	flag.Parse()
+	names := strings.FieldsFunc(*phaseList, func(r rune) bool { return r == ',' })
+	for _, name := range names {
+		if phases[name] == nil {
+			check(fmt.Errorf("unknown phase %q", name))
+		}
+	}
+	f := &fleet{cluster: newCluster(), instances: make([]*instance, *size)}
+	fmt.Fprintln(os.Stderr, "after a failure, the members' logs stay in", f.dir)
+	for member := range f.members {
+		f.start(member)
+	}
+	f.leader()
+	if *users > 0 {
+		f.enableAuth()
+	}
+	f.admin = must(f.connect("root", f.endpoints...))
+	f.run("start", func(f *fleet) {
+		each(*size, 50, func(number int) { f.instances[number] = startInstance(f.cluster, number) })
+	})
+	for _, name := range names {
+		f.run(name, phases[name])
+	}
+	for member := range f.members {
+		f.stop(member, syscall.SIGKILL)
+	}
+	check(os.RemoveAll(f.dir))
+}
+
+// run measures a phase, and then checks that the fleet is whole.
+func (f *fleet) run(name string, phase func(*fleet)) {
+	began := time.Now()
+	before, _ := f.usage()
+	phase(f)
+	after, megabytes := f.usage()
+	seconds := time.Since(began).Seconds()
+	f.publish("check")
+	registrations := *size - f.count("/services/")
+	locks := (*size+serviceSize-1)/serviceSize - f.count("/locks/")
+	watches, sessions := f.awaitSetting(), 0
+	for _, instance := range f.instances {
+		select {
+		case <-instance.session.Done():
+			sessions++
+		default:
+		}
+	}
+	round := func(value float64) float64 { return math.Round(value*100) / 100 }
+	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
+		"phase": name, "seconds": round(seconds), "cpu_seconds": round(after - before), "resident_mb": math.Round(megabytes),
+		"lost": map[string]int{"registrations": registrations, "locks": locks, "watches": watches, "sessions": sessions},
+	}))
+	if registrations+locks+watches+sessions > 0 {
+		os.Exit(1)
+	}
+}
+
+func (f *fleet) count(prefix string) (count int) {
+	retry(func(ctx context.Context) error {
+		response, err := f.admin.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+		if err == nil {
+			count = int(response.Count)
+		}
+		return err
+	})
+	return count
+}
+
+// publish writes the next version of the setting exactly once.
+func (f *fleet) publish(value string) {
+	isNext := clientv3.Compare(clientv3.Version(setting), "=", f.version)
+	retry(func(ctx context.Context) error {
+		_, err := f.admin.Txn(ctx).If(isNext).Then(clientv3.OpPut(setting, value)).Commit()
+		return err
+	})
+	f.version++
+}
+
+// awaitSetting returns the number of instances that have missed a version or lost a watch.
+func (f *fleet) awaitSetting() (lost int) {
+	deadline := time.Now().Add(patience)
+	for _, instance := range f.instances {
+		for instance.version.Load() < f.version && !instance.isDeaf.Load() && time.Now().Before(deadline) {
+			time.Sleep(time.Millisecond)
+		}
+		if instance.version.Load() < f.version || instance.isDeaf.Load() {
+			lost++
+		}
+	}
+	return lost
+}
+
+func (f *fleet) publishLargeSettings() {
+	for range 5 {
+		f.publish(strings.Repeat("x", 50_000))
+		f.awaitSetting()
+	}
+}
+
+// passLock lets up to 500 instances queue for one lock.
+func (f *fleet) passLock() {
+	each(min(*size, 500), 500, func(number int) {
+		lock := concurrency.NewMutex(f.instances[number].session, "/queue")
+		check(lock.Lock(context.Background()))
+		check(lock.Unlock(context.Background()))
+	})
+}
+
+// interrupt stops a member, and changes the setting while its clients move. It returns when the member serves again.
+func (f *fleet) interrupt(member int, signal syscall.Signal, seconds int) {
+	f.stop(member, signal)
+	f.publish("a member is down")
+	time.Sleep(time.Duration(seconds) * time.Second)
+	f.start(member)
+	f.leads(member)
+	// Clients reconnect with a backoff.
+	time.Sleep(5 * time.Second)
+}
+
+func each(count, atOnce int, work func(int)) {
+	var running sync.WaitGroup
+	running.Add(count)
+	slots := make(chan struct{}, atOnce)
+	for number := range count {
+		slots <- struct{}{}
+		go func() {
+			defer running.Done()
+			work(number)
+			<-slots
+		}()
+	}
+	running.Wait()
+}
+
+func retry(attempt func(context.Context) error) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	err := attempt(ctx)
+	for ; err != nil && ctx.Err() == nil; err = attempt(ctx) {
+		time.Sleep(100 * time.Millisecond)
+	}
+	check(err)
+}
+
+func check(err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "fleet:", err)
+		os.Exit(2)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
