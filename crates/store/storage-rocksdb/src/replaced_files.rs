@@ -27,8 +27,18 @@ impl ReplacedFiles {
         };
         let disk = rustix::fs::statvfs(db.rocks().path());
         let has_room = disk.is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) >= FREE_BYTES_MIN);
-        let size = |name: &str| db.rocks().property_int_value(name).ok().flatten();
-        let sizes = size("rocksdb.obsolete-sst-files-size").zip(size("rocksdb.live-sst-files-size"));
+        // RocksDB reports the first for the whole database, and the second for one column family.
+        let replaced = db
+            .rocks()
+            .property_int_value("rocksdb.obsolete-sst-files-size")
+            .ok()
+            .flatten();
+        let live = db.families().map(|family| {
+            db.rocks()
+                .property_int_value_cf(family, "rocksdb.live-sst-files-size")
+                .ok()?
+        });
+        let sizes = replaced.zip(live.sum::<Option<u64>>());
         let is_small = sizes.is_some_and(|(replaced, live)| may_keep(replaced, live));
         if !has_room || !is_small || *turns >= Some(TURNS_MAX) {
             return release(&mut turns, db);
