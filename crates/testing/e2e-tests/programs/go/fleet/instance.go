@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"sync/atomic"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
@@ -23,6 +24,8 @@ type instance struct {
 	version atomic.Int64
 	// Whether one of its watches has ended.
 	isDeaf atomic.Bool
+	// The longest time between two confirmed renewals in this phase, in milliseconds.
+	gap atomic.Int64
 }
 
 // startInstance registers an instance, and watches its service and the setting. One in each service takes a lock.
@@ -30,6 +33,7 @@ func startInstance(c *cluster, number int) *instance {
 	ctx, service := context.Background(), fmt.Sprintf("/services/%d/", number/serviceSize)
 	client := must(c.connect(fmt.Sprint("user", number%max(*users, 1)), c.endpoints...))
 	i := &instance{client: client, session: must(concurrency.NewSession(client, concurrency.WithTTL(*ttl)))}
+	go i.timeRenewals(must(client.KeepAlive(ctx, i.session.Lease())))
 	i.watch(service, func(*clientv3.Event) {})
 	i.watch(setting, func(event *clientv3.Event) { i.version.CompareAndSwap(event.Kv.Version-1, event.Kv.Version) })
 	must(client.Put(ctx, fmt.Sprint(service, number), "192.0.2.1:80", clientv3.WithLease(i.session.Lease())))
@@ -51,4 +55,13 @@ func (i *instance) watch(prefix string, receive func(*clientv3.Event)) {
 		fmt.Fprintln(os.Stderr, "a watch has ended:", last.Err())
 		i.isDeaf.Store(true)
 	}()
+}
+
+func (i *instance) timeRenewals(renewals <-chan *clientv3.LeaseKeepAliveResponse) {
+	last := time.Now()
+	for range renewals {
+		i.gap.Store(max(i.gap.Load(), time.Since(last).Milliseconds()))
+		last = time.Now()
+	}
+	fmt.Fprintln(os.Stderr, "a session has ended; its last renewal was at", last.Format(time.StampMilli))
 }

@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"syscall"
@@ -55,6 +56,9 @@ func main() {
 	// The members end with the thread that has started them.
 	runtime.LockOSThread()
 	flag.Parse()
+	// Real instances do not share a garbage collector that scans all their stacks. So it runs between the phases.
+	debug.SetGCPercent(-1)
+	debug.SetMemoryLimit(int64(*size+500) << 20)
 	names := strings.FieldsFunc(*phaseList, func(r rune) bool { return r == ',' })
 	for _, name := range names {
 		if phases[name] == nil {
@@ -85,16 +89,19 @@ func main() {
 
 // run measures a phase, and then checks that the fleet is whole.
 func (f *fleet) run(name string, phase func(*fleet)) {
+	runtime.GC()
 	began := time.Now()
 	before, _ := f.usage()
+	ownBefore := ownCPU()
 	phase(f)
 	after, megabytes := f.usage()
-	seconds := time.Since(began).Seconds()
+	seconds, own := time.Since(began).Seconds(), ownCPU()-ownBefore
 	f.publish("check")
 	registrations := *size - f.count("/services/")
 	locks := (*size+serviceSize-1)/serviceSize - f.count("/locks/")
-	watches, sessions := f.awaitSetting(), 0
+	watches, sessions, gap := f.awaitSetting(), 0, int64(0)
 	for _, instance := range f.instances {
+		gap = max(gap, instance.gap.Swap(0))
 		select {
 		case <-instance.session.Done():
 			sessions++
@@ -104,6 +111,7 @@ func (f *fleet) run(name string, phase func(*fleet)) {
 	round := func(value float64) float64 { return math.Round(value*100) / 100 }
 	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
 		"phase": name, "seconds": round(seconds), "cpu_seconds": round(after - before), "resident_mb": math.Round(megabytes),
+		"renewal_gap_ms": gap, "client_cpu_seconds": round(own),
 		"lost": map[string]int{"registrations": registrations, "locks": locks, "watches": watches, "sessions": sessions},
 	}))
 	if registrations+locks+watches+sessions > 0 {
@@ -171,6 +179,12 @@ func (f *fleet) interrupt(member int, signal syscall.Signal, seconds int) {
 	f.leads(member)
 	// Clients reconnect with a backoff.
 	time.Sleep(5 * time.Second)
+}
+
+func ownCPU() float64 {
+	var usage syscall.Rusage
+	check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e9
 }
 
 func each(count, atOnce int, work func(int)) {
