@@ -44,6 +44,8 @@ pub(super) struct Leader<'a> {
     pub others_are_quorum: bool,
     /// `None` if it was made leader on request.
     pub priority: Option<u16>,
+    /// Automatic handovers are off. A leader whose disk hangs still leaves, because it would stop the whole cluster.
+    pub leaves_only_if_stalled: bool,
 }
 
 /// A voter that responds and has caught up.
@@ -166,7 +168,7 @@ impl HandoverPolicy {
                 .then_some((HandoverReason::StalledLog, stalled_ms))
         } else if leader.store.running_ms() >= store_limit_ms {
             Some((HandoverReason::StalledStore, leader.store.running_ms()))
-        } else if sync_ms.max(apply_ms) < SLOW_MS {
+        } else if leader.leaves_only_if_stalled || sync_ms.max(apply_ms) < SLOW_MS {
             None
         } else if sync_ms >= apply_ms {
             Some((HandoverReason::SlowLog, sync_ms))

@@ -38,7 +38,7 @@ pub struct HealthMonitor {
     log: Speed,
     store: Speed,
     policy: HandoverPolicy,
-    /// Whether a leader may hand over without a request.
+    /// Whether a leader may hand over for a priority or a slow disk.
     pub may_hand_over: bool,
     detector: LagDetector,
     /// This member's report as a follower and as a leader, as of the last tick.
@@ -355,11 +355,10 @@ impl HealthMonitor {
             is_log_stalled: self.is_disk_stalled,
             makes_checkpoint,
             others_are_quorum,
-            priority: (!is_requested).then_some(self.priority),
+            priority: (self.may_hand_over && !is_requested).then_some(self.priority),
+            leaves_only_if_stalled: !self.may_hand_over,
         };
-        if self.may_hand_over
-            && let Some(handover) = self.policy.tick(time, &leader, &candidates)
-        {
+        if let Some(handover) = self.policy.tick(time, &leader, &candidates) {
             log_handover(handover);
             self.draining = Some((handover.to, raft.now()));
             self.started = Some(handover.reason);

@@ -35,6 +35,7 @@ impl Bench {
                 election_ms: SECOND,
             };
             let leader = Leader {
+                leaves_only_if_stalled: false,
                 log: &self.log,
                 store: &self.store,
                 is_log_stalled: log.running_ms > SECOND,
