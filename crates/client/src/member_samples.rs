@@ -2,7 +2,7 @@
 
 use crate::{Client, Result, Retry};
 use http::uri::PathAndQuery;
-use model::pb::quorate::console::v1::{OverviewExtension, OverviewRequest, ReplicaStatus};
+use model::pb::quorate::console::v1::{Finding, OverviewExtension, OverviewRequest, ReplicaStatus};
 use tonic::Status;
 use tonic::client::Grpc;
 use tonic_prost::ProstCodec;
@@ -25,6 +25,17 @@ impl Client {
             .overview_extension(OverviewRequest::default())
             .await?
             .replicas)
+    }
+
+    /// Returns the problems that the endpoint knows of itself.
+    #[doc(hidden)]
+    pub async fn findings(&self) -> Result<Vec<Finding>> {
+        let request = OverviewRequest {
+            local: true,
+            ..Default::default()
+        };
+        let health = self.overview_extension(request).await?.health;
+        Ok(health.into_iter().flat_map(|member| member.findings).collect())
     }
 
     async fn overview_extension(&self, request: OverviewRequest) -> Result<OverviewExtension> {

@@ -159,9 +159,11 @@ async fn check(context: &Context, endpoint: String) -> (Health, Option<Reached>)
     let response = client.range(request).await;
     let took = Some(begin.elapsed());
     let mut status = StatusResponse::default();
+    let stall = own_problems(&client, &endpoint).await;
     let error = match response {
         // A permission error comes after the quorum has agreed, so the member is healthy.
         Err(error) if !error.is(model::Rejection::PermissionDenied) => error.to_string(),
+        _ if !stall.is_empty() => stall,
         _ => match alarm::list(&client).await {
             Err(_) => "Unable to fetch the alarm list".to_owned(),
             Ok(response) if response.alarms.is_empty() => {
@@ -193,6 +195,29 @@ async fn check(context: &Context, endpoint: String) -> (Health, Option<Reached>)
             status,
         }),
     )
+}
+
+/// Returns the member's report of a hung disk, or an empty text. Prints its other problems as warnings.
+async fn own_problems(client: &Client, endpoint: &str) -> String {
+    use model::pb::quorate::console::v1::finding::Kind;
+    /// etcd has no such list, and a member that does not respond fails the other checks.
+    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
+    let mut stall = String::new();
+    for finding in tokio::time::timeout(PATIENCE, client.findings())
+        .await
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
+        let detail = crate::print::console::printable(finding.detail.as_bytes());
+        match finding.kind() {
+            Kind::StalledLog => stall = detail,
+            // The other checks report these.
+            Kind::NoLeader | Kind::StoreFull | Kind::DataDiffers | Kind::SplitBrain | Kind::DivergedPeer => {}
+            _ => print_error!("Warning: {endpoint} reports a problem: {detail}"),
+        }
+    }
+    stall
 }
 
 /// Returns the member's report of a split brain, or an empty text. Another history that takes no writes is only a warning,
