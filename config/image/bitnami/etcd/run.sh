@@ -68,12 +68,7 @@ exec_private_server() {
     if is_on ETCD_ON_K8S && manages_membership && ! has_data && ((size >= 3)) && [ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = new ]; then
         export ETCD_TARGET_VOTERS=$size
     fi
-    export ETCD_LISTEN_CLIENT_URLS=unix://$private/client ETCD_LISTEN_CLIENT_HTTP_URLS=
-    if [ -n "${ETCD_CONFIG_FILE:-}" ]; then
-        awk '/^[^ #-]/ { skips = /^listen-client(-http)?-urls *:/ } !skips' "$ETCD_CONFIG_FILE" >"$private/etcd.yaml"
-        echo "listen-client-urls: $ETCD_LISTEN_CLIENT_URLS" >>"$private/etcd.yaml"
-        ETCD_CONFIG_FILE=$private/etcd.yaml
-    fi
+    export QUORATE_PRIVATE_SOCKET=$private/client
     exec_server
 }
 

@@ -11,6 +11,9 @@ use std::net::{IpAddr, SocketAddr};
 /// A default that an image sets. A variable with the prefix `ETCD_` would collide with its flag, and a file would override it.
 pub(crate) const KEEP_ETCD_VERSION: &str = "QUORATE_KEEP_ETCD_VERSION";
 
+/// A Unix socket that replaces all client listeners, even those of a file. An image sets the root password through it.
+pub(crate) const PRIVATE_SOCKET: &str = "QUORATE_PRIVATE_SOCKET";
+
 /// Returns the configuration of a member with these flags and variables. Reads the file that they name.
 pub fn load(
     mut flags: Settings,
@@ -20,6 +23,8 @@ pub fn load(
     let variables: Vec<_> = variables.filter(|(name, _)| name != "ETCD_VERSION").collect();
     let keeps_by_default =
         (variables.iter()).any(|(name, value)| name == KEEP_ETCD_VERSION && value == "true");
+    let socket = (variables.iter()).find(|(name, path)| name == PRIVATE_SOCKET && !path.is_empty());
+    let private_url = socket.map(|(_, path)| format!("unix://{path}"));
     let file = match flags.values().config_file {
         file if file.is_empty() => (variables.iter())
             .find(|(name, _)| name == "ETCD_CONFIG_FILE")
@@ -32,6 +37,11 @@ pub fn load(
     };
     readings::choose(settings, |mut settings| {
         advertise_default_host(&mut settings, default_host::find);
+        if let Some((listen, url)) = flag::find("listen-client-urls").zip(private_url.clone()) {
+            settings.insert(listen, url);
+            settings.remove("listen-client-http-urls");
+            settings.allow_default_advertise_url();
+        }
         let mut config = Config::from_settings(&settings)?;
         config.keep_etcd_version = keeps_by_default && !settings.is_set("keep-cluster-version");
         Ok(config)

@@ -92,10 +92,9 @@ pub fn environment(
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Vec<(String, String)>, CommandLineError> {
     let ours = |(name, value): (OsString, OsString)| {
-        let name = name
-            .into_string()
-            .ok()
-            .filter(|name| name.starts_with("ETCD_") || name == sources::KEEP_ETCD_VERSION)?;
+        let name = name.into_string().ok().filter(|name| {
+            name.starts_with("ETCD_") || name == sources::KEEP_ETCD_VERSION || name == sources::PRIVATE_SOCKET
+        })?;
         Some(match value.into_string() {
             Ok(value) => Ok((name, value)),
             Err(value) => Err(CommandLineError::Settings(format!(

@@ -178,6 +178,35 @@ fn a_start_stops_at_variables_that_it_cannot_carry_out() {
     }
 }
 
+/// Fault: the client port in a configuration file opens before the password is set.
+#[test]
+fn every_form_of_a_configuration_file_gets_the_password() {
+    for (start, separator, end) in [
+        ("{", ", ", "}"),
+        ("  ", "\n  ", ""),
+        ("\u{feff}---\r\n", "\r\n", "\r\n...\r\n"),
+    ] {
+        let release = Release::new(1);
+        let (file, peer) = (release.path("etcd.yaml"), url(0, &release.peer_port));
+        let settings = [
+            ("data-dir", release.path("volume-0/data").display().to_string()),
+            ("listen-client-urls", url(0, &release.client_port)),
+            ("initial-cluster", format!("default={peer}")),
+            ("listen-peer-urls", peer.clone()),
+            ("initial-advertise-peer-urls", peer),
+        ]
+        .map(|(name, value)| format!("{name:?}: {value:?}"));
+        fs::write(&file, [start, &settings.join(separator), end].concat()).unwrap();
+        let mut container = release.start(0, &[("ETCD_CONFIG_FILE", file.to_str().unwrap())]);
+        container.wait_until(|| {
+            let output = release.ctl(0, "", "get key");
+            assert!(!output.status.success(), "{start:?}");
+            String::from_utf8_lossy(&output.stderr).contains("user name is empty")
+        });
+        release.ask(0, &mut container, "put key value");
+    }
+}
+
 /// Fault: clients get in before the password is set, or a restart puts the snapshot in place of newer data.
 #[test]
 fn a_member_has_its_password_at_once_and_restores_only_without_data() {
