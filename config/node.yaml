@@ -51,7 +51,7 @@ heartbeat-interval: 100
 election-timeout: 1000
 # A leader hands over to a healthy member with a higher priority, from 0 to 65535. Lower it on a small or distant member.
 leader-priority: 100
-# Let a leader hand over by itself if its disks are slow, or for a priority. With false it keeps leading, as in etcd.
+# Let a leader hand over by itself if its disks are slow, or for a priority. With false it does so only if a disk hangs.
 auto-handover: true
 # Join the cluster as a learner that serves all requests. See docs/replicas.md.
 replica: false
@@ -144,7 +144,7 @@ auth-token: simple
 auth-token-ttl: 300
 # Cost of hashing a password, from 4 to 31. Each step doubles the time.
 bcrypt-cost: 10
-# Passwords that are checked at the same time, each on one core. 0 stands for half the cores, and at least two.
+# Passwords that are checked at the same time, each on one core. 0 stands for half the cores, from 2 to 16.
 max-password-checks: 0
 # Number of users whose verified password is remembered in memory, as a keyed hash. With 0, every login runs bcrypt.
 password-cache-size: 10000
@@ -227,7 +227,7 @@ storage:
   # rocksdb, fjall (written in Rust), or memory, which loses all data when the process ends.
   backend: rocksdb
   # Limit in bytes of the memory for caches and unflushed writes together. RocksDB takes only what the data needs.
-  # 0: a quarter of the memory of the machine or container, and at least 96 MiB. For fjall, 96 MiB.
+  # 0: a quarter of the memory of the machine or container, and at least 32 MiB. For fjall, 96 MiB.
   memory-bytes: 0
 # Directory for the Raft log. Put it on a disk of its own if other writes slow it down. Empty: <data-dir>/member/wal
 wal-dir: ""
@@ -306,8 +306,8 @@ distributed-tracing-instance-id: ""
 # --- Tuning -----------------------------------------------------------------------------------------------------------
 # Threads that serve clients. 0 means one per processor, at most 4.
 rpc-threads: 0
-# Memory for requests and unread responses of all clients, in bytes. 0 means a quarter of what the process may use. When it
-# is used up, connections without progress are closed.
+# Memory for the requests, unread responses and watch queues of all clients, in bytes. 0 means a quarter of what the process
+# may use. When it is used up, reads wait and connections without progress are closed. It also sets the connection limit.
 client-memory-bytes: 0
 # Time between progress notifications on idle watches. 0s means 10 minutes. Each compaction sends one too.
 watch-progress-notify-interval: 0s

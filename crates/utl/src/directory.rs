@@ -76,14 +76,24 @@ impl StoreDir {
             Err(error) => Err(Failure::error(error)),
             Ok(backend) => Ok(Some(backend)),
         })?
+        .map(|store| self.warn_if_behind(store))
         .ok_or_else(|| in_use(&self.path))
+    }
+
+    fn warn_if_behind(&self, store: Arc<dyn Backend>) -> Arc<dyn Backend> {
+        if let Some(entries @ 1..) = data_dir::entries_after_store(&self.member.join("wal"), &*store) {
+            let message =
+                "the store lacks the last entries of the log; start and stop the member to include them";
+            crate::log("warn", message, &[("entries", &entries.to_string())]);
+        }
+        store
     }
 
     /// Passes the store to `read`, and changes none of its files. Waits while its member runs.
     pub fn read<T>(&self, timeout: Duration, read: impl FnOnce(Arc<dyn Backend>) -> Result<T>) -> Result<T> {
         let _lock = lock(&self.member, FlockOperation::NonBlockingLockShared, timeout)?;
         match crate::shadow::create(&self.path) {
-            Ok(shadow) => read(self.engine.open(shadow.path()).map_err(Failure::error)?),
+            Ok(shadow) => read(self.warn_if_behind(self.engine.open(shadow.path()).map_err(Failure::error)?)),
             // Many containers have no place for temporary files.
             Err(error) => {
                 let message =

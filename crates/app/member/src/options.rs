@@ -88,6 +88,8 @@ pub fn node_options(
         row_cache_bytes: store::row_cache_bytes(config.storage),
         watch: watch::Options {
             progress_interval: config.progress_interval,
+            // A watcher takes some 500 bytes, so they get at most half of the memory.
+            watchers_max: (system_memory::available() / 1000).min(watch::Options::default().watchers_max),
             ..watch::Options::default()
         },
         lease_checkpoints: config.features.is_enabled("LeaseCheckpoint"),

@@ -93,7 +93,7 @@ impl Prepared {
             connect_timeout: Duration::from_secs(1) + config.election_timeout,
             request_timeout: Duration::from_secs(5) + 2 * config.election_timeout,
             message_bytes_max: (config.request_bytes_max * 4).max(16 << 20),
-            connections_max: self.fd_budget.peers,
+            connections_max: self.fd_budget.peers - self.fd_budget.probes(),
             snapshot_rate: 0,
             registry: self.registry.clone(),
         };
@@ -159,6 +159,7 @@ impl Running {
         options.tracer = traces.as_ref().map(|traces| Arc::clone(&traces.tracer));
         let (clients, incoming) = process.into_ports().await?;
         let node = inherited_quota::start_node(config, options)?;
+        node.set_open_to_clients(false);
         node.raft().set_leader_priority(config.leader_priority);
         node.raft().set_one_round_trip(config.one_round_trip);
         node.raft().set_auto_handover(config.auto_handover);
@@ -166,7 +167,7 @@ impl Running {
         node.raft()
             .keep_segments(crate::data::data_dir::kept_segments(config));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        node.limit_password_checks(config.password_checks_max.unwrap_or((cores / 2).max(2)));
+        node.limit_password_checks(config.password_checks_max.unwrap_or((cores / 2).clamp(2, 16)));
         prepared
             .tokens
             .passwords()
@@ -345,6 +346,7 @@ impl Running {
 
     /// Begins to accept clients.
     fn open(&mut self, config: &Config, stops_abruptly: bool) {
+        self.node.set_open_to_clients(true);
         self.is_open.send_replace(true);
         self.accepts.send_replace(true);
         if self.gateway.is_none() {
@@ -370,6 +372,7 @@ impl Running {
         let (clients, (stop, stopped)) = (clients.collect(), oneshot::channel());
         let (node, registry) = (self.node.clone(), self.prepared.registry.clone());
         let mut more = gateway::MoreOptions::default();
+        more.reserved_connections = self.prepared.fd_budget.probes();
         more.leader_loss_all_clients = config.leader_loss_all_clients;
         let serving = gateway::serve_with(options, more, clients, node, registry, async {
             drop(stopped.await)

@@ -47,6 +47,13 @@ pub trait StateMachine: Send + 'static {
     /// write may reach the disk before it is released: a state that is ahead of its log cannot restart.
     fn hold_writes(&mut self, _group: EntryRange) {}
 
+    /// Returns the last entries of a held group, which [`apply`](Self::apply) has left out because their writes are too
+    /// large to hold. The machine gets them again when they are durable.
+    #[doc(hidden)]
+    fn take_deferred(&mut self) -> Vec<CommittedEntry> {
+        Vec::new()
+    }
+
     /// Releases the groups that end at index `durable` or before. All are released before a checkpoint or an installation.
     fn release_writes(&mut self, _durable: u64) -> Result<(), MachineError> {
         Ok(())

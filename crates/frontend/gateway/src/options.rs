@@ -1,7 +1,6 @@
 //! Configuration of a gateway.
 
 use admission::client_limits;
-use admission::memory::FREE_BYTES;
 use console::pb::MemberHealth;
 use console::pb::MemberStatus;
 use distributed_tracing::Tracer;
@@ -95,6 +94,8 @@ pub struct Options {
 pub struct MoreOptions {
     /// `--leader-loss-all-clients`: [`Options::leader_loss_timeout`] applies to every client, even during an outage.
     pub leader_loss_all_clients: bool,
+    /// Connections beyond [`Options::connections_max`], which get only health checks, metrics and the status.
+    pub reserved_connections: usize,
 }
 
 /// Options of the console service.
@@ -186,11 +187,11 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Accepts at most `max` connections, and no more than can together use twice the memory for clients with what each
-    /// may use without being counted.
+    /// Accepts at most `max` connections, and no more than take about as much memory again as clients may use.
     pub fn limit_connections(&mut self, max: usize) {
-        let uncounted = self.client_memory_max.saturating_mul(2) / FREE_BYTES;
-        self.connections_max = max.min(uncounted).max(1);
+        /// A quiet connection with TLS, a watch and a lease.
+        const CONNECTION_BYTES: usize = 24 << 10;
+        self.connections_max = max.min(self.client_memory_max / CONNECTION_BYTES).max(1);
     }
 
     /// Returns the size limit of a gRPC message. It leaves room for the fields around a request of maximum size.

@@ -17,7 +17,9 @@ use crate::transport::body::client_body::ClientBody;
 use crate::transport::client::Client;
 use crate::transport::content_type::is_call;
 use crate::transport::http2::direct_calls::DirectCalls;
-use crate::transport::trace;
+use crate::transport::{refusal, trace};
+use admission::saturation::Limit;
+use api::methods::{Method, Service};
 use http::{Request, Response, StatusCode};
 use http_body_util::Full;
 use std::sync::Arc;
@@ -70,6 +72,12 @@ impl Handler for Connection {
         if let Some(name) = self.client.certificate_user() {
             request.extensions_mut().insert(name.clone());
         }
+        if self.client.seat.is_reserved()
+            && !is_for_operators(request.uri().path())
+            && !Box::pin(self.client.seat.upgrade()).await
+        {
+            return too_many_connections(is_call(&request));
+        }
         match (is_call(&request), self.client.protocols) {
             (true, AllowedProtocols::All | AllowedProtocols::Grpc) => {
                 rpc::call(self, request.map(RequestSource::Wire)).await
@@ -95,5 +103,27 @@ impl Handler for Connection {
 
     fn is_starting(&self) -> bool {
         !self.rpc_thread.shared.opening.is_open()
+    }
+}
+
+/// Returns whether a request is served even beyond the limit of connections.
+fn is_for_operators(path: &str) -> bool {
+    match Method::find(path).ok().or_else(|| Method::find_json(path)) {
+        Some(method) => {
+            method == Method::Authenticate
+                || method.service() == Service::Health
+                || api::status_login::accepts_token(method)
+        }
+        None => ["/livez", "/readyz", "/health", "/metrics", "/version"]
+            .iter()
+            .any(|prefix| path.starts_with(prefix)),
+    }
+}
+
+fn too_many_connections(is_grpc: bool) -> Response<ResponseBody> {
+    let status = tonic::Status::unavailable(format!("quorate: {}", Limit::Connections.advice()));
+    match is_grpc {
+        true => rpc::error_response(refusal::not_processed(status)),
+        false => crate::json::error::unary(&status),
     }
 }

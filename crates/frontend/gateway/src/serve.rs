@@ -89,6 +89,7 @@ pub async fn serve_with(
         defragmenting: watch::Sender::new(0),
         node,
     });
+    shared.memory.saturation().register(&shared.registry)?;
     ProblemCollector::register(&shared)?;
     if let Some(exchange) = &shared.options.console.exchange {
         let weak = Arc::downgrade(&shared);
@@ -113,7 +114,14 @@ pub async fn serve_with(
         shutdown.await;
         tasks.shutdown().await;
     };
-    threads::serve(transport, routers, listeners, shutdown).await?;
+    threads::serve(
+        transport,
+        routers,
+        listeners,
+        shared.more.reserved_connections,
+        shutdown,
+    )
+    .await?;
     recording.finish().await;
     let _ = tokio::task::spawn_blocking(move || {
         if let Some(accounting) = &shared.accounting {

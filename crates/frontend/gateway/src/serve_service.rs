@@ -53,7 +53,7 @@ where
     });
     let threads = (0..options.rpc_threads.max(1)).map(|_| Forwarder(service.clone()));
     let threads = threads.collect();
-    threads::serve(Transport::new(options), threads, listeners, shutdown).await
+    threads::serve(Transport::new(options), threads, listeners, 0, shutdown).await
 }
 
 type ResponseFuture = Pin<Box<dyn Future<Output = Response<Body>> + Send>>;

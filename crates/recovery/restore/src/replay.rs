@@ -88,7 +88,7 @@ impl Replay {
             learners_max: usize::MAX,
         };
         let replay = Replay {
-            machine: StateMachine::open(backend.clone(), options)?,
+            machine: StateMachine::open(backend.clone(), options)?.with_bounded_memory(),
             backend,
             timeline,
             version: version.unwrap_or_default(),
@@ -183,7 +183,7 @@ impl Replay {
             }
             self.time_ms = self.time_ms.max(entry.time_ms);
             self.link = link_after(self.link, entry);
-            if entry.index.is_multiple_of(BATCH_ENTRIES) {
+            if entry.index.is_multiple_of(BATCH_ENTRIES) || self.machine.is_full() {
                 self.machine.commit()?;
             }
         }

@@ -1,5 +1,6 @@
 //! Runs the `Guard` of a member: exchanges profiles with the other members, and stores what changes.
 
+mod history_file;
 mod polls;
 mod promotion;
 mod reports;
@@ -60,6 +61,7 @@ pub struct Supervisor {
     rejected: parking_lot::Mutex<BTreeSet<u64>>,
     changed: Notify,
     reports: Reports,
+    history_file: history_file::HistoryFile,
     failure: watch::Sender<Option<Error>>,
 }
 
@@ -86,6 +88,7 @@ impl Supervisor {
         }
         Supervisor {
             reports: Reports::new(initial.absences.clone()),
+            history_file: Default::default(),
             layout: settings.layout(),
             disk,
             network,
@@ -303,13 +306,7 @@ impl Supervisor {
             }));
         }
         if *history != state.saved.1 {
-            match blocking(|| history.store(&self.disk, &self.layout)) {
-                // A member with a full disk can still serve reads and free space. The file only helps its next start.
-                Err(error) if state.saved.1.has_served && is_full(&error) => {
-                    warn!(%error, "cannot store the latest members and lineage");
-                }
-                stored => stored?,
-            }
+            self.store_history(&state.saved.1, history)?;
             state.saved.1 = history.clone();
         }
         if *own.record() != state.saved.0 {

@@ -1,5 +1,7 @@
 //! The state machine: applies raft entries in order.
 
+mod memory;
+
 use crate::applied_state::{AppliedState, LeaseKeys};
 use crate::error::ApplyError;
 use crate::terms::AppliedTerms;
@@ -19,7 +21,7 @@ use parking_lot::Mutex;
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::ops::Bound;
 use std::sync::Arc;
-use storage::{Backend, ColumnFamily, Op, Snapshot};
+use storage::{Backend, ColumnFamily, Snapshot};
 
 /// First cluster version in which members store the remaining TTLs of leases.
 const STORES_CHECKPOINTS: Version = Version::new(3, 6);
@@ -425,16 +427,7 @@ impl StateMachine {
         let mut write = WriteRequest::new(self.writer.begin(), &self.state.lessor);
         let response = run(&mut write)?;
         self.response_dropped = write.response_dropped;
-        let (rows, stats) = write.finish();
-        self.stats.add(stats);
-        let batch = self.writer.batch();
-        for row in rows {
-            match row {
-                Op::Put(family, key, value) => batch.put(family, key, value),
-                Op::Delete(family, key) => batch.delete(family, key),
-                Op::DeleteRange(family, start, end) => batch.delete_range(family, start, end),
-            }
-        }
+        self.stats.add(write.finish());
         Ok(response)
     }
 
@@ -555,14 +548,21 @@ impl StateMachine {
 }
 
 fn load(rows: &dyn Snapshot, options: &Options) -> Result<LoadedState, Error> {
-    let attachments = family(rows, ColumnFamily::LeaseKeys, &[])?
-        .into_iter()
-        .map(|(key, _)| key);
+    // Not collected first, because a store can have millions of them.
+    let (mut cursor, mut scan) = (
+        rows.scan(ColumnFamily::LeaseKeys, (Bound::Unbounded, Bound::Unbounded))?,
+        Ok(()),
+    );
+    let attachments = std::iter::from_fn(|| {
+        let (key, _) = cursor.next().map_err(|error| scan = Err(error)).ok()??;
+        Some(Bytes::copy_from_slice(key))
+    });
     let lessor = Lessor::load(
         options.lease.clone(),
         family(rows, ColumnFamily::Lease, &[])?,
         attachments,
     )?;
+    scan?;
     let auth = AuthStore::load(family(rows, ColumnFamily::Auth, &[])?, options.tokens.clone())?;
     let cluster = load_cluster(rows, options.cluster)?;
     let mut alarms = Alarms::default();

@@ -8,7 +8,7 @@ use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LeaseId, Rejection, Revision};
 use mvcc::{Read, ReadMemory, Tx};
 use parking_lot::Mutex;
-use storage::{ColumnFamily, Op};
+use storage::{Batch, ColumnFamily};
 
 /// The client that waits for a response on this member.
 #[derive(Clone, Copy)]
@@ -23,8 +23,6 @@ pub enum Client<'a> {
 pub(crate) struct WriteRequest<'a> {
     pub(crate) tx: Tx<'a>,
     lessor: &'a Mutex<Lessor>,
-    /// Rows of lease attachments, added to the batch after the keys.
-    rows: Vec<Op>,
     stats: ApplyStats,
     /// There was no memory for the whole response. The changes are the same as on every other member.
     pub(crate) response_dropped: bool,
@@ -66,19 +64,18 @@ impl<'a> WriteRequest<'a> {
         WriteRequest {
             tx,
             lessor,
-            rows: Vec::new(),
             stats: ApplyStats::default(),
             response_dropped: false,
         }
     }
 
-    /// Finishes the request. Returns the rows to add to the batch, and the statistics.
-    pub(crate) fn finish(mut self) -> (Vec<Op>, ApplyStats) {
+    /// Finishes the request. Returns its statistics.
+    pub(crate) fn finish(mut self) -> ApplyStats {
         self.tx.finish();
         if self.stats.puts + self.stats.deletes + self.stats.ranges > 1 {
             self.stats.txns += 1;
         }
-        (self.rows, self.stats)
+        self.stats
     }
 
     /// Returns the current revision, which is that of this request once it has changed something.
@@ -146,12 +143,15 @@ impl<'a> WriteRequest<'a> {
         let previous = self.tx.put(request.key.clone(), value, lease)?;
         let old_lease = previous.as_ref().map_or(0, |previous| previous.lease);
         if old_lease != lease {
-            self.change_lease(&request.key, old_lease, lease);
+            change_lease(self.lessor, self.tx.batch(), &request.key, old_lease, lease);
         }
         Ok(pb::PutResponse {
             header: header(self.revision()),
             prev_kv: match previous {
-                Some(previous) if request.prev_kv && self.charge(previous.encoded.len(), client) => {
+                Some(previous)
+                    if request.prev_kv
+                        && client.charge(previous.encoded.len(), &mut self.response_dropped) =>
+                {
                     previous.encoded
                 }
                 _ => Bytes::new(),
@@ -168,20 +168,25 @@ impl<'a> WriteRequest<'a> {
         self.stats.deletes += 1;
         self.stats.ranges += u64::from(request.prev_kv);
         let keys = KeyRange::new(request.key.clone(), request.range_end.clone());
-        let deleted = self.tx.delete_range(&keys)?;
-        for kv in deleted.iter().filter(|kv| kv.lease != 0) {
-            self.change_lease(&kv.key, kv.lease, 0);
-        }
+        let (mut deleted, mut prev_kvs) = (0, Vec::new());
+        let wants_values = request.prev_kv && matches!(client, Client::Waits(_));
+        self.tx.delete_each(&keys, wants_values, &mut |kv, batch| {
+            deleted += 1;
+            if kv.lease != 0 {
+                change_lease(self.lessor, batch, &kv.key, kv.lease, 0);
+            }
+            let is_kept = wants_values
+                && client.charge(kv.encoded.len() + size_of::<Bytes>(), &mut self.response_dropped);
+            match is_kept {
+                true => prev_kvs.push(kv.encoded),
+                false => prev_kvs = Vec::new(),
+            }
+            is_kept
+        })?;
         Ok(pb::DeleteRangeResponse {
             header: header(self.revision()),
-            deleted: deleted.len() as i64,
-            prev_kvs: if request.prev_kv
-                && self.charge(deleted.iter().map(|kv| kv.encoded.len()).sum(), client)
-            {
-                deleted.into_iter().map(|kv| kv.encoded).collect()
-            } else {
-                Vec::new()
-            },
+            deleted,
+            prev_kvs,
         })
     }
 
@@ -189,37 +194,41 @@ impl<'a> WriteRequest<'a> {
     pub(crate) fn delete_revoked(&mut self, lease: LeaseId, keys: Vec<Bytes>) -> Result<(), ApplyError> {
         for key in keys {
             let row = rows::attachment_key(lease, &key);
-            self.rows.push(Op::Delete(ColumnFamily::LeaseKeys, row));
+            self.tx.batch().delete(ColumnFamily::LeaseKeys, row);
             self.stats.deletes += 1;
-            self.tx.delete_range(&KeyRange::Single(key))?;
+            self.tx
+                .delete_each(&KeyRange::Single(key), false, &mut |_, _| false)?;
         }
-        self.rows
-            .push(Op::Delete(ColumnFamily::Lease, rows::lease_key(lease)));
+        self.tx
+            .batch()
+            .delete(ColumnFamily::Lease, rows::lease_key(lease));
         self.stats.leases_revoked += 1;
         Ok(())
     }
+}
 
+impl Client<'_> {
     /// Charges previous values to the client. Returns whether the response may contain them.
-    fn charge(&mut self, bytes: usize, client: Client<'_>) -> bool {
-        if let Client::Waits(Some(memory)) = client {
-            self.response_dropped = self.response_dropped || memory.grow(bytes).is_err();
+    fn charge(self, bytes: usize, response_dropped: &mut bool) -> bool {
+        if let Client::Waits(Some(memory)) = self {
+            *response_dropped = *response_dropped || memory.grow(bytes).is_err();
         }
-        !self.response_dropped
+        !*response_dropped
     }
+}
 
-    fn change_lease(&mut self, key: &[u8], from: i64, to: i64) {
-        let mut lessor = self.lessor.lock();
-        if from != 0 {
-            lessor.detach(LeaseId(from), key);
-            let row = rows::attachment_key(LeaseId(from), key);
-            self.rows.push(Op::Delete(ColumnFamily::LeaseKeys, row));
-        }
-        // Cannot fail: the lease was checked or taken from an existing key, and a lease is never removed before its
-        // keys.
-        if to != 0 && lessor.attach(LeaseId(to), key).is_ok() {
-            let row = rows::attachment_key(LeaseId(to), key);
-            self.rows
-                .push(Op::Put(ColumnFamily::LeaseKeys, row, Bytes::new()));
-        }
+fn change_lease(lessor: &Mutex<Lessor>, batch: &mut Batch, key: &[u8], from: i64, to: i64) {
+    let mut lessor = lessor.lock();
+    if from != 0 {
+        lessor.detach(LeaseId(from), key);
+        batch.delete(ColumnFamily::LeaseKeys, rows::attachment_key(LeaseId(from), key));
+    }
+    // Cannot fail: the lease was checked or taken from an existing key, and a lease is never removed before its keys.
+    if to != 0 && lessor.attach(LeaseId(to), key).is_ok() {
+        batch.put(
+            ColumnFamily::LeaseKeys,
+            rows::attachment_key(LeaseId(to), key),
+            Bytes::new(),
+        );
     }
 }

@@ -314,10 +314,10 @@ mod tests {
     fn a_flood_of_logins_evicts_only_the_idle_tokens_of_its_user() {
         let tokens = SimpleTokens::new(Duration::from_secs(10));
         let login = |user, index: usize| tokens.assign(user, "abcdefghijklmnop", LogIndex(index as u64));
-        let (quiet, held, first) = (login("quiet", 0), login("busy", 1), login("busy", 2));
+        let (quiet, held) = (login("quiet", 0), login("busy", 1));
         assert!(tokens.hold(&held, Duration::ZERO));
         let flood = Vec::from_iter((3..IDLE_TOKENS_MAX + 100).map(|index| login("busy", index)));
-        let works = [&quiet, &held, &first, &flood[flood.len() - 200]]
+        let works = [&quiet, &held, &flood[10], &flood[flood.len() - 200]]
             .map(|token| tokens.identify(token, Duration::ZERO, 1).is_ok());
         assert_eq!(works, [true, true, false, true]);
         assert!(tokens.tokens.read().len() <= IDLE_TOKENS_MAX);

@@ -163,6 +163,12 @@ impl Tokens {
         self.status.identify(token, now, current_revision)
     }
 
+    /// Returns whether a login creates its token through the log.
+    #[doc(hidden)]
+    pub fn are_replicated(&self) -> bool {
+        matches!(self.kind, Kind::Simple(_))
+    }
+
     /// Counts a simple token as in use, even if this member has yet to learn of it. Returns `None` for other tokens.
     #[doc(hidden)]
     pub fn hold(self: &Arc<Self>, token: &str, now: Duration) -> Option<TokenHold> {

@@ -16,7 +16,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use model::Revision;
 use parking_lot::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use storage::{Backend, Batch, ColumnFamily};
 
@@ -37,6 +37,7 @@ pub(crate) struct Shared {
     pub purger: Mutex<Purger>,
     pub loader: Mutex<CacheLoader>,
     pub allows_newest_format: AtomicBool,
+    pub revision_bytes_max: AtomicUsize,
     format: AtomicU8,
     allocated: AtomicU64,
     in_use: AtomicU64,
@@ -61,6 +62,8 @@ pub(crate) struct WriterState {
     pub pin: Arc<()>,
     /// Pins of the views before the last compaction step.
     pub older_views: Vec<Weak<()>>,
+    /// Batches of the next commit that the backend already has. Until that commit, no view may be published.
+    pub spilled: u64,
     can_purge: bool,
 }
 
@@ -79,6 +82,7 @@ impl Store {
             purger: Mutex::default(),
             loader: Mutex::default(),
             allows_newest_format: AtomicBool::new(false),
+            revision_bytes_max: AtomicUsize::new(usize::MAX),
             format: AtomicU8::new(0),
             allocated: AtomicU64::new(0),
             in_use: AtomicU64::new(0),
@@ -123,6 +127,13 @@ impl Store {
         self.shared.allows_newest_format.store(allowed, Ordering::Relaxed);
     }
 
+    /// Limits the memory for the changes of one revision. A request that needs more is written in several batches, and
+    /// [`Writer::commit`] leaves its changes out: see [`Writer::take_large_revision`]. There is no limit by default.
+    #[doc(hidden)]
+    pub fn limit_revision_bytes(&self, bytes: usize) {
+        self.shared.revision_bytes_max.store(bytes, Ordering::Relaxed);
+    }
+
     /// Returns the memory of the row cache.
     pub fn row_cache_bytes(&self) -> u64 {
         self.shared.row_cache_bytes.load(Ordering::Relaxed)
@@ -143,7 +154,12 @@ impl Store {
         };
         if meta != state.meta {
             let mut batch = Batch::new();
-            batch.put(ColumnFamily::Meta, STORE_META_KEY, meta.encode());
+            let row = if state.spilled > 0 {
+                meta.encode_spilled()
+            } else {
+                meta.encode()
+            };
+            batch.put(ColumnFamily::Meta, STORE_META_KEY, row);
             state.backend.write(batch)?;
             state.meta = meta;
             self.shared.update_stats(&state);
@@ -172,6 +188,7 @@ impl Shared {
 
 impl WriterState {
     pub fn load(backend: Arc<dyn Backend>, options: Options) -> Result<(WriterState, View)> {
+        crate::write::undo::roll_back(&*backend, options)?;
         let snapshot = backend.snapshot()?;
         let meta = StoreMeta::load(&*snapshot)?;
         let compaction = CompactionProgress::load(&*snapshot)?;
@@ -204,6 +221,7 @@ impl WriterState {
             usage_starts: None,
             pin,
             older_views: Vec::new(),
+            spilled: 0,
             can_purge,
         };
         Ok((state, view))

@@ -8,6 +8,7 @@
 
 use crate::Error;
 use crate::hub::Shared;
+use crate::state::State;
 use crate::state::index::{Id, Index};
 use crate::state::ring::RevisionEvents;
 use crate::state::watcher::{SyncState, Watcher};
@@ -15,7 +16,7 @@ use crate::stream::queue::{EnqueueResult, Events};
 use crate::stream::response::EncodedEvents;
 use bytes::Bytes;
 use model::Revision;
-use mvcc::{ChangesLimit, Read};
+use mvcc::{ChangesLimit, History, LargeRevision, Read};
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -25,6 +26,8 @@ use std::task::Waker;
 const REVISIONS_MAX: usize = 1000;
 /// Approximate maximum size of a batch in bytes. A batch has at least one revision.
 const BYTES_MAX: usize = 1 << 20;
+/// The same while memory is scarce. Each client that stops reading holds on to one response.
+const SCARCE_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of watchers served by one batch.
 const WATCHERS_MAX: usize = 1024;
 /// Approximate maximum number of matches in memory.
@@ -39,6 +42,8 @@ pub(crate) struct HistoryCursor {
 /// Consecutive revisions, `from..=last_revision`, and their changes.
 struct HistoryBatch {
     revisions: Vec<Arc<RevisionEvents>>,
+    /// Takes the place of `revisions`.
+    large: Option<Arc<LargeRevision>>,
     /// Compacted revision. Events up to it are sent without previous versions, even if those are still in memory.
     /// Responses must not depend on how long ago an event happened.
     compacted: Revision,
@@ -83,10 +88,11 @@ impl Shared {
         self.with_state(|state, _| {
             let oldest = (state.ring.evicted_up_to().next(), 0);
             let from = state.unsynced.range(oldest..).next()?.0;
-            let revisions = state.ring.read(from, REVISIONS_MAX, BYTES_MAX);
+            let revisions = state.ring.read(from, REVISIONS_MAX, bytes_max(state));
             let last_revision = revisions.last()?.revision();
             Some(HistoryBatch {
                 revisions,
+                large: None,
                 compacted: state.store.view().compacted(),
                 from,
                 last_revision,
@@ -108,23 +114,34 @@ impl Shared {
                 Some((next, _)) => *next,
                 None => state.unsynced.first().filter(|first| **first <= evicted_up_to)?.0,
             };
-            Some((view, from))
+            Some((state.store.clone(), view, from, bytes_max(state)))
         });
-        let Some((view, from)) = found else {
+        let Some((store, view, from, bytes)) = found else {
             return Ok(None);
         };
         let limit = ChangesLimit {
             revisions: REVISIONS_MAX,
-            bytes: BYTES_MAX,
+            bytes,
         };
-        let changes = view.changes(from, limit)?;
-        let last_revision = changes.last().map_or(view.revision(), |last| last.revision);
+        let (last_revision, changes, large) = match store.history(&view, from, limit)? {
+            History::Changes(changes) => (
+                changes.last().map_or(view.revision(), |last| last.revision),
+                changes,
+                None,
+            ),
+            History::Large(large) => (
+                large.revision(),
+                Vec::new(),
+                Some(self.with_state(|state, _| state.held_views.share(large))),
+            ),
+        };
         cursor.next = last_revision.next();
         Ok(Some(HistoryBatch {
             revisions: changes
                 .into_iter()
                 .map(|changes| Arc::new(RevisionEvents::new(changes)))
                 .collect(),
+            large,
             compacted: view.compacted(),
             from,
             last_revision,
@@ -133,6 +150,20 @@ impl Shared {
 
     fn serve(&self, batch: &HistoryBatch) {
         let (mut watchers, revision) = self.take_unsynced(batch);
+        if let Some(large) = &batch.large {
+            let mut wakers = Vec::new();
+            for UnsyncedWatcher { watcher, outcome, .. } in &mut watchers {
+                if watcher
+                    .queue
+                    .enqueue_stored(watcher, large, revision, &mut wakers)
+                    == EnqueueResult::Full
+                {
+                    *outcome = Outcome::Full(large.revision());
+                }
+            }
+            wakers.into_iter().for_each(Waker::wake);
+            return self.return_watchers(batch, watchers);
+        }
         let changes = batch
             .revisions
             .iter()
@@ -201,6 +232,15 @@ impl Shared {
                 state.report_progress(stream_id, wakers);
             }
         });
+    }
+}
+
+/// Returns the size of the next batch. All streams share their memory, so any of them can tell.
+fn bytes_max(state: &State) -> usize {
+    let first = state.unsynced.first().and_then(|(_, id)| state.watchers.get(*id));
+    match first.is_some_and(|entry| entry.watcher.queue.is_memory_scarce()) {
+        true => SCARCE_BYTES_MAX,
+        false => BYTES_MAX,
     }
 }
 

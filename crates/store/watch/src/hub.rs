@@ -9,8 +9,8 @@ use crate::state::progress::Occasion;
 use crate::stats::EventCounters;
 use crate::stream::queue::Queue;
 use crate::sync::Mutex;
-use crate::{Error, Options, Stats, StreamOptions, WatchReceiver, WatchSender};
-use mvcc::{Read, RevisionChanges, Store};
+use crate::{Error, Options, QueueMemory, Stats, StreamOptions, WatchReceiver, WatchSender};
+use mvcc::{LargeRevision, Read, RevisionChanges, Store};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::Waker;
@@ -63,6 +63,14 @@ impl Hub {
         });
     }
 
+    /// Delivers the revision that a commit has left out of its changes. Call after [`Hub::publish`].
+    #[doc(hidden)]
+    pub fn publish_large(&self, revision: LargeRevision) {
+        self.shared
+            .with_state(|state, wakers| state.publish_large(revision, wakers));
+        self.shared.wake_driver();
+    }
+
     /// Does the work that is due: advances unsynced watchers by one step, and reports progress. Reads from disk, so
     /// call it from a thread that may block. Concurrent calls are harmless but useless.
     ///
@@ -93,10 +101,12 @@ impl Hub {
                 |state: &mut State, wakers: &mut _, from| state.report_idle(stream, occasion, from, wakers);
             self.shared.for_each_watcher(report);
         }
-        if self.shared.catch_up()? || has_closed {
-            return Ok(Some(now));
-        }
-        Ok(next_report)
+        let has_more = self.shared.catch_up()? || has_closed;
+        let next_release = self.shared.with_state(|state, _| state.held_views.tick(now));
+        Ok([has_more.then_some(now), next_report, next_release]
+            .into_iter()
+            .flatten()
+            .min())
     }
 
     /// Sets the waker of the driver, the thread that calls [`Hub::tick`]. It is called when there is work to do.
@@ -121,10 +131,21 @@ impl Hub {
 
     /// Opens a stream.
     pub fn open(&self, options: StreamOptions) -> (WatchSender, WatchReceiver) {
+        self.open_charged(options, None)
+    }
+
+    /// Opens a stream whose queue is charged to `memory`. Read it with [`WatchReceiver::poll_delivery`].
+    #[doc(hidden)]
+    pub fn open_charged(
+        &self,
+        options: StreamOptions,
+        memory: Option<Arc<dyn QueueMemory>>,
+    ) -> (WatchSender, WatchReceiver) {
         let queue = Arc::new(Queue::new(
             self.shared.options.queue_responses_max,
             self.shared.options.queue_bytes_max,
             self.shared.counters.clone(),
+            memory,
         ));
         let stream = self.shared.with_state(|state, _| state.open(queue.clone()));
         let sender = WatchSender {

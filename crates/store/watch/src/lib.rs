@@ -29,6 +29,10 @@
 //! * An **unsynced** watcher is served by [`Hub::tick`] on another thread. It reads the history once for all watchers
 //!   near the same revision (`catch_up.rs`): from a ring of the newest revisions, or from the store.
 //!
+//! A revision that is too large to hold in memory, such as the deletion of a million keys, stays in the store. Its
+//! watchers stay synced, and their queues get a reference to it. Each client then reads it at its own pace
+//! (`state/large.rs`).
+//!
 //! # Exactly once
 //!
 //! Only one of the two paths serves a watcher at a time, and both advance the same position. A watcher enters the index
@@ -62,5 +66,7 @@ pub use error::Error;
 pub use hub::Hub;
 pub use options::{Options, StreamOptions};
 pub use stats::Stats;
+pub use stream::queue::{Delivery, QueueMemory};
 pub use stream::response::{EncodedEvents, NO_WATCH, Response};
+pub use stream::stored::{StoredResponse, StoredSize};
 pub use stream::{WatchReceiver, WatchSender};

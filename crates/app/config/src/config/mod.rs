@@ -337,12 +337,7 @@ impl Config {
             backup: derived::backup(&values)?,
             restore_on_start: derived::restore_on_start(&values)?,
             audit: audit(settings, &values),
-            limits: settings.listed_clients.options(Limits {
-                requests_per_second: values.limits_requests_per_second,
-                burst: values.limits_burst,
-                bytes_per_second: values.limits_bytes_per_second,
-                watches: values.limits_watches,
-            }),
+            limits: settings.listed_clients.options(limits(&values)),
             rpc_threads: values.rpc_threads as usize,
             client_memory_bytes: values.client_memory_bytes as usize,
             log: derived::log(&values)?,
@@ -352,6 +347,15 @@ impl Config {
             name: values.name.clone(),
         };
         checks::run(&config, settings).map(|()| config)
+    }
+}
+
+fn limits(values: &Values) -> Limits {
+    Limits {
+        requests_per_second: values.limits_requests_per_second,
+        burst: values.limits_burst,
+        bytes_per_second: values.limits_bytes_per_second,
+        watches: values.limits_watches,
     }
 }
 

@@ -5,8 +5,8 @@ use config::{Config, Engine, Storage};
 use node::StoreOpener;
 use std::sync::Arc;
 
-/// Lower bound of the default memory limit.
-const MEMORY_BYTES_MIN: u64 = 96 << 20;
+/// Default memory limit of the engines that always take all of it.
+const FIXED_MEMORY_BYTES: u64 = 96 << 20;
 
 /// Returns an opener for the configured engine, which keeps at most `open_files_max` files open. Fails early if this
 /// build does not contain the engine.
@@ -71,8 +71,8 @@ pub fn row_cache_bytes(storage: Storage) -> usize {
 /// Returns the configured limit, or its default. Only RocksDB takes less than its limit while the store is small.
 fn memory_bytes(storage: Storage) -> u64 {
     match (storage.memory_bytes, storage.engine) {
-        (0, Engine::RocksDb) => (system_memory::available() as u64 / 4).max(MEMORY_BYTES_MIN),
-        (0, Engine::Fjall | Engine::Memory) => MEMORY_BYTES_MIN,
+        (0, Engine::RocksDb) => (system_memory::available() as u64 / 4).max(32 << 20),
+        (0, Engine::Fjall | Engine::Memory) => FIXED_MEMORY_BYTES,
         (bytes, _) => bytes,
     }
 }

@@ -47,6 +47,11 @@ impl FdBudget {
         Ok(FdBudget::of(limit))
     }
 
+    /// Returns the part of `peers` that is for probes and operators, when clients have used up their share.
+    pub(crate) fn probes(&self) -> usize {
+        (self.peers.saturating_sub(32) / 4 * 3).max(2)
+    }
+
     fn of(limit: usize) -> FdBudget {
         let store = (limit / 4).clamp(64, STORE_MAX);
         let peers = (limit / 8).min(PEERS_MAX);

@@ -10,7 +10,7 @@ use apply::{ApplyResult, ApplyStats};
 use membership::Cluster;
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, MemberId, Rejection, Request};
-use mvcc::{Read, RevisionChanges};
+use mvcc::{LargeRevision, Read, RevisionChanges};
 use seeded_bugs::seeded_bug;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -31,6 +31,8 @@ pub(crate) struct Effects {
     pub responses: Vec<(PendingRequest, RequestResult)>,
     /// Changes for watchers, by revision.
     pub changes: Vec<Arc<RevisionChanges>>,
+    /// The revision after these, if it was too large for them.
+    pub large_revision: Option<LargeRevision>,
     /// Applied index after the batch.
     pub applied: LogIndex,
     /// Size of the applied commands in bytes.
@@ -125,6 +127,7 @@ impl EffectRunner {
             mut entries,
             mut responses,
             changes,
+            large_revision,
             applied,
             bytes,
             stats,
@@ -140,6 +143,11 @@ impl EffectRunner {
             self.announce(members);
         }
         node.hub.publish(changes);
+        if let Some(revision) = large_revision {
+            node.hub.publish_large(revision);
+            // Its entry is small, but would take long to replay.
+            node.wakeups.flush.request();
+        }
         failpoint::point!("watchAfterPublish");
         node.applied_index.advance(applied.0);
         for (caller, result) in responses.drain(..) {
@@ -154,6 +162,14 @@ impl EffectRunner {
         if compact {
             node.wakeups.compaction.wake();
             node.wakeups.watch.wake();
+            // A replay outruns its compactions, so the store would come back larger than it ever was.
+            if node
+                .quota
+                .bytes()
+                .is_some_and(|quota| node.store.unflushed() > quota / 32)
+            {
+                node.wakeups.flush.request();
+            }
         }
         if permissions {
             node.wakeups.watch.wake();

@@ -9,7 +9,7 @@ use crate::store::data_dir::DataDir;
 use apply::Client;
 use bytes::Bytes;
 use membership::{Change, ChangeKind, SiteChange};
-use model::{Command, LogIndex, MemberId, Rejection, Response, Term};
+use model::{Command, LogIndex, MemberId, Rejection, Request, Response, Term};
 use raft_engine::{
     AppliedPosition, CommittedEntry, ConfChangeResult, Configuration, EntryRange, MachineError, StateMachine,
 };
@@ -32,15 +32,26 @@ pub(crate) struct NodeStateMachine {
     node: Arc<Shared>,
     machine: apply::StateMachine,
     data_dir: DataDir,
+    /// Index and term of the last entry that the log had at the start.
+    recovered: (u64, u64),
     /// Effects of the current batch.
     effects: Effects,
     effect_runner: EffectRunner,
     /// Traced requests of the current batch.
     traced: Vec<AppliedRequest>,
+    /// While writes are held: the last of their entries, and by how much they exceed the size of the entries.
+    held: Option<(u64, usize)>,
+    /// See [`StateMachine::take_deferred`].
+    deferred: Vec<CommittedEntry>,
 }
 
 impl NodeStateMachine {
-    pub fn new(node: Arc<Shared>, machine: apply::StateMachine, data_dir: DataDir) -> NodeStateMachine {
+    pub fn new(
+        node: Arc<Shared>,
+        machine: apply::StateMachine,
+        data_dir: DataDir,
+        recovered: (u64, u64),
+    ) -> NodeStateMachine {
         let applied = machine.applied().index.0;
         // The initial state was read from disk, so it is durable.
         node.store.set_durable(applied);
@@ -49,9 +60,12 @@ impl NodeStateMachine {
             effect_runner: EffectRunner::new(node.clone()),
             effects: Effects::default(),
             traced: Vec::new(),
+            held: None,
+            deferred: Vec::new(),
             node,
             machine,
             data_dir,
+            recovered,
         };
         state_machine.effect_runner.announce(state_machine.members());
         state_machine
@@ -77,9 +91,14 @@ impl NodeStateMachine {
         bytes: u64,
     ) -> Result<(), apply::Error> {
         let (index, term) = (LogIndex(index), Term(term));
-        let Some(command) = command else {
+        let Some(mut command) = command else {
             return self.machine.skip(index, term);
         };
+        // After a clean stop this entry would not be applied again, so it must have no effect outside the store.
+        let is_replayed = index.0 <= self.recovered.0 && term.0 <= self.recovered.1;
+        if is_replayed && let Request::Authenticate(login) = &mut command.request {
+            login.simple_token.clear();
+        }
         // Readers load permissions and keys separately, and one of the two is published first. Committing a permission
         // change alone ensures that no new keys can be read with the wrong permissions.
         let commit_alone = command.request.changes_permissions();
@@ -107,7 +126,7 @@ impl NodeStateMachine {
             None => Client::None,
         };
         let mut applied = self.machine.apply(index, term, &command, client)?;
-        applied.over_quota = applied.over_quota && self.node.enforces_quota();
+        applied.over_quota = applied.over_quota && !is_replayed && self.node.enforces_quota();
         if matches!(applied.result, Err(Rejection::NoSpace)) {
             // The API server may use a replica, which cannot compact for it.
             let principal = auth::Principal {
@@ -127,7 +146,7 @@ impl NodeStateMachine {
             tracing::warn!(%index, ?took, "expected-duration" = ?threshold, "apply request took too long");
         }
         self.effects.add(&command.request, bytes, applied, caller);
-        if commit_alone {
+        if commit_alone || self.machine.is_full() {
             self.commit_and_publish()?;
         }
         Ok(())
@@ -236,6 +255,7 @@ impl NodeStateMachine {
         let changes = self.machine.commit()?;
         Ok(Effects {
             changes,
+            large_revision: self.machine.take_large_revision(),
             applied: self.machine.applied().index,
             stats: self.machine.take_stats(),
             ..std::mem::take(&mut self.effects)
@@ -262,6 +282,8 @@ impl NodeStateMachine {
             });
             self.machine.prefetch(commands);
         }
+        // A configuration change comes only when the log has it, so its group is held for a moment at most.
+        let may_defer = !matches!(group.last(), Some(CommittedEntry::ConfChange { .. }));
         let mut conf_change_result = ConfChangeResult::Accepted;
         let (mut entries, mut decoded) = (group.into_iter(), VecDeque::new());
         loop {
@@ -271,6 +293,12 @@ impl NodeStateMachine {
             let Some((entry, command)) = entries.next().zip(decoded.pop_front()) else {
                 break;
             };
+            if let (Some((_, bytes)), Ok(Some(command)), true) = (&mut self.held, &command, may_defer)
+                && !self.machine.add_amplification(&command.request, bytes)?
+            {
+                self.deferred = std::iter::once(entry).chain(entries).collect();
+                break;
+            }
             let archived = self
                 .node
                 .options
@@ -334,10 +362,16 @@ impl StateMachine for NodeStateMachine {
     }
 
     fn hold_writes(&mut self, group: EntryRange) {
+        self.held.get_or_insert_default().0 = group.last;
         self.node.store.held.hold(group);
     }
 
+    fn take_deferred(&mut self) -> Vec<CommittedEntry> {
+        std::mem::take(&mut self.deferred)
+    }
+
     fn release_writes(&mut self, durable: u64) -> Result<(), MachineError> {
+        self.held.take_if(|(last, _)| *last <= durable);
         Ok(self.node.store.held.release(durable)?)
     }
 

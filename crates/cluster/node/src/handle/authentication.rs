@@ -27,8 +27,21 @@ impl Handle {
     ) -> Result<pb::AuthenticateResponse> {
         self.node.require_voter_or_replica()?;
         for _ in 0..ATTEMPTS_MAX {
-            self.node.read_barrier().await?;
-            let revision = self.check_password(&request, client).await?;
+            // The proposal of a simple token shows whether this member's users were current. Only a failure needs the barrier.
+            let auth = self.auth();
+            let skips_barrier =
+                auth.is_enabled() && self.tokens().are_replicated() && self.leader().is_some();
+            if !skips_barrier {
+                self.node.read_barrier().await?;
+            }
+            let checked = self.check_password(&request, client).await;
+            if checked.is_err() && skips_barrier {
+                self.node.read_barrier().await?;
+                if !self.is_current_auth(&auth) {
+                    continue;
+                }
+            }
+            let revision = checked?;
             if self.auth().revision() != revision {
                 continue;
             }

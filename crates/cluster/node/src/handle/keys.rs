@@ -123,7 +123,7 @@ impl Handle {
         if request.revision > 0 {
             self.node.wakeups.upkeep.wake_by(started + SOON);
         }
-        let result = match is_short(&request, &view.view) {
+        let result = match is_short(&request, &view.view) && !may_block(caller) {
             true => read(&view, &request),
             false => self.node.blocking_read(move || read(&view, &request)).await?,
         };
@@ -251,7 +251,7 @@ impl Handle {
         });
         let inline = inline && request.compare.iter().all(|compare| compare.range_end.is_empty());
         self.node.metrics.txns.inc();
-        let response = match inline {
+        let response = match inline && !may_block(caller) {
             true => txn::read_only(&view, &request),
             false => {
                 self.node
@@ -262,6 +262,12 @@ impl Handle {
         let response = response.map_err(Error::from)?;
         self.recheck_auth_revision(caller)?;
         Ok(response)
+    }
+
+    /// Lowers the size from which a revision counts as large, for simulations.
+    #[doc(hidden)]
+    pub fn limit_revision_bytes(&self, bytes: usize) {
+        self.node.state.store.limit_revision_bytes(bytes);
     }
 
     /// Compacts the history. With `physical`, returns after this member has removed it from the store. Needs root.
@@ -307,6 +313,10 @@ impl Handle {
         }
         Ok(())
     }
+}
+
+fn may_block(caller: &Caller) -> bool {
+    caller.memory.as_ref().is_some_and(|memory| memory.may_block())
 }
 
 /// Returns the ranges in both branches of a transaction that only reads.

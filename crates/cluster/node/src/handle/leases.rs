@@ -256,6 +256,16 @@ impl Handle {
         })
     }
 
+    /// Says whether clients can reach this member. Until they can, a sole voter lets no lease expire.
+    #[doc(hidden)]
+    pub fn set_open_to_clients(&self, is_open: bool) {
+        self.node
+            .notifiers
+            .is_closed_to_clients
+            .store(!is_open, std::sync::atomic::Ordering::Relaxed);
+        self.node.wakeups.leases.wake();
+    }
+
     /// Shortens leases to the times that the previous leader has promised. Returns false unless this member has taken up
     /// the leases as its direct successor.
     pub fn inherit_leases(&self, handover: &lease::Handover) -> bool {

@@ -75,7 +75,9 @@ fn try_defragment(node: &Shared) -> mvcc::Result<()> {
     purge(node)?;
     node.store.backend().defragment()?;
     failpoint::point!("defragBeforeRename");
-    node.state.store.reset_allocated_size()
+    node.state.store.reset_allocated_size()?;
+    // No log entry would repeat that after a crash.
+    Ok(node.store.flush(node.applied_index.get())?)
 }
 
 /// Removes all obsolete records from the engine's files.

@@ -7,6 +7,7 @@ use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Request};
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -35,6 +36,8 @@ pub(crate) struct LeaseExpiry {
     /// Time of the last proposed batch.
     last_batch: Duration,
     pending: Option<PendingRevocations>,
+    /// Since when the time of the leases has run although no client could renew them.
+    closed_since: Option<Duration>,
 }
 
 /// Revocations and checkpoints to propose once a quorum has confirmed that this member is leader.
@@ -70,6 +73,7 @@ impl LeaseExpiry {
             promotion: None,
             last_batch: Duration::ZERO,
             pending: None,
+            closed_since: None,
         }
     }
 
@@ -80,11 +84,27 @@ impl LeaseExpiry {
     )]
     fn expire(&mut self, now: Duration) -> Duration {
         let leading_term = self.node.leadership.leading_term();
+        let is_closed = self.node.notifiers.is_closed_to_clients.load(Ordering::Relaxed)
+            && self.node.state.cluster().voters().count() == 1;
+        // After a start that took longer than the grace of a promotion, all leases begin again.
+        if !is_closed
+            && self
+                .closed_since
+                .take()
+                .is_some_and(|since| now > since + self.node.options.election_timeout)
+            && leading_term.is_some()
+        {
+            self.primary_term = None;
+        }
         if leading_term != self.primary_term {
             self.node.state.lessor.lock().demote();
             self.primary_term = leading_term.filter(|term| self.promote(*term));
         }
         match self.primary_term {
+            Some(_) if is_closed => {
+                self.closed_since.get_or_insert(now);
+                now + self.node.options.heartbeat
+            }
             Some(term) => self.collect(now, term),
             None if leading_term.is_some() => now + self.node.options.heartbeat,
             None => NEVER,

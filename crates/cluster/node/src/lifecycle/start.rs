@@ -41,7 +41,8 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     let backend = (options.open_store)(&store).map_err(fault("store"))?;
     let held = Arc::new(HeldWrites::default());
     let machine = StateMachine::open(held.wrap(backend.clone()), machine_options(&options, log.cluster))
-        .map_err(error_chain)?;
+        .map_err(error_chain)?
+        .with_bounded_memory();
     log.rewind_to(&machine)?;
     if options.force_new_cluster {
         log = log.force_new_cluster(&options, &data_dir, &machine)?;
@@ -54,7 +55,12 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     node.load_lease_times(machine.applied().index.0);
     let node = Arc::new(node);
     node.integrity.log_reader.get_or_init(|| log.wal.reader());
-    let state_machine = NodeStateMachine::new(node.clone(), machine, data_dir.clone());
+    let last = log
+        .recovered
+        .entries
+        .last()
+        .map_or((0, 0), |entry| (entry.index, entry.term));
+    let state_machine = NodeStateMachine::new(node.clone(), machine, data_dir.clone(), last);
     let engine = raft_engine::EngineParts {
         options: engine_options(&node, &data_dir),
         bootstrap: log.bootstrap,

@@ -65,6 +65,8 @@ pub(crate) struct Shared {
 pub(crate) struct Notifiers {
     /// Set once this member's name and client URLs are published.
     pub ready: Latch,
+    /// Set while the member has yet to accept clients.
+    pub is_closed_to_clients: AtomicBool,
     /// Set when the node has stopped, with the reason.
     pub stopped: watch::Sender<Option<Result<()>>>,
     /// Set if this member was removed from the cluster.

@@ -57,10 +57,17 @@ pub(crate) struct Applier {
     read_waiters: BTreeMap<u64, Vec<ReadWaiter>>,
     /// End of the last group whose writes the state machine holds.
     held: Option<u64>,
+    deferred: Option<Deferred>,
     /// A checkpoint is due as soon as no writes are held.
     wants_checkpoint: bool,
     last_token: u64,
     group_entries_max: usize,
+}
+
+/// Entries that wait for this member's log, see [`StateMachine::take_deferred`].
+struct Deferred {
+    group: Vec<CommittedEntry>,
+    later: Vec<Entry>,
 }
 
 impl Applier {
@@ -85,6 +92,7 @@ impl Applier {
             reported_bytes: 0,
             read_waiters: BTreeMap::new(),
             held: None,
+            deferred: None,
             wants_checkpoint: false,
             last_token: 0,
             group_entries_max: GROUP_ENTRIES_MAX,
@@ -146,12 +154,26 @@ impl Applier {
     }
 
     /// Applies entries in groups.
-    fn apply(&mut self, entries: Vec<Entry>) -> Result<(), Fault> {
+    fn apply(&mut self, mut entries: Vec<Entry>) -> Result<(), Fault> {
+        if let Some(mut deferred) = self.deferred.take() {
+            deferred.later.append(&mut entries);
+            let durable = self.shared.log_durable.load(Ordering::Acquire);
+            if deferred.group.last().is_some_and(|last| last.index() > durable) {
+                self.deferred = Some(deferred);
+                return Ok(());
+            }
+            self.apply_group(deferred.group, None)?;
+            entries = deferred.later;
+        }
         let share = entries.len().div_ceil(GROUPS_PER_TURN);
         let entries_max = share.max(SPLIT_ENTRIES).min(self.group_entries_max);
         let mut group = Vec::with_capacity(entries.len().min(entries_max));
         let mut bytes = 0;
         for entry in entries {
+            if let Some(deferred) = &mut self.deferred {
+                deferred.later.push(entry);
+                continue;
+            }
             // The core never returns an entry twice. Applying one again would corrupt the state, so check.
             if entry.index != self.applied + group.len() as u64 + 1 {
                 return Err(Fault::Internal(format!(
@@ -236,6 +258,15 @@ impl Applier {
         }
         let result = self.machine.apply(group).map_err(Fault::Machine)?;
         if self.shared.has_failed() {
+            return Ok(());
+        }
+        let group = self.machine.take_deferred();
+        let (index, count) = (index - group.len() as u64, count - group.len());
+        self.deferred = (!group.is_empty()).then(|| Deferred {
+            group,
+            later: Vec::new(),
+        });
+        if count == 0 {
             return Ok(());
         }
         let change = match (change, result, next) {
@@ -335,6 +366,8 @@ impl Applier {
         let AppliedPosition { index, term, .. } = applied;
         tracing::info!(index, term, "applying snapshot");
         self.release_writes(index)?;
+        // The snapshot includes them.
+        self.deferred = None;
         self.shared.options.observer.installing_snapshot(true);
         let files = super::log_writer::snapshot_install_dir(&self.shared.options.snapshot_dir, index, term);
         failpoint::point!("applyBeforeInstall");

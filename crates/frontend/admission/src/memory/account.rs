@@ -3,19 +3,45 @@
 use super::activity::Activity;
 use super::connection::ConnectionMemory;
 use super::policy::{self, Holding};
+use super::waiting::Turns;
+use crate::saturation::{Limit, Saturation};
 use api::status::rejected;
 use model::Rejection;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 use tonic::Status;
 
 /// Memory that all clients together may use. Cheap to ask rarely: connections take memory from it in steps.
 pub struct MemoryAccount {
     limit: usize,
     ledger: Mutex<Ledger>,
+    /// What remains of a further quarter of `limit`, from which connections borrow a little without the ledger.
+    pool: AtomicUsize,
+    pub(super) turns: Turns,
+    saturation: Saturation,
+}
+
+const POOL_BYTES_MIN: usize = 16 << 20;
+/// A request that can wait gives stalled connections this much more time than other requests do.
+pub(super) const GRACE: Duration = Duration::from_secs(2);
+
+/// How much a reservation may take from others.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Claim {
+    /// For a buffer that only saves work: leaves half of the memory to others.
+    Spare,
+    /// Takes only free memory.
+    Free,
+    /// Also closes connections that have stopped reading or sending for seconds.
+    Patient,
+    /// Closes connections as `policy` allows, because the request fails otherwise.
+    Urgent,
+    /// Never fails. For data that was charged a moment ago in another form.
+    Transfer,
 }
 
 #[derive(Default)]
@@ -52,6 +78,9 @@ impl MemoryAccount {
         Arc::new(MemoryAccount {
             limit,
             ledger: Mutex::default(),
+            pool: AtomicUsize::new((limit / 4).max(POOL_BYTES_MIN)),
+            turns: Turns::default(),
+            saturation: Saturation::default(),
         })
     }
 
@@ -78,29 +107,68 @@ impl MemoryAccount {
         self.ledger.lock().connections.get(&id)?.client
     }
 
-    /// Reserves `more` bytes for a connection. If they are not free, evicts stalled connections or fails with
-    /// `too many requests`.
-    pub(super) fn reserve(&self, id: u64, more: usize, now: Instant) -> Result<(), Status> {
-        let mut ledger = self.ledger.lock();
-        let held = ledger.reserved + ledger.evicted.values().sum::<usize>();
-        if more > self.limit.saturating_mul(2).saturating_sub(held) {
-            return Err(rejected(Rejection::TooManyRequests));
-        }
-        let free = self.limit.saturating_sub(ledger.reserved);
-        if more > free {
-            let victims = policy::choose(&ledger.holdings(now), id, more, free, self.limit)
-                .ok_or_else(|| rejected(Rejection::TooManyRequests))?;
-            for victim in victims {
-                ledger.evict(victim, now, self.limit);
+    /// Reserves `more` bytes for a connection, or fails with `too many requests`.
+    pub(super) fn reserve(&self, id: u64, more: usize, claim: Claim, now: Instant) -> Result<(), Status> {
+        let ledger = &mut *self.ledger.lock();
+        let is_granted = claim == Claim::Transfer || self.make_room(ledger, id, more, claim, now);
+        match (ledger.connections.get_mut(&id), ledger.evicted.get_mut(&id)) {
+            (Some(entry), _) if is_granted => {
+                entry.reserved += more;
+                ledger.reserved += more;
             }
+            (_, Some(held)) if claim == Claim::Transfer => *held += more,
+            _ => return Err(rejected(Rejection::TooManyRequests)),
         }
-        let Some(entry) = ledger.connections.get_mut(&id) else {
-            // Evicted itself. Its calls are about to end.
-            return Err(rejected(Rejection::TooManyRequests));
-        };
-        entry.reserved += more;
-        ledger.reserved += more;
         Ok(())
+    }
+
+    fn make_room(&self, ledger: &mut Ledger, id: u64, more: usize, claim: Claim, now: Instant) -> bool {
+        let held = ledger.reserved + ledger.evicted.values().sum::<usize>();
+        let free = self.limit.saturating_sub(ledger.reserved);
+        match claim {
+            Claim::Spare => return held + more <= self.limit / 2,
+            Claim::Free => return held + more <= self.limit,
+            _ if more > self.limit.saturating_mul(2).saturating_sub(held) => return false,
+            _ if more <= free => return true,
+            _ => {}
+        }
+        let (missing, mut holdings) = (ledger.reserved + more - self.limit, ledger.holdings(id, now));
+        let victims = if claim == Claim::Patient {
+            for holding in &mut holdings {
+                holding.stalled = ledger.connections[&holding.id]
+                    .activity
+                    .oldest_charge(now)
+                    .saturating_sub(GRACE);
+            }
+            policy::choose_stalled(holdings, id, missing)
+        } else {
+            self.saturation.reach(Limit::Memory);
+            policy::choose(&holdings, id, more, free, self.limit)
+        };
+        victims
+            .iter()
+            .flatten()
+            .for_each(|victim| ledger.evict(*victim, now, self.limit));
+        victims.is_some()
+    }
+
+    /// Takes bytes from the pool, if it has them.
+    pub(super) fn borrow_from_pool(&self, bytes: usize) -> bool {
+        self.pool
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
+                left.checked_sub(bytes)
+            })
+            .is_ok()
+    }
+
+    pub(super) fn return_to_pool(&self, bytes: usize) {
+        self.pool.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Returns the reporter for this and the other limits of the server.
+    #[doc(hidden)]
+    pub fn saturation(&self) -> &Saturation {
+        &self.saturation
     }
 
     /// Takes everything from a connection and tells it to close.
@@ -161,9 +229,10 @@ impl MemoryAccount {
 }
 
 impl Ledger {
-    fn holdings(&self, now: Instant) -> Vec<Holding> {
+    fn holdings(&self, requester: u64, now: Instant) -> Vec<Holding> {
         let connections = self.connections.iter();
         connections
+            .filter(|(id, entry)| entry.reserved > 0 || **id == requester)
             .map(|(id, entry)| Holding {
                 id: *id,
                 client: entry.client,

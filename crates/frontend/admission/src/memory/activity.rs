@@ -97,17 +97,20 @@ impl Activity {
     /// Returns how long the connection has held the same memory: the age of its oldest open charge, or the time since many
     /// open calls were last replaced by others.
     pub fn stalled(&self, now: Instant) -> Duration {
-        let oldest = {
-            let charges = self.charges.lock();
-            let older = charges.older.values().next().copied();
-            older.or_else(|| *charges.started.front()?)
-        };
         let calls = match self.open_calls.load(Ordering::Relaxed) {
             ..=UNCHECKED_CALLS => None,
             _ => *self.calls_progress.lock(),
         };
-        let since = oldest.into_iter().chain(calls).min();
-        since.map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
+        self.oldest_charge(now)
+            .max(calls.map_or(Duration::ZERO, |since| now.saturating_duration_since(since)))
+    }
+
+    /// Returns the age of the oldest open charge.
+    pub(super) fn oldest_charge(&self, now: Instant) -> Duration {
+        let charges = self.charges.lock();
+        let older = charges.older.values().next().copied();
+        let oldest = older.or_else(|| *charges.started.front()?);
+        oldest.map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
     }
 
     /// Tells the connection to close.

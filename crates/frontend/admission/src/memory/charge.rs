@@ -1,16 +1,17 @@
 //! Bytes that are charged to a connection for as long as something lives.
 
+use super::account::Claim;
 use super::connection::ConnectionMemory;
 use bytes::Bytes;
 use model::Rejection;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tonic::Status;
 
 /// A number of bytes that a connection is charged until this is dropped.
 pub struct Charge {
     connection: Arc<ConnectionMemory>,
-    number: u64,
+    number: AtomicU64,
     /// Changed by one thread at a time.
     bytes: AtomicUsize,
 }
@@ -19,16 +20,31 @@ impl Charge {
     pub(super) fn new(connection: Arc<ConnectionMemory>, number: u64, bytes: usize) -> Charge {
         Charge {
             connection,
-            number,
+            number: AtomicU64::new(number),
             bytes: AtomicUsize::new(bytes),
         }
     }
 
     /// Changes the number of bytes. If there is no memory for more, fails and keeps the old number.
     pub fn resize(&self, bytes: usize) -> Result<(), Status> {
+        self.resize_by_claim(bytes, Claim::Urgent)
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Notes that the data is on the move, so that its connection does not count as stalled.
+    #[doc(hidden)]
+    pub fn note_progress(&self) {
+        self.connection
+            .end(self.number.swap(self.connection.begin(), Ordering::Relaxed));
+    }
+
+    pub(super) fn resize_by_claim(&self, bytes: usize, claim: Claim) -> Result<(), Status> {
         let old = self.bytes.load(Ordering::Relaxed);
         if bytes > old {
-            self.connection.take(bytes - old)?;
+            self.connection.take(bytes - old, claim)?;
         } else if bytes < old {
             self.connection.give_back(old - bytes);
         }
@@ -38,7 +54,20 @@ impl Charge {
 
     /// Attaches the charge to `bytes`: it ends when the last reference to them is dropped.
     pub fn attach(self: Arc<Self>, bytes: Bytes) -> Bytes {
-        Bytes::from_owner(Charged { bytes, _charge: self })
+        Bytes::from_owner(Charged {
+            bytes,
+            charge: self,
+            share: 0,
+        })
+    }
+
+    /// Like [`attach`](Self::attach), for one of several chunks. Each returns its own memory.
+    pub(super) fn attach_chunk(self: Arc<Self>, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(Charged {
+            share: bytes.len(),
+            bytes,
+            charge: self,
+        })
     }
 }
 
@@ -55,14 +84,26 @@ impl mvcc::ReadMemory for Charge {
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        self.connection.end(self.number);
+        self.connection.end(*self.number.get_mut());
         self.connection.give_back(self.bytes.load(Ordering::Relaxed));
     }
 }
 
 struct Charged {
     bytes: Bytes,
-    _charge: Arc<Charge>,
+    charge: Arc<Charge>,
+    /// The part of the charge that ends with these bytes.
+    share: usize,
+}
+
+impl Drop for Charged {
+    fn drop(&mut self) {
+        if Arc::strong_count(&self.charge) > 1 {
+            self.charge.bytes.fetch_sub(self.share, Ordering::Relaxed);
+            self.charge.connection.give_back(self.share);
+            self.charge.note_progress();
+        }
+    }
 }
 
 impl AsRef<[u8]> for Charged {

@@ -1,6 +1,6 @@
 //! Memory of one connection.
 
-use super::account::MemoryAccount;
+use super::account::{Claim, MemoryAccount};
 use super::activity::Activity;
 use super::charge::Charge;
 use api::status::rejected;
@@ -19,7 +19,10 @@ const STEP: usize = 64 << 10;
 /// Charged for a stream of requests while its handler does not read: the client can send as much meanwhile.
 pub const UNREAD_BYTES: usize = 64 << 10;
 /// Memory that a connection may use without the account, so that clients with a few calls at a time never touch it.
+/// Most of it is borrowed from a pool, which has enough for the connections that are active at one time.
 pub const FREE_BYTES: usize = UNREAD_BYTES + (64 << 10);
+/// The part that every connection has for itself: enough for a watch, a lease and one more call.
+const OWN_BYTES: usize = 3 * CALL_BYTES;
 /// Charged for each open call: its state and its small messages.
 const CALL_BYTES: usize = 8 << 10;
 /// Smaller messages are not charged on their own.
@@ -37,13 +40,13 @@ impl Drop for CallCharge {
 
 /// Memory that a connection uses. Its calls run on one thread, so that the counters are rarely contended.
 pub struct ConnectionMemory {
-    account: Arc<MemoryAccount>,
+    pub(super) account: Arc<MemoryAccount>,
     id: u64,
     used: AtomicUsize,
-    /// Taken from the account, plus [`FREE_BYTES`].
+    /// Taken from the account, plus `free`.
     reserved: AtomicUsize,
-    /// Serializes changes of `reserved`.
-    reserving: Mutex<()>,
+    /// [`OWN_BYTES`], or [`FREE_BYTES`] with a loan from the pool. The lock also serializes changes of `reserved`.
+    free: Mutex<usize>,
     activity: Arc<Activity>,
 }
 
@@ -53,8 +56,8 @@ impl ConnectionMemory {
             account,
             id,
             used: AtomicUsize::new(0),
-            reserved: AtomicUsize::new(FREE_BYTES),
-            reserving: Mutex::default(),
+            reserved: AtomicUsize::new(OWN_BYTES),
+            free: Mutex::new(OWN_BYTES),
             activity,
         }
     }
@@ -62,8 +65,31 @@ impl ConnectionMemory {
     /// Charges `bytes` until the returned value is dropped. Fails with `too many requests` if clients use too much
     /// memory and none of them can be disconnected.
     pub fn charge(self: &Arc<Self>, bytes: usize) -> Result<Charge, Status> {
-        self.take(bytes)?;
-        Ok(Charge::new(Arc::clone(self), self.activity.begin(now()), bytes))
+        self.claim(bytes, Claim::Urgent)
+    }
+
+    pub(super) fn claim(self: &Arc<Self>, bytes: usize, claim: Claim) -> Result<Charge, Status> {
+        self.take(bytes, claim)?;
+        Ok(Charge::new(Arc::clone(self), self.begin(), bytes))
+    }
+
+    /// Charges data that was charged a moment ago in another form, such as an encoded response. Cannot fail, because
+    /// another client must not take the memory in between.
+    #[doc(hidden)]
+    pub fn transfer(self: &Arc<Self>, bytes: usize) -> Arc<Charge> {
+        let taken = self.take(bytes, Claim::Transfer).map_or(0, |()| bytes);
+        Arc::new(Charge::new(Arc::clone(self), self.begin(), taken))
+    }
+
+    /// Like [`track_chunks`](Self::track_chunks), with a [`transfer`](Self::transfer).
+    #[doc(hidden)]
+    pub fn transfer_chunks(self: &Arc<Self>, chunks: &mut VecDeque<Bytes>) {
+        let bytes = chunks.iter().map(Bytes::len).sum();
+        if bytes >= SMALL_BYTES
+            && let Ok(charge) = self.claim(bytes, Claim::Transfer)
+        {
+            *chunks = attach_chunks(charge, std::mem::take(chunks));
+        }
     }
 
     /// Charges a response until the last reference to its bytes is dropped, that is, until it has been sent.
@@ -76,14 +102,15 @@ impl ConnectionMemory {
 
     /// Like [`track`](Self::track), for a response in several chunks.
     pub fn track_chunks(self: &Arc<Self>, chunks: VecDeque<Bytes>) -> Result<VecDeque<Bytes>, Status> {
-        let charge = Arc::new(self.charge(chunks.iter().map(Bytes::len).sum())?);
-        let chunks = chunks.into_iter().map(|chunk| Arc::clone(&charge).attach(chunk));
-        Ok(chunks.collect())
+        Ok(attach_chunks(
+            self.charge(chunks.iter().map(Bytes::len).sum())?,
+            chunks,
+        ))
     }
 
     /// Charges the state of a call, and its messages of less than [`SMALL_BYTES`].
     pub fn start_call(self: &Arc<Self>) -> Result<CallCharge, Status> {
-        self.take(CALL_BYTES)?;
+        self.take(CALL_BYTES, Claim::Urgent)?;
         self.activity.begin_call(now);
         Ok(CallCharge(Arc::clone(self)))
     }
@@ -104,7 +131,8 @@ impl ConnectionMemory {
     }
 
     /// Returns the most that all clients together may use.
-    pub(super) fn limit(&self) -> usize {
+    #[doc(hidden)]
+    pub fn limit(&self) -> usize {
         self.account.limit()
     }
 
@@ -113,20 +141,25 @@ impl ConnectionMemory {
         self.used.load(Ordering::Relaxed)
     }
 
-    pub(super) fn take(&self, bytes: usize) -> Result<(), Status> {
+    pub(super) fn take(&self, bytes: usize, claim: Claim) -> Result<(), Status> {
         let used = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes;
         if used <= self.reserved.load(Ordering::Relaxed) {
             return Ok(());
         }
-        self.reserve().inspect_err(|_| self.give_back(bytes))
+        self.reserve(claim).inspect_err(|_| self.give_back(bytes))
     }
 
     pub(super) fn give_back(&self, bytes: usize) {
         let used = self.used.fetch_sub(bytes, Ordering::Relaxed) - bytes;
-        // Two steps of slack, so that a busy connection does not return and take the same memory all the time.
-        if self.reserved.load(Ordering::Relaxed) > used + FREE_BYTES + 3 * STEP
-            || used == 0 && self.has_reserved()
-        {
+        let reserved = self.reserved.load(Ordering::Relaxed);
+        // Some slack, so that a busy connection does not return and take the same memory all the time. Thousands of quiet
+        // ones must not keep any.
+        let needed = match used {
+            ..=OWN_BYTES => OWN_BYTES,
+            _ if used < UNREAD_BYTES && reserved != FREE_BYTES => used + CALL_BYTES,
+            _ => used + FREE_BYTES + 3 * STEP,
+        };
+        if reserved > needed {
             self.release();
         }
     }
@@ -135,41 +168,68 @@ impl ConnectionMemory {
         self.activity.end(charge);
     }
 
-    fn has_reserved(&self) -> bool {
-        self.reserved.load(Ordering::Relaxed) > FREE_BYTES
+    pub(super) fn begin(&self) -> u64 {
+        self.activity.begin(now())
     }
 
-    fn reserve(&self) -> Result<(), Status> {
-        if self.activity.is_evicted() {
+    /// Returns for how long some data of this connection has not moved.
+    pub(super) fn oldest_charge(&self) -> std::time::Duration {
+        self.activity.oldest_charge(now())
+    }
+
+    fn reserve(&self, claim: Claim) -> Result<(), Status> {
+        if self.activity.is_evicted() && claim != Claim::Transfer {
             return Err(rejected(Rejection::TooManyRequests));
         }
-        let _reserving = self.reserving.lock();
-        let reserved = self.reserved.load(Ordering::Relaxed);
-        let missing = self.used().saturating_sub(reserved);
+        let mut free = self.free.lock();
+        if *free == OWN_BYTES && self.account.borrow_from_pool(FREE_BYTES - OWN_BYTES) {
+            *free = FREE_BYTES;
+            self.reserved.fetch_add(FREE_BYTES - OWN_BYTES, Ordering::Relaxed);
+        }
+        let missing = self.used().saturating_sub(self.reserved.load(Ordering::Relaxed));
         if missing > 0 {
-            let more = missing.div_ceil(STEP) * STEP;
-            self.account.reserve(self.id, more, now())?;
-            self.reserved.store(reserved + more, Ordering::Relaxed);
+            let more = missing.next_multiple_of(step(*free));
+            self.account.reserve(self.id, more, claim, now())?;
+            self.reserved.fetch_add(more, Ordering::Relaxed);
         }
         Ok(())
     }
 
     fn release(&self) {
-        let _reserving = self.reserving.lock();
-        let reserved = self.reserved.load(Ordering::Relaxed);
+        let mut free = self.free.lock();
+        let taken = self.reserved.load(Ordering::Relaxed) - *free;
         let wanted = match self.used() {
-            0 => FREE_BYTES,
-            used => FREE_BYTES + used.div_ceil(STEP) * STEP,
+            ..=OWN_BYTES => {
+                self.account
+                    .return_to_pool(std::mem::replace(&mut *free, OWN_BYTES) - OWN_BYTES);
+                0
+            }
+            used if used < UNREAD_BYTES => taken.min(used.saturating_sub(*free)),
+            used => taken.min(used.next_multiple_of(STEP)),
         };
-        if reserved > wanted {
-            self.account.release(self.id, reserved - wanted);
-            self.reserved.store(wanted, Ordering::Relaxed);
+        if taken > wanted {
+            self.account.release(self.id, taken - wanted);
         }
+        self.reserved.store(*free + wanted, Ordering::Relaxed);
     }
+}
+
+/// When the pool is empty, there are too many connections to round generously.
+fn step(free: usize) -> usize {
+    if free == FREE_BYTES { STEP } else { CALL_BYTES }
+}
+
+fn attach_chunks(charge: Charge, chunks: VecDeque<Bytes>) -> VecDeque<Bytes> {
+    let charge = Arc::new(charge);
+    chunks
+        .into_iter()
+        .map(|chunk| Arc::clone(&charge).attach_chunk(chunk))
+        .collect()
 }
 
 impl Drop for ConnectionMemory {
     fn drop(&mut self) {
+        self.account.return_to_pool(*self.free.get_mut() - OWN_BYTES);
         self.account.disconnect(self.id);
     }
 }

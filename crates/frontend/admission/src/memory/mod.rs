@@ -4,7 +4,7 @@
 //! Each connection charges its bytes to its own [`ConnectionMemory`], which takes memory from the server's
 //! [`MemoryAccount`] in steps. Small requests and responses therefore never touch memory shared between threads. When
 //! the account runs short, `policy` decides: the client that uses most loses the connection that has made no progress
-//! for longest, or the new request is rejected with `too many requests`.
+//! for longest, or the new request is rejected with `too many requests`. Reads and watches wait instead (`waiting`).
 
 mod account;
 mod activity;
@@ -12,7 +12,10 @@ mod charge;
 mod connection;
 mod meter;
 mod policy;
+mod queue_charge;
+mod waiting;
 
 pub use account::MemoryAccount;
 pub use charge::Charge;
 pub use connection::{CallCharge, ConnectionMemory, FREE_BYTES, SMALL_BYTES, UNREAD_BYTES};
+pub use queue_charge::QueueCharge;

@@ -57,6 +57,23 @@ pub(super) fn choose(
     Some(victims)
 }
 
+/// Like [`choose`], for a request that can wait: closes only stalled connections, those with the oldest bytes first.
+pub(super) fn choose_stalled(
+    mut holdings: Vec<Holding>,
+    requester: u64,
+    mut missing: usize,
+) -> Option<Vec<u64>> {
+    holdings.retain(|holding| holding.stalled >= STALLED_AFTER && holding.id != requester);
+    holdings.sort_by_key(|holding| holding.stalled);
+    let mut victims = Vec::new();
+    while missing > 0 {
+        let victim = holdings.pop()?;
+        missing = missing.saturating_sub(victim.bytes);
+        victims.push(victim.id);
+    }
+    Some(victims)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

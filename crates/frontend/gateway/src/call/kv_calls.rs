@@ -6,6 +6,7 @@ use super::connection::Connection;
 use super::guard::RpcMetricsGuard;
 use super::kv_responses::reject;
 use super::mobility::Library;
+use super::waiting_reads::WaitingReads;
 use crate::services::{reads_one_key, returns_values};
 use crate::shared::accounting::CallAccount;
 use crate::shared::caller::Credentials;
@@ -36,8 +37,9 @@ pub(crate) struct KvCalls {
     pub(super) pending: PendingCalls<OpenCall, OpenRead>,
     /// Empty between polls. Keeps its memory.
     results: Vec<CallResult<OpenCall, OpenRead>>,
-    /// Reads that can begin. Also empty between polls.
+    /// Reads that can begin.
     pub(super) readable: Vec<(OpenRead, ReadPermit)>,
+    pub(super) waiting: WaitingReads,
 }
 
 /// A call that waits for its result.
@@ -116,6 +118,7 @@ impl KvCalls {
             connection,
             results: Vec::new(),
             readable: Vec::new(),
+            waiting: WaitingReads::default(),
         }
     }
 
@@ -126,7 +129,12 @@ impl KvCalls {
         let is_call = self.connection.client.accepts_grpc() && is_grpc(head.known(Known::ContentType));
         let is_too_large = message.len() > shared.options.message_bytes_max();
         // Only the services find out whether a client can be sent away.
-        if !is_call || is_too_large || shared.may_refuse() || shared.options.print_headers {
+        if !is_call
+            || is_too_large
+            || self.connection.client.seat.is_reserved()
+            || shared.may_refuse()
+            || shared.options.print_headers
+        {
             return None;
         }
         let caller = match shared.node.auth().is_enabled() {
@@ -290,6 +298,8 @@ impl DirectCalls for KvCalls {
     fn cancel(&mut self, stream: StreamId) {
         // The metrics of the call count it as cancelled when they are dropped.
         self.pending.cancel(number(stream));
+        self.waiting.cancel(stream);
+        self.readable.retain(|(read, _)| read.call.stream != stream);
     }
 
     fn end_batch(&mut self) {
@@ -311,6 +321,15 @@ impl DirectCalls for KvCalls {
             }
         }
         self.results = results;
+        if let Some((read, permit)) = self.waiting.poll(cx, &self.connection.client.memory) {
+            match permit {
+                Ok(permit) => self.readable.push((read, permit)),
+                Err(status) => self.respond(read.call, Err(status), responses),
+            }
+        }
         self.respond_to_reads(responses);
+        if self.waiting.needs_poll() || !self.readable.is_empty() {
+            cx.waker().wake_by_ref();
+        }
     }
 }

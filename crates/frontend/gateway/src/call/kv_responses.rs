@@ -24,6 +24,8 @@ use tonic::{Code, Status};
 
 /// Number of the field `kvs` in a `RangeResponse`.
 const KVS: u32 = 2;
+/// Thousands of gets of large values would keep the thread from its other connections for seconds.
+const READS_PER_POLL: usize = 128;
 
 impl KvCalls {
     /// Writes the response to a call, and records its end.
@@ -87,6 +89,7 @@ impl KvCalls {
             return;
         }
         let mut reads = mem::take(&mut self.readable);
+        let mut later = reads.split_off(reads.len().min(READS_PER_POLL));
         let node = &self.connection.rpc_thread.shared.node;
         for (read, permit) in reads.extract_if(.., |(read, _)| !reads_newest_version(&read.request)) {
             let response = node.range_now(&permit, &read.request, &read.caller);
@@ -99,12 +102,13 @@ impl KvCalls {
         if !reads.is_empty() {
             self.respond_with_newest_versions(&mut reads, responses);
         }
+        reads.append(&mut later);
         self.readable = reads;
     }
 
     /// Looks up the keys of all reads together, and copies their versions from the store to the output.
     fn respond_with_newest_versions(
-        &self,
+        &mut self,
         reads: &mut Vec<(OpenRead, ReadPermit)>,
         responses: &mut Responses<'_>,
     ) {
@@ -116,9 +120,15 @@ impl KvCalls {
         });
         let keys: Vec<_> = keys.collect();
         let header = shared.header();
-        let mut ends = vec![(Code::Unknown, 0); keys.len()];
+        // No code stands for a response that waits for memory.
+        let mut ends = vec![(Some(Code::Unknown), 0); keys.len()];
         shared.node.get_now(&keys, &mut |position, version| {
             let call = &reads[position].0.call;
+            let len = version
+                .as_ref()
+                .ok()
+                .and_then(|version| version.kv)
+                .map(<[u8]>::len);
             let sent = version.map_err(status).and_then(|version| {
                 let header = pb::ResponseHeader {
                     revision: version.revision.0,
@@ -128,9 +138,16 @@ impl KvCalls {
                 self.send_version(call.stream, header, version.kv, responses)
             });
             let response_bytes = sent.as_ref().map_or(0, |sent| *sent);
-            ends[position] = (end(call.stream, sent, None, responses), response_bytes);
+            ends[position] = match (sent, len) {
+                (Err(_), Some(len)) => (None, len),
+                (sent, _) => (Some(end(call.stream, sent, None, responses)), response_bytes),
+            };
         });
-        for ((read, _), (code, response_bytes)) in reads.drain(..).zip(ends) {
+        for ((read, permit), (code, response_bytes)) in reads.drain(..).zip(ends) {
+            let Some(code) = code else {
+                self.waiting.push(read, permit, response_bytes);
+                continue;
+            };
             let OpenRead {
                 mut call,
                 request,

@@ -13,3 +13,4 @@ mod recheck;
 pub(crate) mod response_body;
 pub(crate) mod rpc;
 mod termination;
+mod waiting_reads;

@@ -3,11 +3,11 @@
 use super::guard::RpcMetricsGuard;
 use super::recheck::PermissionCheck;
 use super::termination::Termination;
-use crate::messages::grpc_body::GrpcBody;
+use crate::messages::grpc_body::{GrpcBody, Metered};
 use crate::messages::unary;
 use crate::transport::body::chunked_bytes::ChunkedBytes;
 use crate::transport::body::grpc_frames::GrpcFrameParser;
-use admission::memory::{CallCharge, ConnectionMemory};
+use admission::memory::{CallCharge, ConnectionMemory, SMALL_BYTES};
 use api::methods::{Kind, Memory};
 use api::outcome::Outcome;
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use http_body::{Body, Frame, SizeHint};
 use http_body_util::Full;
 use http_body_util::combinators::UnsyncBoxBody;
 use node::RequestStats;
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -38,6 +39,17 @@ impl Default for ResponseBody {
 }
 
 impl ResponseBody {
+    /// Returns whether this is a watch stream, whose data stays charged until it is dropped.
+    pub(crate) fn is_watch(&self) -> bool {
+        matches!(
+            self,
+            ResponseBody::Rpc(RpcBody {
+                body: GrpcBody::Watch(_),
+                ..
+            })
+        )
+    }
+
     /// Returns what the call of this response has changed.
     pub fn outcome(&self) -> Outcome {
         match self {
@@ -168,12 +180,29 @@ fn track_memory(
     response: http::Response<GrpcBody>,
 ) -> Result<http::Response<GrpcBody>, Status> {
     let (parts, body) = response.into_parts();
+    let is_metered = parts.extensions.get::<Metered>().is_some();
     let body = match body {
+        GrpcBody::Message(Some(message)) if is_metered && message.len() >= SMALL_BYTES => {
+            GrpcBody::Chunks(transfer_in_slices(memory, message))
+        }
+        GrpcBody::Chunks(mut chunks) if is_metered => {
+            memory.transfer_chunks(&mut chunks);
+            GrpcBody::Chunks(chunks)
+        }
         GrpcBody::Message(Some(message)) => GrpcBody::message(memory.track(message)?),
         GrpcBody::Chunks(chunks) => GrpcBody::Chunks(memory.track_chunks(chunks)?),
         body => body,
     };
     Ok(http::Response::from_parts(parts, body))
+}
+
+/// Each slice that the client reads counts as progress.
+fn transfer_in_slices(memory: &Arc<ConnectionMemory>, message: Bytes) -> VecDeque<Bytes> {
+    let charge = memory.transfer(message.len());
+    message
+        .chunks(256 << 10)
+        .map(|slice| Arc::clone(&charge).attach(message.slice_ref(slice)))
+        .collect()
 }
 
 fn code_in(headers: &HeaderMap) -> Option<Code> {
@@ -225,6 +254,11 @@ impl Body for RpcBody {
                     Some(Ok(frame))
                 }
             },
+            Some(Err(status))
+                if matches!(this.body, GrpcBody::Watch(_)) && this.frames.partial_len() == 0 =>
+            {
+                Some(Ok(this.terminate(&status)))
+            }
             Some(Err(status)) => {
                 this.call.end(status.code());
                 Some(Err(status))

@@ -16,7 +16,7 @@ pub(super) fn malformed(error: impl std::fmt::Display) -> Status {
 }
 
 /// Returns the error response of a unary call.
-pub(super) fn unary(status: &Status) -> Response<ResponseBody> {
+pub(crate) fn unary(status: &Status) -> Response<ResponseBody> {
     respond(status, object(status))
 }
 

@@ -44,6 +44,12 @@ impl MessageReader {
             if let Some(message) = self.take() {
                 return self.charge(message).map(Some);
             }
+            // A watch sends a large revision in pieces, but JSON needs the whole message.
+            if let (Some([_, len @ ..]), Some(memory)) = (self.buffer.first_bytes::<HEADER>(), &self.memory)
+                && u32::from_be_bytes(len) as usize > memory.limit()
+            {
+                return Err(crate::status::rejected(model::Rejection::ResponseTooLarge));
+            }
             if self.ended {
                 return Ok(None);
             }
@@ -79,7 +85,7 @@ impl MessageReader {
 
     fn charge(&self, message: MessageBytes) -> Result<MessageBytes, Status> {
         match &self.memory {
-            Some(memory) if message.remaining() >= SMALL_BYTES => {
+            Some(memory) if message.remaining() >= SMALL_BYTES && !self.body.is_watch() => {
                 Ok(memory.track_chunks(message.into_buffers())?.into())
             }
             _ => Ok(message),

@@ -4,7 +4,7 @@
 //! back. Only this module handles JSON. It has no code per method: the protobuf descriptors define the conversion.
 
 mod encoder;
-mod error;
+pub(crate) mod error;
 mod layout;
 mod message_bytes;
 mod messages;

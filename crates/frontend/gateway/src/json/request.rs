@@ -8,6 +8,7 @@ use crate::shared::caller::{ANONYMOUS_BYTES_MAX, Credentials};
 use crate::shared::rpc_thread::RpcThread;
 use crate::transport::body::client_body::MESSAGE_TIMEOUT;
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
+use admission::saturation::Limit;
 use api::methods::Method;
 use bytes::Bytes;
 use http::Request;
@@ -110,7 +111,10 @@ pub(super) async fn convert(
 /// Waits until another call may start. etcd's gateway uses a single gRPC connection, so its limit of streams per
 /// connection applies to all JSON calls together.
 pub(super) async fn call_permit(rpc_thread: &RpcThread) -> Result<OwnedSemaphorePermit, Status> {
-    let permit = Arc::clone(&rpc_thread.shared.json_calls).acquire_owned().await;
+    let shared = &rpc_thread.shared;
+    let _reached = (shared.json_calls.available_permits() == 0)
+        .then(|| shared.memory.saturation().reach(Limit::Streams));
+    let permit = Arc::clone(&shared.json_calls).acquire_owned().await;
     permit.map_err(|_| crate::status::rejected(model::Rejection::Stopped))
 }
 

@@ -5,7 +5,7 @@
 use super::encoder::JsonEncoder;
 use super::message_bytes::MessageBytes;
 use super::schema::Schema;
-use admission::memory::{Charge, ConnectionMemory};
+use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use bytes::{Buf, Bytes};
 use std::sync::Arc;
 use tonic::Status;
@@ -77,7 +77,7 @@ impl JsonChunks {
         let size = match message.remaining() {
             ..LARGE_MESSAGE_BYTES => Size::Small(Arc::clone(memory)),
             // Short values become several times as long, because of the names of their fields.
-            len => Size::Large(Arc::new(memory.charge((4 * len).min(UNSENT_BYTES_MAX))?)),
+            len => Size::Large(memory.transfer((4 * len).min(UNSENT_BYTES_MAX))),
         };
         Ok(JsonChunks {
             encoder: schema.encoder(message),
@@ -95,7 +95,15 @@ impl JsonChunks {
             Size::Small(memory) => {
                 let memory = Arc::clone(memory);
                 let (json, _) = self.convert(usize::MAX, |_| false)?;
-                return Ok((memory.track(json)?, None));
+                let is_small = json.len() < SMALL_BYTES;
+                return Ok((
+                    if is_small {
+                        json
+                    } else {
+                        memory.transfer(json.len()).attach(json)
+                    },
+                    None,
+                ));
             }
         };
         let convert = move || {

@@ -9,6 +9,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tonic::Status;
 
+/// Marks a response whose values were charged while they were read.
+#[derive(Clone)]
+pub(crate) struct Metered;
+
 /// Response body returned by a gRPC handler.
 pub(crate) enum GrpcBody {
     /// One message, followed by the trailers of a successful call.
@@ -59,7 +63,7 @@ impl GrpcBody {
             }
             GrpcBody::Done => Poll::Ready(None),
             GrpcBody::Stream(body) => Pin::new(body).poll_frame(cx),
-            GrpcBody::Watch(messages) => messages.poll_frame(cx).map(|frame| frame.map(Ok)),
+            GrpcBody::Watch(messages) => messages.poll_frame(cx),
         }
     }
 

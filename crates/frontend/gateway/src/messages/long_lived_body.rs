@@ -2,69 +2,78 @@
 //! encoded once for many watchers are sent without a copy.
 
 use crate::messages::responses::Responses;
+use admission::memory::ConnectionMemory;
 use bytes::{BufMut, Bytes, BytesMut};
 use http::HeaderMap;
 use http_body::Frame;
 use prost::Message;
-use std::task::{Context, Poll};
+use prost::encoding::{WireType, encode_key, encode_varint};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use tonic::{Code, Status};
 use watch::EncodedEvents;
 
 /// Length of a message's gRPC header: compression flag and length.
 const HEADER: usize = 5;
+/// Field number of `events` in `WatchResponse`.
+const EVENTS: u32 = 11;
 /// Shared events up to this size are copied next to the rest of the message: sending them separately costs more.
 const COPIED_MAX: usize = 4 << 10;
 /// Responses that are ready are batched into one frame up to this size.
 const BATCH_BYTES: usize = 32 << 10;
 
+/// A response on its way to the client.
+pub(crate) enum Outgoing {
+    Whole(watch::Response),
+    /// Encoded and charged pieces of one or more messages.
+    Pieces(Responses<Bytes>),
+}
+
 /// Body of a watch stream, which ends only when one side ends it.
 pub(crate) struct LongLivedBody {
-    source: Responses<watch::Response>,
-    batch: BytesMut,
-    /// Shared events of the last message in `batch`, which are sent after it.
-    shared: Bytes,
+    source: Responses<Outgoing>,
+    memory: Arc<ConnectionMemory>,
+    frames: VecDeque<Bytes>,
+    /// Follows `frames`.
+    pieces: Option<Responses<Bytes>>,
     /// Final status, sent after everything before it.
     end: Option<Status>,
     done: bool,
 }
 
 impl LongLivedBody {
-    pub fn new(source: Responses<watch::Response>) -> LongLivedBody {
+    pub fn new(source: Responses<Outgoing>, memory: Arc<ConnectionMemory>) -> LongLivedBody {
         LongLivedBody {
             source,
-            batch: BytesMut::new(),
-            shared: Bytes::new(),
+            memory,
+            frames: VecDeque::new(),
+            pieces: None,
             end: None,
             done: false,
         }
     }
 
-    pub fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Frame<Bytes>>> {
-        if self.done {
-            return Poll::Ready(None);
-        }
-        if !self.shared.is_empty() {
-            return Poll::Ready(Some(Frame::data(std::mem::take(&mut self.shared))));
-        }
-        while self.end.is_none() && self.shared.is_empty() && self.batch.len() < BATCH_BYTES {
-            match self.source.as_mut().poll_next(cx) {
-                Poll::Ready(Some(Ok(response))) => self.push(response),
-                Poll::Ready(Some(Err(status))) => self.end = Some(status),
-                Poll::Ready(None) => self.end = Some(Status::new(Code::Ok, "")),
-                Poll::Pending if self.batch.is_empty() => return Poll::Pending,
-                Poll::Pending => break,
+    pub fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        while !self.done {
+            if let Some(data) = self.frames.pop_front() {
+                return Poll::Ready(Some(Ok(Frame::data(data))));
+            } else if let Some(pieces) = &mut self.pieces {
+                match ready!(pieces.as_mut().poll_next(cx)) {
+                    Some(piece) => return Poll::Ready(Some(piece.map(Frame::data))),
+                    None => self.pieces = None,
+                }
+            } else if let Some(status) = &self.end {
+                self.done = true;
+                let mut trailers = HeaderMap::new();
+                // Fails only if the message is not a valid header value. All messages used here are valid.
+                let _ = status.add_header(&mut trailers);
+                return Poll::Ready(Some(Ok(Frame::trailers(trailers))));
+            } else {
+                ready!(self.poll_batch(cx));
             }
         }
-        if !self.batch.is_empty() {
-            return Poll::Ready(Some(Frame::data(self.batch.split().freeze())));
-        }
-        self.done = true;
-        let mut trailers = HeaderMap::new();
-        if let Some(status) = &self.end {
-            // Fails only if the message is not a valid header value. All messages used here are valid.
-            let _ = status.add_header(&mut trailers);
-        }
-        Poll::Ready(Some(Frame::trailers(trailers)))
+        Poll::Ready(None)
     }
 
     /// Returns whether the trailers have been sent.
@@ -72,27 +81,62 @@ impl LongLivedBody {
         self.done
     }
 
-    fn push(&mut self, response: watch::Response) {
-        let watch::Response { message, encoded } = response;
-        let shared = encoded.map(EncodedEvents::into_bytes).unwrap_or_default();
-        let own_len = message.encoded_len();
-        let Ok(len) = u32::try_from(own_len + shared.len()) else {
-            let text = "grpc: trying to send message larger than max";
-            self.end = Some(Status::new(Code::ResourceExhausted, text));
-            return;
-        };
-        let is_short = shared.len() <= COPIED_MAX;
-        let room = HEADER + own_len + if is_short { shared.len() } else { 0 };
-        self.batch.reserve(room);
-        self.batch.put_u8(0);
-        self.batch.put_u32(len);
-        message.encode_raw(&mut self.batch);
-        if is_short {
-            self.batch.put_slice(&shared);
-        } else {
-            self.shared = shared;
+    /// Encodes the responses that are ready, and takes over their charge from the hub.
+    fn poll_batch(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        // The hub no longer charges the remaining fragments of a response.
+        let (mut batch, mut has_fragments) = (BytesMut::new(), false);
+        while self.end.is_none()
+            && self.pieces.is_none()
+            && (has_fragments || self.frames.is_empty() && batch.len() < BATCH_BYTES)
+        {
+            match self.source.as_mut().poll_next(cx) {
+                Poll::Ready(Some(Ok(Outgoing::Whole(response)))) => {
+                    has_fragments = response.message.fragment;
+                    self.end = self.push(response, &mut batch).err();
+                }
+                Poll::Ready(Some(Ok(Outgoing::Pieces(pieces)))) => self.pieces = Some(pieces),
+                Poll::Ready(Some(Err(status))) => self.end = Some(status),
+                Poll::Ready(None) => self.end = Some(Status::new(Code::Ok, "")),
+                Poll::Pending if batch.is_empty() && self.frames.is_empty() => return Poll::Pending,
+                Poll::Pending => break,
+            }
         }
+        self.frames.extend((!batch.is_empty()).then(|| batch.freeze()));
+        self.memory.transfer_chunks(&mut self.frames);
+        Poll::Ready(())
     }
+
+    fn push(&mut self, response: watch::Response, batch: &mut BytesMut) -> Result<(), Status> {
+        let watch::Response { mut message, encoded } = response;
+        let mut shared = encoded.map(EncodedEvents::into_bytes).unwrap_or_default();
+        let len = message.encoded_len() + shared.len();
+        let large_event = message
+            .events
+            .pop_if(|last| last.len() >= BATCH_BYTES && shared.is_empty());
+        let uncopied = large_event.as_ref().unwrap_or(&shared).len();
+        batch.reserve(HEADER + len - if uncopied > COPIED_MAX { uncopied } else { 0 });
+        put_header(batch, len)?;
+        message.encode_raw(batch);
+        if let Some(event) = large_event {
+            encode_key(EVENTS, WireType::LengthDelimited, batch);
+            encode_varint(event.len() as u64, batch);
+            shared = event;
+        }
+        match shared.len() {
+            ..=COPIED_MAX => batch.put_slice(&shared),
+            _ => self.frames.extend([std::mem::take(batch).freeze(), shared]),
+        }
+        Ok(())
+    }
+}
+
+/// Appends the gRPC header of a message of `len` bytes.
+pub(crate) fn put_header(out: &mut BytesMut, len: usize) -> Result<(), Status> {
+    let len = u32::try_from(len)
+        .map_err(|_| Status::resource_exhausted("grpc: trying to send message larger than max"))?;
+    out.put_u8(0);
+    out.put_u32(len);
+    Ok(())
 }
 
 #[cfg(test)]
@@ -122,7 +166,13 @@ mod tests {
     }
 
     fn body(responses: Vec<Result<watch::Response, Status>>) -> LongLivedBody {
-        LongLivedBody::new(Box::pin(stream::iter(responses)))
+        let responses = responses
+            .into_iter()
+            .map(|response| response.map(Outgoing::Whole));
+        LongLivedBody::new(
+            Box::pin(stream::iter(responses)),
+            admission::memory::MemoryAccount::new(1 << 30).connect(None),
+        )
     }
 
     /// Reads the body to its end. Returns its data frames and trailers.
@@ -131,7 +181,7 @@ mod tests {
         let mut cx = Context::from_waker(Waker::noop());
         loop {
             match body.poll_frame(&mut cx) {
-                Poll::Ready(Some(frame)) => match frame.into_data() {
+                Poll::Ready(Some(frame)) => match frame.unwrap().into_data() {
                     Ok(bytes) => data.push(bytes),
                     Err(frame) => {
                         assert!(body.is_done());

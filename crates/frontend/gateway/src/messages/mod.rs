@@ -4,4 +4,5 @@ pub(crate) mod grpc_body;
 pub(crate) mod long_lived_body;
 pub(crate) mod request_body;
 pub(crate) mod responses;
+pub(crate) mod small_codec;
 pub(crate) mod unary;

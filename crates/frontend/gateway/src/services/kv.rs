@@ -1,14 +1,14 @@
 //! Key-value service.
 
 use super::range_stream;
-use crate::messages::grpc_body::GrpcBody;
+use crate::messages::grpc_body::{GrpcBody, Metered};
 use crate::messages::responses::Responses;
 use crate::messages::unary;
 use crate::shared::Shared;
 use crate::shared::quorum_loss::single_proposal_status;
 use crate::status::rejected;
 use admission::memory::ConnectionMemory;
-use api::etcdserverpb::kv_server::{self, Kv as _};
+use api::etcdserverpb::kv_server;
 use api::outcome::Outcome;
 use apply::{txn, validate};
 use futures::StreamExt;
@@ -29,21 +29,15 @@ impl Kv {
         request: Request<pb::RangeRequest>,
         memory: &Arc<ConnectionMemory>,
     ) -> http::Response<GrpcBody> {
-        if reads_one_key(request.get_ref()) {
-            return unary::write(self.range(request).await);
-        }
         let shared = &*self.0;
-        let response = async {
-            let mut caller = self.admit_range(&request).await?;
-            caller.memory = Some(memory.meter());
-            let request = request.into_inner();
-            shared
-                .node
-                .range_wire(request, &caller)
-                .await
-                .map_err(|error| self.0.quorum_loss.read_status(error))
+        let request = &request;
+        let read = |meter: Arc<dyn ReadMemory>| async move {
+            let mut caller = self.admit_range(request).await?;
+            caller.memory = Some(meter);
+            let response = shared.node.range_wire(request.get_ref().clone(), &caller).await;
+            response.map_err(|error| shared.quorum_loss.read_status(error))
         };
-        match response.await {
+        match memory.read_in_turn(read).await {
             Ok(response) => {
                 let mut header = Some(pb::ResponseHeader {
                     revision: response.revision.0,
@@ -59,7 +53,7 @@ impl Kv {
                     count: response.count,
                     ..Default::default()
                 };
-                unary::write_with_encoded_fields(&before, response.kvs, &after)
+                metered(unary::write_with_encoded_fields(&before, response.kvs, &after))
             }
             Err(status) => unary::error_response(status),
         }
@@ -82,7 +76,7 @@ impl Kv {
         memory: &Arc<ConnectionMemory>,
     ) -> http::Response<GrpcBody> {
         let meter = request.get_ref().prev_kv.then(|| memory.meter());
-        unary::write(self.run_delete_range(request, meter).await)
+        metered(unary::write(self.run_delete_range(request, meter).await))
     }
 
     /// Handles a transaction. The values in its response are charged to `memory` while they are read.
@@ -91,12 +85,19 @@ impl Kv {
         request: Request<pb::TxnRequest>,
         memory: &Arc<ConnectionMemory>,
     ) -> http::Response<GrpcBody> {
-        let meter = txn_returns_values(request.get_ref()).then(|| memory.meter());
-        let is_read_only = txn::is_read_only(request.get_ref());
-        let mut response = unary::write(self.run_txn(request, meter).await);
-        if is_read_only {
-            response.extensions_mut().insert(Outcome::NotApplied);
+        if !txn::is_read_only(request.get_ref()) {
+            let meter = txn_returns_values(request.get_ref()).then(|| memory.meter());
+            return metered(unary::write(self.run_txn(request, meter).await));
         }
+        let (metadata, extensions, txn) = request.into_parts();
+        let read = |meter: Arc<dyn ReadMemory>| {
+            self.run_txn(
+                Request::from_parts(metadata.clone(), extensions.clone(), txn.clone()),
+                Some(meter),
+            )
+        };
+        let mut response = metered(unary::write(memory.read_in_turn(read).await));
+        response.extensions_mut().insert(Outcome::NotApplied);
         response
     }
 
@@ -174,6 +175,13 @@ impl Kv {
         self.0.check_range(request.get_ref())?;
         self.0.caller(request).await
     }
+}
+
+fn metered(mut response: http::Response<GrpcBody>) -> http::Response<GrpcBody> {
+    if response.body().len() >= admission::memory::SMALL_BYTES {
+        response.extensions_mut().insert(Metered);
+    }
+    response
 }
 
 impl Shared {

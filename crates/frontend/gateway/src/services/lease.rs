@@ -1,7 +1,10 @@
 //! Lease service.
 
 use super::keep_alives::KeepAlives;
+use crate::messages::grpc_body::GrpcBody;
+use crate::messages::request_body::RequestBody;
 use crate::messages::responses::Responses;
+use crate::messages::small_codec::SmallCodec;
 use crate::shared::Shared;
 use crate::shared::quorum_loss::single_proposal_status;
 use crate::status::status;
@@ -12,6 +15,20 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 pub(crate) struct Lease(pub Arc<Shared>);
+
+impl Lease {
+    pub(super) async fn handle_keep_alive(
+        self: Arc<Self>,
+        request: http::Request<RequestBody>,
+    ) -> http::Response<GrpcBody> {
+        let handler = tower::service_fn(|request: Request<Streaming<pb::LeaseKeepAliveRequest>>| {
+            lease_server::Lease::lease_keep_alive(&*self, request)
+        });
+        // The body enforces the size limit, with grpc-go's message.
+        let mut grpc = tonic::server::Grpc::new(SmallCodec::default()).max_decoding_message_size(usize::MAX);
+        grpc.streaming(handler, request).await.map(GrpcBody::Stream)
+    }
+}
 
 #[async_trait]
 impl lease_server::Lease for Lease {

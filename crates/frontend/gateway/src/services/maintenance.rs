@@ -23,12 +23,17 @@ pub(crate) struct Maintenance(pub Arc<Shared>);
 impl maintenance_server::Maintenance for Maintenance {
     async fn alarm(&self, request: Request<pb::AlarmRequest>) -> Result<Response<pb::AlarmResponse>, Status> {
         let caller = self.0.caller(&request).await?;
+        let is_list = request.get_ref().action() == pb::alarm_request::AlarmAction::Get;
         let mut response = self
             .0
             .node
             .alarm(request.into_inner(), &caller)
             .await
             .map_err(status)?;
+        // `etcdctl endpoint health` relies on this call to fail if the disk of the member hangs.
+        if is_list {
+            self.0.node.check_wal_responsive().await.map_err(status)?;
+        }
         self.0.fill(&mut response.header);
         Ok(Response::new(response))
     }

@@ -15,6 +15,7 @@ mod range_stream;
 
 mod snapshot;
 mod watch;
+mod watch_memory;
 mod watch_permissions;
 
 #[cfg(feature = "console")]
@@ -31,7 +32,7 @@ use crate::shared::Shared;
 use api::etcdserverpb::auth_server::Auth as _;
 use api::etcdserverpb::cluster_server::Cluster as _;
 use api::etcdserverpb::kv_server::{Kv as _, KvServer};
-use api::etcdserverpb::lease_server::{Lease as _, LeaseServer};
+use api::etcdserverpb::lease_server::Lease as _;
 use api::etcdserverpb::maintenance_server::{Maintenance as _, MaintenanceServer};
 use api::methods::Method;
 use api::quorate::console::v1::console_server::{Console as _, ConsoleServer};
@@ -150,7 +151,7 @@ impl Services {
             Method::RangeStream => streaming!(self.kv, with_memory(request), KvServer),
             Method::Watch => Box::pin(std::future::ready(self.watch.handle(request))),
             Method::LeaseKeepAlive => {
-                streaming!(self.lease, with_memory(request), LeaseServer)
+                Box::pin(Arc::clone(&self.lease).handle_keep_alive(with_memory(request)))
             }
             Method::LeaseGrant => unary!(self.lease, request, lease_grant),
             Method::LeaseRevoke => unary!(self.lease, request, lease_revoke),

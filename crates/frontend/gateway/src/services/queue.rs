@@ -15,6 +15,7 @@ use prost::Message;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tonic::{Code, Request, Status};
+use watch::Delivery;
 
 /// TTL in seconds of a lease granted for a caller without one. It is not kept alive.
 const LEASE_SECONDS: i64 = 60;
@@ -246,8 +247,20 @@ impl Events {
     /// Returns the next events and their revision; `None` if the watch was canceled because its start is compacted.
     pub async fn next(&mut self) -> Result<Option<(i64, Vec<Event>)>, Status> {
         loop {
-            let Some(response) = poll_fn(|cx| self.responses.poll_next(cx)).await else {
-                return Err(rejected(Rejection::Stopped));
+            let response = match poll_fn(|cx| self.responses.poll_delivery(cx)).await {
+                Some(Delivery::Ready(response)) => response.into_message(),
+                Some(Delivery::Stored(mut stored)) => {
+                    let read = move || {
+                        Ok(pb::WatchResponse {
+                            events: stored.read(usize::MAX)?,
+                            ..stored.message
+                        })
+                    };
+                    super::watch_memory::read_stored(read).await?
+                }
+                // This queue is not charged.
+                Some(Delivery::NeedsMemory(_)) => continue,
+                None => return Err(rejected(Rejection::Stopped)),
             };
             if response.canceled {
                 return Ok(None);

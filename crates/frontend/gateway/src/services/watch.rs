@@ -4,10 +4,12 @@
 //! response. A client that does not read responses therefore cannot send requests, and its memory is bounded by the
 //! hub. Responses bypass tonic's codec, which would copy events shared by many watchers (see [`LongLivedBody`]).
 
+use super::watch_memory::WatchMemory;
 use super::watch_permissions::WatchPermissions;
 use crate::messages::grpc_body::GrpcBody;
-use crate::messages::long_lived_body::LongLivedBody;
+use crate::messages::long_lived_body::{LongLivedBody, Outgoing};
 use crate::messages::request_body::RequestBody;
+use crate::messages::small_codec::SmallCodec;
 use crate::messages::unary;
 use crate::shared::Shared;
 use crate::shared::accounting::CallAccount;
@@ -26,7 +28,7 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 use tonic::codec::Codec;
 use tonic::{Code, Request, Status, Streaming};
-use tonic_prost::ProstCodec;
+use watch::Delivery;
 
 pub(crate) struct Watch(pub Arc<Shared>);
 
@@ -37,7 +39,9 @@ impl Watch {
             let text = format!("grpc: Decompressor is not installed for grpc-encoding {name:?}");
             return unary::error_response(Status::unimplemented(text));
         }
-        let decoder = ProstCodec::<pb::WatchResponse, pb::WatchRequest>::default().decoder();
+        let decoder = SmallCodec::<pb::WatchResponse, pb::WatchRequest>::default().decoder();
+        let connection = Arc::clone(request.body().memory());
+        let memory = WatchMemory::new(Arc::clone(&connection));
         let account = request.body().account().cloned();
         // The body enforces the size limit, with grpc-go's message.
         let request = request.map(|body| Streaming::new_request(decoder, body, None, Some(usize::MAX)));
@@ -45,7 +49,11 @@ impl Watch {
         let options = watch::StreamOptions {
             fragment_bytes: self.0.options.message_bytes_max(),
         };
-        let (control, responses) = self.0.node.watch_hub().open(options);
+        let (control, responses) = self
+            .0
+            .node
+            .watch_hub()
+            .open_charged(options, Some(memory.of_queue()));
         let stream = WatchStream {
             permissions: WatchPermissions::new(&self.0),
             credentials: Credentials::of(&request),
@@ -53,13 +61,17 @@ impl Watch {
             check: None,
             control,
             responses,
+            memory,
             held: None,
             sending: None,
             open_watches: account.as_ref().and_then(|account| account.open_watches()),
             account,
             shared: Arc::clone(&self.0),
         };
-        unary::ok_response(GrpcBody::Watch(Box::new(LongLivedBody::new(Box::pin(stream)))))
+        unary::ok_response(GrpcBody::Watch(Box::new(LongLivedBody::new(
+            Box::pin(stream),
+            connection,
+        ))))
     }
 }
 
@@ -79,8 +91,9 @@ struct WatchStream {
     permissions: WatchPermissions,
     control: watch::WatchSender,
     responses: watch::WatchReceiver,
+    memory: WatchMemory,
     /// A response that must wait for a check of permissions.
-    held: Option<watch::Response>,
+    held: Option<Delivery>,
     /// The last response passed on, and the time.
     sending: Option<(Sending, Instant)>,
     /// Counts the watches for the limit of the client.
@@ -99,7 +112,7 @@ enum Sending {
 type Check = Pin<Box<dyn Future<Output = (pb::WatchCreateRequest, Result<Option<Caller>, Status>)> + Send>>;
 
 impl Stream for WatchStream {
-    type Item = Result<watch::Response, Status>;
+    type Item = Result<Outgoing, Status>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
@@ -122,9 +135,13 @@ impl Stream for WatchStream {
                 Poll::Ready(Ok(())) => Poll::Ready(()),
                 Poll::Pending => Poll::Pending,
             };
+            this.memory.poll(cx, &this.responses);
             match this.poll_response(cx) {
-                Poll::Ready(Some(response)) if this.permissions.is_revoked(&response.message) => {}
-                Poll::Ready(Some(response)) => return Poll::Ready(Some(Ok(this.complete(response)))),
+                Poll::Ready(Some(delivery)) => {
+                    if let Some(outgoing) = this.deliver(delivery) {
+                        return Poll::Ready(Some(Ok(outgoing)));
+                    }
+                }
                 Poll::Ready(None) => return Poll::Ready(Some(Err(rejected(Rejection::Stopped)))),
                 Poll::Pending if request.is_pending() => return Poll::Pending,
                 // A request was handled. Another one or a response to it may be ready.
@@ -136,10 +153,10 @@ impl Stream for WatchStream {
 
 impl WatchStream {
     /// Returns the next response. Holds it back while users or roles have changed since the watchers were checked.
-    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<watch::Response>> {
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Delivery>> {
         let response = match self.held.take() {
             Some(response) => response,
-            None => match std::task::ready!(self.responses.poll_encoded(cx)) {
+            None => match std::task::ready!(self.responses.poll_delivery(cx)) {
                 Some(response) => response,
                 None => return Poll::Ready(None),
             },
@@ -150,6 +167,22 @@ impl WatchStream {
         self.held = Some(response);
         cx.waker().wake_by_ref();
         Poll::Pending
+    }
+
+    fn deliver(&mut self, delivery: Delivery) -> Option<Outgoing> {
+        match delivery {
+            Delivery::Ready(response) if self.permissions.is_revoked(&response.message) => None,
+            Delivery::Stored(stored) if self.permissions.is_revoked(&stored.message) => None,
+            Delivery::Ready(response) => Some(Outgoing::Whole(self.complete(response))),
+            Delivery::Stored(mut stored) => {
+                self.shared.fill(&mut stored.message.header);
+                Some(Outgoing::Pieces(self.memory.pieces(stored)))
+            }
+            Delivery::NeedsMemory(bytes) => {
+                self.memory.request(bytes);
+                None
+            }
+        }
     }
 
     /// Records the send latency of the last response: the stream asks for the next once it has been sent.

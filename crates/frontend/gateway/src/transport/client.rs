@@ -1,6 +1,7 @@
 //! State of the transport, and of each of its connections.
 
 use super::departures::Departures;
+use super::seats::Seat;
 use crate::backpressure::Backpressure;
 use crate::options::Options;
 use crate::socket::{AllowedProtocols, ClientCertificate};
@@ -8,7 +9,7 @@ use admission::client_identity::{CertificateName, ClientIdentity};
 use admission::memory::{ConnectionMemory, MemoryAccount};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 
 /// Phase of the shutdown.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,8 +56,9 @@ pub(crate) struct Client {
     pub memory: Arc<ConnectionMemory>,
     /// Delays calls while the client does not read from its socket.
     pub(super) backpressure: Backpressure,
-    /// Count the connection as open.
-    pub(super) _guards: (ConnectionGuard, OwnedSemaphorePermit),
+    pub seat: Arc<Seat>,
+    /// Counts the connection as open.
+    pub(super) _guard: ConnectionGuard,
 }
 
 impl Client {

@@ -3,6 +3,7 @@
 use super::application::{Application, Handler};
 use super::client::{Client, ConnectionGuard, Phase, Transport};
 use super::protocol::{self, Protocol};
+use super::seats::Seat;
 use super::{http1, http2, refusal};
 use crate::backpressure::Backpressure;
 use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, Socket};
@@ -10,7 +11,6 @@ use admission::client_identity::ClientIdentity;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Time limit for a TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,19 +23,18 @@ pub(super) struct AcceptedConnection {
     pub protocols: AllowedProtocols,
     pub handshake: Handshake,
     pub guard: ConnectionGuard,
-    pub connection_permit: OwnedSemaphorePermit,
+    pub seat: Arc<Seat>,
 }
 
-/// Serves one connection until it closes.
+/// Serves one connection until it closes. The steps that a gRPC connection does not stay in are boxed, to keep it small.
 pub(super) async fn connection<A: Application>(
     transport: Arc<Transport>,
     application: Arc<A>,
     accepted: AcceptedConnection,
 ) {
-    let guards = (accepted.guard, accepted.connection_permit);
     let from = accepted.socket.from();
     let ip = accepted.socket.client();
-    let (socket, certificate) = match secure(accepted.socket, accepted.handshake).await {
+    let (socket, certificate) = match Box::pin(secure(accepted.socket, accepted.handshake)).await {
         Ok(secured) => secured,
         // Port scans and TCP health checks connect without a handshake: warnings about them would fill the log.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
@@ -64,7 +63,8 @@ pub(super) async fn connection<A: Application>(
         identity: Arc::new(identity),
         memory,
         backpressure: Backpressure::default(),
-        _guards: guards,
+        seat: accepted.seat,
+        _guard: accepted.guard,
     });
     let handler = Arc::new(application.connect(Arc::clone(&client)));
     let mut socket = socket;
@@ -87,7 +87,9 @@ pub(super) async fn connection<A: Application>(
                 http2::serve::serve(client, handler, socket, received).await;
             }
         }
-        Ok(Ok((Protocol::Http1, received))) => http1::serve(&client, handler, socket, received).await,
+        Ok(Ok((Protocol::Http1, received))) => {
+            Box::pin(http1::serve(&client, handler, socket, received)).await
+        }
         // Idle connections, and those that the client has closed.
         Ok(Err(_)) | Err(_) => {}
     }

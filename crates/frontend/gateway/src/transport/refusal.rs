@@ -139,7 +139,11 @@ impl Error for NotProcessed {}
 
 /// Returns the status of a refused request. Metrics count it, and the client sees a reset stream.
 pub(crate) fn refusal() -> Status {
-    let mut status = rejected(Rejection::NoLeader);
+    not_processed(rejected(Rejection::NoLeader))
+}
+
+/// Turns a status into a [`refusal`] with another reason.
+pub(crate) fn not_processed(mut status: Status) -> Status {
     status.set_source(Arc::new(NotProcessed));
     status
 }

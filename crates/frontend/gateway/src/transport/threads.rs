@@ -7,6 +7,7 @@
 use super::application::Application;
 use super::client::{ConnectionGuard, Phase, Transport};
 use super::connection::{AcceptedConnection, connection};
+use super::seats::Seats;
 use crate::error::Error;
 use crate::socket::Listener;
 use std::sync::Arc;
@@ -16,12 +17,15 @@ use tokio::task::JoinSet;
 
 /// Number of accepted sockets that can wait for an RPC thread.
 const ACCEPT_QUEUE_LEN: usize = 128;
+/// Threads for the large reads of one RPC thread. Each holds some memory that no client is charged for.
+const BLOCKING_THREADS_MAX: usize = 64;
 
 /// Serves the listeners until `shutdown` resolves, then drains. Each of the `applications` gets a thread.
 pub(crate) async fn serve<A: Application>(
     transport: Arc<Transport>,
     applications: Vec<A>,
     listeners: Vec<Listener>,
+    reserved_connections: usize,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
     let options = &transport.options;
@@ -31,13 +35,11 @@ pub(crate) async fn serve<A: Application>(
     let threads = Threads::start(&transport, applications)?;
     let mut tasks = JoinSet::new();
     let workers = Arc::new(threads.workers);
+    // One stays free, and so a single one would be closed at once.
+    let reserved = (reserved_connections / listeners.len().max(1)).max(reserved_connections.min(2));
     for listener in listeners {
-        tasks.spawn(accept(
-            listener,
-            Arc::clone(&transport),
-            Arc::clone(&workers),
-            Arc::clone(&connection_limit),
-        ));
+        let seats = Seats::new(Arc::clone(&transport), Arc::clone(&connection_limit), reserved);
+        tasks.spawn(accept(listener, seats, Arc::clone(&workers)));
     }
     // Also closes all connections if the caller drops this future.
     let closing = CloseOnDrop(&transport);
@@ -95,6 +97,7 @@ impl Threads {
             let connections = Arc::new(watch::Sender::new(0));
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
+                .max_blocking_threads(BLOCKING_THREADS_MAX)
                 .build()
                 .map_err(Error::Thread)?;
             let thread = Thread {
@@ -125,33 +128,16 @@ async fn wait_until_drained(connections: &[Arc<watch::Sender<usize>>]) {
 }
 
 /// Accepts connections from one listener and sends each to the thread with the fewest.
-async fn accept(
-    mut listener: Listener,
-    transport: Arc<Transport>,
-    workers: Arc<Vec<WorkerSender>>,
-    connection_limit: Arc<Semaphore>,
-) {
+async fn accept(mut listener: Listener, mut seats: Seats, workers: Arc<Vec<WorkerSender>>) {
     if let Some(accepts) = &mut listener.accepts
         && accepts.wait_for(|accepts| *accepts).await.is_err()
     {
         return;
     }
-    loop {
-        // Connections that are not accepted wait in the kernel and cost no file descriptor.
-        let permit = match Arc::clone(&connection_limit).try_acquire_owned() {
-            Ok(permit) => permit,
-            Err(_) => {
-                tracing::warn!("client connection limit reached; new connections wait in the accept backlog");
-                transport.full_listeners.send_modify(|count| *count += 1);
-                let permit = Arc::clone(&connection_limit).acquire_owned().await;
-                transport.full_listeners.send_modify(|count| *count -= 1);
-                match permit {
-                    Ok(permit) => permit,
-                    Err(_) => return,
-                }
-            }
-        };
-        let socket = net::accept("client", || listener.socket.accept()).await;
+    while let Some((socket, seat)) = seats
+        .accept(net::accept("client", || listener.socket.accept()))
+        .await
+    {
         let Some(worker) = workers.iter().min_by_key(|worker| *worker.connections.borrow()) else {
             return;
         };
@@ -160,7 +146,7 @@ async fn accept(
             protocols: listener.protocols,
             handshake: listener.handshake.clone(),
             guard: ConnectionGuard::new(&worker.connections),
-            connection_permit: permit,
+            seat,
         };
         if worker.sender.send(accepted).await.is_err() {
             return;
@@ -181,7 +167,14 @@ impl<A: Application> Thread<A> {
         self.application.start();
         while let Some(accepted) = incoming.recv().await {
             let (transport, application) = (Arc::clone(&self.transport), Arc::clone(&self.application));
-            tokio::spawn(connection(transport, application, accepted));
+            let seat = Arc::clone(&accepted.seat);
+            tokio::spawn(async move {
+                tokio::select! {
+                    biased;
+                    () = connection(transport, application, accepted) => {}
+                    () = seat.lost() => {}
+                }
+            });
         }
         let mut phase = self.transport.phase.subscribe();
         let mut connections = self.connections.subscribe();

@@ -353,15 +353,11 @@ async fn values_are_charged_and_errors_say_whether_a_write_was_applied() {
             "{path:?}"
         );
     }
-    // The response fits, but its conversion to JSON does not.
+    // The response fits, and its conversion to JSON does not. But the write is applied, so it gets its response.
     for path in [Path::Json, Path::WebSocket] {
         apply(&server, put("b/1", 150_000)).await.unwrap();
         let error = last_error(call(&server, path, Method::Put, &request, None).await).await;
-        assert_eq!(
-            error.unwrap().message,
-            Rejection::ResponseDropped.message(),
-            "{path:?}"
-        );
+        assert!(error.is_none(), "{path:?}: {error:?}");
     }
     server.stop().await;
 

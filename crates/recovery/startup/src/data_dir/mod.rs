@@ -46,6 +46,6 @@ pub use placeholder::{Identity, create_for_restore};
 pub use progress::log_progress;
 pub use root_password::{request_root_password, take_root_password};
 pub use staging::{Staging, StagingBug};
-pub use store::StoreOpener;
+pub use store::{StoreOpener, entries_after_store};
 pub use take_over::Owned;
 pub use voters::KnownMembers;

@@ -24,6 +24,19 @@ pub(crate) struct Store {
     _writer: mvcc::Writer,
 }
 
+/// Returns the number of entries that a stopped member has only in its log, or `None` if that cannot be read.
+#[doc(hidden)]
+pub fn entries_after_store(wal_dir: &Path, store: &dyn storage::Backend) -> Option<usize> {
+    let applied = ConsistentIndex::load(&*store.snapshot().ok()?).ok()?.index.0;
+    let log = wal::Wal::read(wal_dir).ok()??;
+    Some(
+        log.entries
+            .iter()
+            .filter(|entry| entry.index > applied && !entry.data.is_empty())
+            .count(),
+    )
+}
+
 impl Store {
     pub fn open(path: &Path, open: &StoreOpener) -> Result<Store> {
         // The engine would create an empty store.

@@ -86,6 +86,11 @@ impl Supervisor {
             yield_after_blocking().await;
             tokio::select! {
                 biased;
+                () = self.history_file.changed.notified() => {
+                    if let Err(error) = self.write_history(true) {
+                        self.fail::<()>(error);
+                    }
+                }
                 _ = rivals.changed() => {
                     let rivals = rivals.borrow_and_update().clone();
                     self.replace(&self.layout.rivals(), rivals);

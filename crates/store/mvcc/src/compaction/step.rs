@@ -116,11 +116,12 @@ impl Store {
         })
     }
 
+    #[seeded_bug(crate::SpillBug::CompactionPublishes, state.spilled > 0 => false)]
     fn remove(&self, task: Task, garbage: GarbageBatch) -> Result<Progress> {
         let (mut batch, next, removed) = (garbage.batch, garbage.next, garbage.removed);
         let mut state = self.shared.state.lock();
         failpoint::point!("compactAfterAcquiredBatchTxLock");
-        if state.epoch != task.epoch {
+        if state.epoch != task.epoch || state.spilled > 0 {
             return Ok(Progress::More { removed: 0 });
         }
         let view = self.shared.view.load();

@@ -16,6 +16,8 @@ pub const FORMAT: u8 = 3;
 pub const FORMAT_INITIAL: u8 = 2;
 /// Oldest format version that can be read. Its rows are valid in this version too.
 const FORMAT_OLDEST: u8 = 1;
+/// Added to the format while the store has spilled batches, so that versions which cannot roll them back refuse it.
+const SPILLED: u8 = 0x80;
 
 /// Revisions and sizes of the store. The writer stores them in every batch with changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -105,8 +107,24 @@ impl StoreMeta {
         out.freeze()
     }
 
+    /// Like [`StoreMeta::encode`], for a store that also has a part of the next commit.
+    pub(crate) fn encode_spilled(&self) -> Bytes {
+        [&[self.format() | SPILLED], &self.encode()[1..]].concat().into()
+    }
+
+    /// Returns whether a row comes from [`StoreMeta::encode_spilled`].
+    pub(crate) fn is_spilled(row: &[u8]) -> bool {
+        row.first()
+            .is_some_and(|format| (FORMAT_INITIAL..=FORMAT).contains(&(format ^ SPILLED)))
+    }
+
     pub fn decode(row: &[u8]) -> Result<StoreMeta> {
         let (format, numbers) = row.split_first().ok_or_else(corrupt)?;
+        let format = &if StoreMeta::is_spilled(row) {
+            format ^ SPILLED
+        } else {
+            *format
+        };
         if !(FORMAT_OLDEST..=FORMAT).contains(format) {
             return Err(Error::Format {
                 found: (*format).into(),

@@ -9,6 +9,7 @@
 //! meta      "mvcc/head"                      -> format (1), revision, compacted, previous, written, allocated (8 each),
 //!                                               and in format 3 the last revision of format 2 (8)
 //! meta      "mvcc/sweep"                     -> finished, target, next main, next sub, reclaimed (8 each)
+//! meta      "mvcc/undo/", number (8)         -> the rows that a spilled batch has replaced, see write/undo.rs
 //! meta      "mvcc/separated"                 -> lowest user key whose small value may be in `log` only
 //! meta      "mvcc/inline"                    -> user key from which all small values are in `current`
 //!

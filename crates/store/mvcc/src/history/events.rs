@@ -21,12 +21,14 @@ pub struct ChangesLimit {
     pub bytes: usize,
 }
 
+/// Stops before a revision with more than `revision_bytes_max`, and then returns that too.
 pub(crate) fn changes(
     snapshot: &dyn Snapshot,
     compacted: Revision,
     from: Revision,
     limit: ChangesLimit,
-) -> Result<Vec<Arc<RevisionChanges>>> {
+    revision_bytes_max: usize,
+) -> Result<(Vec<Arc<RevisionChanges>>, Option<Revision>)> {
     if from < compacted {
         return Err(Rejection::Compacted.into());
     }
@@ -34,14 +36,18 @@ pub(crate) fn changes(
     let mut cursor = snapshot.scan(ColumnFamily::Log, (Bound::Included(&start), Bound::Unbounded))?;
     let mut found: Vec<Arc<RevisionChanges>> = Vec::new();
     let mut open: Option<RevisionChanges> = None;
-    let mut bytes = 0;
+    let (mut bytes, mut earlier_bytes) = (0, 0);
     while let Some((row_key, row)) = cursor.next()? {
         let at = log_revision(row_key)?;
         if let Some(done) = open.take_if(|open| open.revision != at.main) {
             found.push(finish(done, compacted));
             if found.len() >= limit.revisions || bytes >= limit.bytes {
-                return Ok(found);
+                return Ok((found, None));
             }
+            earlier_bytes = bytes;
+        }
+        if bytes - earlier_bytes > revision_bytes_max {
+            return Ok((found, Some(at.main)));
         }
         let open = open.get_or_insert_with(|| RevisionChanges {
             revision: at.main,
@@ -52,7 +58,7 @@ pub(crate) fn changes(
         open.changes.push(change);
     }
     found.extend(open.map(|done| finish(done, compacted)));
-    Ok(found)
+    Ok((found, None))
 }
 
 /// Omits changes that were replaced within the compacted revision, because they may or may not be removed yet.

@@ -3,5 +3,7 @@
 pub(crate) mod chains;
 pub(crate) mod events;
 pub(crate) mod index;
+pub(crate) mod key_span;
+pub(crate) mod large_revision;
 pub(crate) mod old_versions;
 mod size;

@@ -20,6 +20,7 @@ pub fn format_of(backend: &dyn Backend) -> Result<u8> {
 /// this format. Every batch leaves a valid store, so an interrupted conversion can be repeated or abandoned.
 #[seeded_bug(MvccBug::ObsoleteDowngraded, retained.contains(at) => true)]
 pub fn downgrade(backend: &dyn Backend) -> Result<()> {
+    crate::write::undo::roll_back(backend, crate::Options::default())?;
     let snapshot = backend.snapshot()?;
     let meta = StoreMeta::load(&*snapshot)?;
     if meta.upgraded_at.is_none() {

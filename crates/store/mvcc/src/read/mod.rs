@@ -59,4 +59,10 @@ pub trait Read {
 pub trait ReadMemory: Send + Sync {
     /// Charges `bytes` more. An error ends the read.
     fn grow(&self, bytes: usize) -> Result<(), model::Rejection>;
+
+    /// Returns whether [`ReadMemory::grow`] waits for memory, so that the read needs a thread of its own.
+    #[doc(hidden)]
+    fn may_block(&self) -> bool {
+        false
+    }
 }

@@ -4,4 +4,5 @@ mod import;
 pub(crate) mod overlay;
 pub(crate) mod prefetched;
 pub(crate) mod tx;
+pub(crate) mod undo;
 pub(crate) mod writer;

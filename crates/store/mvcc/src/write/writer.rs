@@ -2,6 +2,7 @@
 
 use super::overlay::{Overlay, Version};
 use super::prefetched::PrefetchedRows;
+use super::undo;
 use crate::change::{KeyChange, RevisionChanges};
 use crate::counts::copies::CountHistory;
 use crate::counts::index::KeyCountIndex;
@@ -9,23 +10,30 @@ use crate::counts::index_rows;
 use crate::format::meta::{STORE_META_KEY, StoreMeta};
 use crate::format::{EncodedChange, ReplacedRow, version_key, version_kind};
 use crate::history::index::{HistoryIndex, Link};
+use crate::history::key_span::KeySpan;
 use crate::read::reader::Reader;
-use crate::read::version::Arena;
+use crate::read::version::{Arena, Order};
 use crate::row_cache::CacheWarmer;
 use crate::store::{Shared, WriterState};
 use crate::{Error, MvccBug, Result, Sizes, Tx, UsageChanges, View};
 use bytes::Bytes;
-use model::{EventKind, Rejection, Revision, RevisionKey};
+use model::{EventKind, KeyRange, Rejection, Revision, RevisionKey};
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use storage::{Backend, Batch, ColumnFamily};
 
+/// Returns the approximate memory of an uncommitted change whose new and previous version have `versions` bytes together.
+fn change_bytes(key: &[u8], versions: usize) -> usize {
+    600 + 3 * key.len() + versions
+}
+
 /// Collects the changes of many requests and commits them as one batch. Each store has one writer, owned by the apply
 /// thread. After an error other than a rejection it rejects all writes, and the store must be reopened.
 pub struct Writer {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     /// Committed state that the uncommitted changes build on. `None` while there are none: an unused snapshot would
     /// keep the engine from freeing what a compaction removes.
     base: Option<Arc<View>>,
@@ -55,6 +63,10 @@ pub struct Writer {
     /// compaction has removed them meanwhile.
     replaced_tombstones: Vec<(Bytes, RevisionKey)>,
     pub(super) changes: Vec<Arc<RevisionChanges>>,
+    /// Memory of the changes that the backend does not have yet.
+    pub(super) unwritten_bytes: usize,
+    /// The last revision that was too large for `changes`, until it is taken.
+    pub(crate) large: Option<(Revision, KeySpan)>,
     /// Last imported version.
     pub(super) last_import: RevisionKey,
     /// Last imported deletion of a key that did not exist. Valid only if the deleted version was compacted away.
@@ -88,6 +100,8 @@ impl Writer {
             entry_points: Vec::new(),
             replaced_tombstones: Vec::new(),
             changes: Vec::new(),
+            unwritten_bytes: 0,
+            large: None,
             last_import: RevisionKey::default(),
             orphan_delete: None,
             usage: None,
@@ -138,6 +152,40 @@ impl Writer {
         self.batch.bytes()
     }
 
+    /// Returns the limit of [`crate::Store::limit_revision_bytes`].
+    #[doc(hidden)]
+    pub fn revision_bytes_max(&self) -> usize {
+        self.shared.revision_bytes_max.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether that limit demands a commit before the next request.
+    #[doc(hidden)]
+    pub fn is_full(&self) -> bool {
+        self.has_large_revision() || self.unwritten_bytes > self.revision_bytes_max()
+    }
+
+    fn has_large_revision(&self) -> bool {
+        self.large
+            .as_ref()
+            .is_some_and(|(revision, _)| *revision > self.committed.revision)
+    }
+
+    /// Returns the memory for deleting the keys of a range, or for writing their values again. Stops counting above `max`.
+    #[doc(hidden)]
+    pub fn bytes_to_change(&mut self, range: &KeyRange, with_values: bool, max: usize) -> Result<usize> {
+        let (base, mut bytes) = (self.base(), 0);
+        let reader = self.reader(&base, self.meta.revision);
+        reader.visit(range.bounds(), Order::Ascending, reader.revision, |key, found| {
+            bytes += change_bytes(key, usize::from(with_values) * found.full_len());
+            Ok(if bytes <= max {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            })
+        })?;
+        Ok(bytes)
+    }
+
     /// Returns the same as [`crate::Store::sizes`], but including uncommitted changes.
     pub fn sizes(&self) -> Sizes {
         let state = self.shared.state.lock();
@@ -175,18 +223,57 @@ impl Writer {
         result
     }
 
-    fn write_batch(&mut self) -> Result<Vec<Arc<RevisionChanges>>> {
-        if self.batch.is_empty() && self.meta == self.committed {
-            self.base = None;
-            return Ok(Vec::new());
-        }
-        let base = self.base();
+    fn take_batch(&mut self) -> Batch {
+        self.unwritten_bytes = 0;
         let mut batch = std::mem::take(&mut self.batch);
         // In key order, each insert into the engine follows much of the path of the one before.
         self.entry_points.sort_unstable();
         for key in self.entry_points.drain(..) {
             batch.put(ColumnFamily::Versions, key, version_kind(EventKind::Put));
         }
+        batch
+    }
+
+    /// Moves the uncommitted rows to the backend, with an [undo record](undo). Returns the new base, which only this
+    /// writer may see.
+    pub(super) fn spill(&mut self) -> Result<Arc<View>> {
+        let (base, mut batch) = (self.base(), self.take_batch());
+        let mut state = self.shared.state.lock();
+        move_tombstones(&mut self.replaced_tombstones, &state, &mut batch);
+        // Not the base: a compaction step may have removed rows since.
+        let before = state.backend.snapshot()?;
+        undo::add_record(
+            &mut batch,
+            self.overlay.rows().map(|(key, _)| key),
+            &*before,
+            state.spilled,
+        )?;
+        batch.put(ColumnFamily::Meta, STORE_META_KEY, state.meta.encode_spilled());
+        state.spilled += 1;
+        state.backend.commit(batch, self.overlay.rows())?;
+        base.history_index.append(self.links.drain(..), base.compacted);
+        self.overlay.clear();
+        self.prefetched.clear();
+        let view = View {
+            snapshot: state.backend.snapshot()?,
+            counts: base.counts.clone(),
+            count_history: base.count_history.clone(),
+            history_index: base.history_index.clone(),
+            page_counts: base.page_counts.clone(),
+            usage: None,
+            _pin: state.pin.clone(),
+            ..*base
+        };
+        Ok(self.base.insert(Arc::new(view)).clone())
+    }
+
+    fn write_batch(&mut self) -> Result<Vec<Arc<RevisionChanges>>> {
+        if self.batch.is_empty() && self.meta == self.committed {
+            self.base = None;
+            return Ok(Vec::new());
+        }
+        let base = self.base();
+        let mut batch = self.take_batch();
         let touched = std::mem::take(&mut self.touched);
         if !touched.is_empty() {
             let chunk_keys = self.chunk_keys();
@@ -205,11 +292,8 @@ impl Writer {
         let mut meta = self.meta;
         let in_use = meta.written.saturating_sub(state.compaction.reclaimed);
         meta.allocated = state.meta.allocated.max(in_use);
-        for (key, tombstone) in self.replaced_tombstones.drain(..) {
-            if !state.compaction.has_removed_delete(tombstone) {
-                batch.put(ColumnFamily::Versions, key, version_kind(EventKind::Delete));
-            }
-        }
+        move_tombstones(&mut self.replaced_tombstones, &state, &mut batch);
+        undo::delete_records(&mut batch, state.spilled);
         if meta.upgraded_at.is_none() && self.shared.allows_newest_format.load(Ordering::Relaxed) {
             meta.upgraded_at = Some(meta.revision);
         }
@@ -219,6 +303,7 @@ impl Writer {
         failpoint::point!("storeBeforeWrite");
         // Only the newest row of each key, in key order, which is the fastest for an LSM tree to ingest.
         state.backend.commit(batch, self.overlay.rows())?;
+        state.spilled = 0;
         failpoint::point!("storeAfterWrite");
         if let Some(starts) = &state.usage_starts {
             let counted = self.usage.as_ref().map(|(_, request)| request);
@@ -294,6 +379,11 @@ impl Writer {
     #[seeded_bug(MvccBug::CountsBackdated, last.revision => self.committed.revision)]
     fn record_counts(&mut self) {
         self.count_history.compact(self.meta.compacted);
+        if self.has_large_revision() {
+            return self
+                .count_history
+                .record(self.meta.revision, &self.counts, u32::MAX.into(), 0);
+        }
         let Some(last) = self.changes.last() else { return };
         let changes: usize = self.changes.iter().map(|request| request.changes.len()).sum();
         // Undoing this many changes costs about as much as the scans at the ends of a range.
@@ -338,6 +428,7 @@ impl Writer {
         encoded: EncodedChange,
         prev_kv: Bytes,
     ) -> Result<KeyChange> {
+        self.unwritten_bytes += change_bytes(&encoded.key, encoded.kv.len() + prev_kv.len());
         let replaced = superseded.and_then(ReplacedRow::version);
         self.links.push((at, Link::new(at, replaced)));
         let was_live = replaced.is_some();
@@ -375,5 +466,13 @@ impl Writer {
             kv: encoded.kv,
             prev_kv,
         })
+    }
+}
+
+fn move_tombstones(tombstones: &mut Vec<(Bytes, RevisionKey)>, state: &WriterState, batch: &mut Batch) {
+    for (key, tombstone) in tombstones.drain(..) {
+        if !state.compaction.has_removed_delete(tombstone) {
+            batch.put(ColumnFamily::Versions, key, version_kind(EventKind::Delete));
+        }
     }
 }

@@ -16,6 +16,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use storage::faulty::{FaultyBackend, Operation};
 use storage::memory::MemoryBackend;
 
+mod large;
+
 /// Seeds to run first. Add the seed that a failing test prints.
 const FAILED_SEEDS: &[u64] = &[];
 

@@ -98,7 +98,7 @@ mod tests {
                 state.publish(changes, &mut Vec::new());
             }
         }
-        let queue = Queue::new(10, 1000, Arc::new(EventCounters::default()));
+        let queue = Queue::new(10, 1000, Arc::new(EventCounters::default()), None);
         let stream = state.open(Arc::new(queue));
         for start_revision in [0, 2] {
             let request = WatchCreateRequest {

@@ -8,6 +8,7 @@
 
 pub(crate) mod index;
 mod invariants;
+mod large;
 pub(crate) mod progress;
 mod requests;
 pub(crate) mod ring;
@@ -39,6 +40,7 @@ pub(crate) struct State {
     /// Ordered, so that streams are woken and closed in the same order every time.
     pub streams: BTreeMap<u64, Stream>,
     pub progress_timer: ProgressTimer,
+    pub held_views: large::HeldViews,
     /// While watchers are [`SyncState::CatchingUp`]: the streams that have requested their progress meanwhile.
     pub deferred_progress: Option<BTreeSet<u64>>,
     /// Watchers of closed streams that are still to be removed.
@@ -79,6 +81,7 @@ impl State {
             unsynced: BTreeSet::new(),
             streams: BTreeMap::new(),
             progress_timer,
+            held_views: Default::default(),
             deferred_progress: None,
             closed: Vec::new(),
             index: Index::large(),

@@ -3,11 +3,12 @@
 mod fragment;
 pub(crate) mod queue;
 pub(crate) mod response;
+pub(crate) mod stored;
 
 use crate::hub::Shared;
 use model::KeyRange;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
-use queue::Queue;
+use queue::{Delivery, Queue};
 use response::Response;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -99,20 +100,61 @@ impl WatchReceiver {
 
     /// Like [`poll_next`](Self::poll_next), but leaves events that several watchers receive in their shared encoding.
     pub fn poll_encoded(&mut self, cx: &mut Context<'_>) -> Poll<Option<Response>> {
-        if let Some(piece) = self.pieces.pop_front() {
-            return Poll::Ready(Some(piece.into()));
+        loop {
+            match ready!(self.poll_delivery(cx)) {
+                None => return Poll::Ready(None),
+                Some(Delivery::Ready(response)) => return Poll::Ready(Some(response)),
+                Some(Delivery::NeedsMemory(_)) => self.resume(),
+                Some(Delivery::Stored(mut stored)) => match stored.read(usize::MAX) {
+                    Ok(events) if events.is_empty() => {}
+                    Ok(events) => {
+                        let bytes_max = if stored.accepts_fragments() {
+                            self.fragment_bytes
+                        } else {
+                            usize::MAX
+                        };
+                        self.pieces = fragment::split_response(
+                            WatchResponse {
+                                events,
+                                ..stored.message
+                            },
+                            bytes_max,
+                        );
+                    }
+                    // Later responses would hide the gap.
+                    Err(_) => drop(
+                        self.shared
+                            .update(|state, wakers| state.close(self.stream, wakers)),
+                    ),
+                },
+            }
         }
-        let Some(dequeued) = ready!(self.queue.poll_next_response(cx)) else {
-            return Poll::Ready(None);
-        };
-        if dequeued.has_room {
-            self.shared.has_room(self.stream);
+    }
+
+    /// Like [`poll_encoded`](Self::poll_encoded), but never reads the store.
+    #[doc(hidden)]
+    pub fn poll_delivery(&mut self, cx: &mut Context<'_>) -> Poll<Option<Delivery>> {
+        if self.pieces.is_empty() {
+            let Some(dequeued) = ready!(self.queue.poll_next_response(cx)) else {
+                return Poll::Ready(None);
+            };
+            if dequeued.has_room {
+                self.resume();
+            }
+            match dequeued.delivery {
+                Delivery::Ready(response) if dequeued.fragment => {
+                    self.pieces = fragment::split_response(response.into_message(), self.fragment_bytes);
+                }
+                delivery => return Poll::Ready(Some(delivery)),
+            }
         }
-        if !dequeued.fragment {
-            return Poll::Ready(Some(dequeued.response));
-        }
-        self.pieces = fragment::split_response(dequeued.response.into_message(), self.fragment_bytes);
-        Poll::Ready(self.pieces.pop_front().map(Response::from))
+        Poll::Ready(self.pieces.pop_front().map(|piece| Delivery::Ready(piece.into())))
+    }
+
+    /// Lets the blocked watchers of the stream try again.
+    #[doc(hidden)]
+    pub fn resume(&self) {
+        self.shared.has_room(self.stream);
     }
 }
 

@@ -5,11 +5,13 @@
 //! Events and control responses (created, canceled) share one queue, so that neither overtakes the other.
 
 use super::response::{EncodedEvents, Response};
+use super::stored::StoredResponse;
 use crate::state::watcher::Watcher;
 use crate::stats::EventCounters;
 use crate::sync::Mutex;
 use model::pb::etcdserverpb::{ResponseHeader, WatchResponse};
 use model::{Revision, pb};
+use mvcc::LargeRevision;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -21,7 +23,22 @@ const CONTROL_RESPONSES_PAUSE: usize = 256;
 /// stream.
 const CONTROL_RESPONSES_MAX: usize = 1 << 16;
 
+/// A queue can hold this much without asking its [`QueueMemory`].
+const UNCHARGED_BYTES: usize = if cfg!(debug_assertions) { 64 } else { 2 << 10 };
+
+/// Is charged for the responses in the queue of a stream. Called under the hub's lock, so it must be quick.
+#[doc(hidden)]
+pub trait QueueMemory: Send + Sync {
+    /// Changes the charge to `bytes`, and returns whether that was possible. A decrease always is. `is_awaited` says that
+    /// the client has read everything else.
+    fn resize(&self, bytes: usize, is_awaited: bool) -> bool;
+
+    /// Returns whether responses should be small.
+    fn is_scarce(&self) -> bool;
+}
+
 pub(crate) struct Queue {
+    memory: Option<Arc<dyn QueueMemory>>,
     inner: Mutex<Inner>,
     counters: Arc<EventCounters>,
     responses_max: usize,
@@ -40,6 +57,9 @@ struct Inner {
     watchers: usize,
     /// Whether events were rejected since the queue last had room.
     rejected: bool,
+    /// Size of a response for which there was no memory, although the queue was empty.
+    needed: Option<usize>,
+    is_charged: bool,
     closed: bool,
     receiver: Option<Waker>,
     sender: Option<Waker>,
@@ -54,6 +74,8 @@ struct Item {
     response: Response,
     bytes: usize,
     kind: ItemKind,
+    /// Takes the place of `response`.
+    stored: Option<Box<StoredResponse>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,13 +88,27 @@ impl Item {
     /// Returns whether this is a progress response for `watch_id`.
     fn is_progress(&self, watch_id: i64) -> bool {
         let is_event = matches!(self.kind, ItemKind::Events { .. });
-        is_event && self.response.events() == 0 && self.response.message.watch_id == watch_id
+        is_event
+            && self.stored.is_none()
+            && self.response.events() == 0
+            && self.response.message.watch_id == watch_id
     }
+}
+
+/// The next thing to do for a stream.
+#[doc(hidden)]
+pub enum Delivery {
+    /// Send this response.
+    Ready(Response),
+    /// Read this response from the store, and send it unless it has no events.
+    Stored(Box<StoredResponse>),
+    /// Wait until the [`QueueMemory`] has this many bytes, and call [`resume`](crate::WatchReceiver::resume).
+    NeedsMemory(usize),
 }
 
 /// A response taken from the queue.
 pub(crate) struct DequeuedResponse {
-    pub response: Response,
+    pub delivery: Delivery,
     pub fragment: bool,
     /// Whether there is room again for blocked watchers.
     pub has_room: bool,
@@ -97,8 +133,14 @@ pub(crate) enum EnqueueResult {
 }
 
 impl Queue {
-    pub fn new(responses_max: usize, bytes_max: usize, counters: Arc<EventCounters>) -> Queue {
+    pub fn new(
+        responses_max: usize,
+        bytes_max: usize,
+        counters: Arc<EventCounters>,
+        memory: Option<Arc<dyn QueueMemory>>,
+    ) -> Queue {
         Queue {
+            memory,
             inner: Mutex::new(Inner::default()),
             counters,
             responses_max,
@@ -137,6 +179,15 @@ impl Queue {
             inner.rejected = true;
             return EnqueueResult::Full;
         }
+        if !shares_last && !inner.charge(self, bytes) {
+            if inner.items.is_empty() {
+                inner.needed = inner.needed.max(Some(bytes));
+                wakers.extend(inner.receiver.take());
+            } else {
+                inner.rejected = true;
+            }
+            return EnqueueResult::Full;
+        }
         let message = WatchResponse {
             header: header(revision),
             watch_id: watcher.watch_id,
@@ -150,6 +201,53 @@ impl Queue {
         };
         inner.push(response, bytes, kind, wakers);
         EnqueueResult::Queued
+    }
+
+    /// Queues a reference to a large revision. `header_revision` is the newest revision of the hub.
+    pub(crate) fn enqueue_stored(
+        &self,
+        watcher: &Arc<Watcher>,
+        revision: &Arc<LargeRevision>,
+        header_revision: Revision,
+        wakers: &mut Vec<Waker>,
+    ) -> EnqueueResult {
+        let mut inner = self.inner.lock();
+        if inner.closed || watcher.is_cancelled() {
+            return EnqueueResult::Ended;
+        }
+        if !inner.has_room(self, 0) {
+            inner.rejected = true;
+            return EnqueueResult::Full;
+        }
+        let message = WatchResponse {
+            header: header(header_revision.max(revision.revision())),
+            watch_id: watcher.watch_id,
+            ..Default::default()
+        };
+        let stored = StoredResponse {
+            message,
+            revision: revision.clone(),
+            watcher: watcher.clone(),
+            next: 0,
+        };
+        inner.items.push_back(Item {
+            response: Response::default(),
+            bytes: 0,
+            kind: ItemKind::Events { fragment: false },
+            stored: Some(Box::new(stored)),
+        });
+        wakers.extend(inner.receiver.take());
+        EnqueueResult::Queued
+    }
+
+    /// Counts events that have bypassed the queue.
+    pub(crate) fn count_sent(&self, events: usize) {
+        self.counters.queued(events);
+        self.counters.dequeued(events);
+    }
+
+    pub(crate) fn is_memory_scarce(&self) -> bool {
+        self.memory.as_ref().is_some_and(|memory| memory.is_scarce())
     }
 
     /// Queues a progress response. Drops it if there is no room, because the next one replaces it. Updates the last queued
@@ -202,7 +300,17 @@ impl Queue {
     /// Returns the next response; `None` once the queue is closed and empty.
     pub fn poll_next_response(&self, cx: &mut Context<'_>) -> Poll<Option<DequeuedResponse>> {
         let mut inner = self.inner.lock();
+        // Not only when the queue is empty: the small events of other watchers may keep it from ever being so.
+        if let Some(bytes) = inner.needed.take() {
+            return Poll::Ready(Some(DequeuedResponse {
+                delivery: Delivery::NeedsMemory(bytes),
+                fragment: false,
+                has_room: false,
+            }));
+        }
         let Some(item) = inner.items.pop_front() else {
+            // A burst must not leave each of many thousand streams with a long buffer.
+            inner.items.shrink_to(8);
             if inner.closed {
                 return Poll::Ready(None);
             }
@@ -221,6 +329,7 @@ impl Queue {
             return Poll::Pending;
         };
         inner.bytes -= item.bytes;
+        inner.charge(self, 0);
         inner.events -= item.response.events();
         let mut sender = None;
         let fragment = match item.kind {
@@ -236,7 +345,8 @@ impl Queue {
         // Signals room only when the queue is half empty, so that resuming a watcher is worth the cost.
         let has_room = inner.rejected
             && inner.items.len() <= inner.responses_max(self) / 2
-            && inner.bytes <= self.bytes_max / 2;
+            && inner.bytes <= self.bytes_max / 2
+            && (inner.items.is_empty() || !self.is_memory_scarce());
         if has_room {
             inner.rejected = false;
         }
@@ -246,7 +356,9 @@ impl Queue {
             sender.wake();
         }
         Poll::Ready(Some(DequeuedResponse {
-            response: item.response,
+            delivery: item
+                .stored
+                .map_or(Delivery::Ready(item.response), Delivery::Stored),
             fragment,
             has_room,
         }))
@@ -272,6 +384,7 @@ impl Queue {
         inner.events = 0;
         inner.control_responses = 0;
         inner.bytes = 0;
+        inner.charge(self, 0);
         wakers.extend(inner.receiver.take());
         wakers.extend(inner.sender.take());
         UnsentResponses(std::mem::take(&mut inner.items))
@@ -292,6 +405,26 @@ impl Inner {
         fits && events < self.responses_max(queue)
     }
 
+    /// Charges the queued responses and `more` bytes. Returns false if there is no memory for that.
+    fn charge(&mut self, queue: &Queue, more: usize) -> bool {
+        let bytes = Some(self.bytes + more).filter(|bytes| *bytes > UNCHARGED_BYTES);
+        let Some(memory) = queue
+            .memory
+            .as_ref()
+            .filter(|_| bytes.is_some() || self.is_charged)
+        else {
+            return true;
+        };
+        let has_memory = memory.resize(
+            bytes.unwrap_or(0),
+            self.items.is_empty() && self.receiver.is_some(),
+        );
+        if has_memory {
+            self.is_charged = bytes.is_some();
+        }
+        has_memory
+    }
+
     /// Returns whether the last response shares these events.
     fn ends_with(&self, encoded: &EncodedEvents) -> bool {
         let last = self.items.back();
@@ -306,6 +439,7 @@ impl Inner {
             response,
             bytes,
             kind,
+            stored: None,
         });
         wakers.extend(self.receiver.take());
     }

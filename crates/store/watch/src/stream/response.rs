@@ -10,6 +10,11 @@ const EVENTS: u32 = 11;
 /// Watch id of responses that do not belong to a single watcher.
 pub const NO_WATCH: i64 = -1;
 
+/// Returns the length of an event as a field of a response.
+pub(crate) fn field_len(event_len: usize) -> usize {
+    key_len(EVENTS) + encoded_len_varint(event_len as u64) + event_len
+}
+
 /// A response on a watch stream.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Response {
@@ -58,9 +63,7 @@ pub struct EncodedEvents {
 impl EncodedEvents {
     /// Encodes the field from events that are already in wire format.
     pub fn new(events: &[Bytes]) -> EncodedEvents {
-        let entry_len =
-            |event: &Bytes| key_len(EVENTS) + encoded_len_varint(event.len() as u64) + event.len();
-        let mut bytes = BytesMut::with_capacity(events.iter().map(entry_len).sum());
+        let mut bytes = BytesMut::with_capacity(events.iter().map(|event| field_len(event.len())).sum());
         for event in events {
             encode_key(EVENTS, WireType::LengthDelimited, &mut bytes);
             encode_varint(event.len() as u64, &mut bytes);

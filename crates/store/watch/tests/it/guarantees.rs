@@ -12,8 +12,9 @@ use mvcc::RevisionChanges;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use watch::{Options, StreamOptions, WatchReceiver, WatchSender};
+use watch::{Options, QueueMemory, StreamOptions, WatchReceiver, WatchSender};
 
 /// A watcher's request and all its responses.
 struct Watcher {
@@ -43,11 +44,30 @@ struct Run {
     history: Vec<Arc<RevisionChanges>>,
     finished: Vec<Watcher>,
     compacted: i64,
+    /// Gets the same requests without a limit, so its commits return all changes.
+    reference: World,
+    memory: Option<Arc<dyn QueueMemory>>,
+}
+
+/// Refuses two charges out of three.
+#[derive(Default)]
+struct ScarceMemory(AtomicUsize);
+
+impl QueueMemory for ScarceMemory {
+    fn resize(&self, bytes: usize, _: bool) -> bool {
+        bytes == 0 || self.0.fetch_add(1, Ordering::Relaxed).is_multiple_of(3)
+    }
+
+    fn is_scarce(&self) -> bool {
+        true
+    }
 }
 
 impl Run {
     fn new(options: Options) -> Run {
         Run {
+            reference: World::new(options.clone()),
+            memory: None,
             world: World::new(options),
             streams: Vec::new(),
             history: Vec::new(),
@@ -65,11 +85,16 @@ impl Run {
             Step::Write { requests, published } => {
                 for ops in &requests {
                     self.world.stage(ops);
+                    self.reference.stage(ops);
                 }
                 let changes = self.world.writer.commit().unwrap();
-                self.history.extend(changes.iter().cloned());
+                let large = self.world.writer.take_large_revision();
+                self.history.extend(self.reference.writer.commit().unwrap());
                 if published {
                     self.world.hub.publish(changes);
+                    large
+                        .into_iter()
+                        .for_each(|large| self.world.hub.publish_large(large));
                 } else {
                     self.world.hub.on_snapshot_installed();
                 }
@@ -83,7 +108,11 @@ impl Run {
             Step::Open => {
                 if self.streams.iter().filter(|stream| stream.ends.is_some()).count() < 4 {
                     self.streams.push(Stream {
-                        ends: Some(self.world.hub.open(StreamOptions { fragment_bytes: 150 })),
+                        ends: Some(
+                            self.world
+                                .hub
+                                .open_charged(StreamOptions { fragment_bytes: 150 }, self.memory.clone()),
+                        ),
                         watchers: BTreeMap::new(),
                         requested: Vec::new(),
                     });
@@ -143,7 +172,8 @@ impl Run {
                 }
             }
             Step::Tick { count } => {
-                self.world.now += Duration::from_secs(60);
+                // A client that takes a minute to read a large revision may lose its stream.
+                self.world.now += Duration::from_secs(if self.memory.is_some() { 0 } else { 60 });
                 for _ in 0..count {
                     self.world.hub.tick(self.world.now).unwrap();
                 }
@@ -153,7 +183,7 @@ impl Run {
 
     /// Reads all pending responses, then checks every watcher.
     fn finish(mut self) {
-        loop {
+        for _ in 0..100_000 {
             self.world.settle();
             let mut read = 0;
             for stream in self.streams.iter_mut().filter(|stream| stream.ends.is_some()) {
@@ -162,7 +192,7 @@ impl Run {
                     read += 1;
                 }
             }
-            if read == 0 {
+            if read == 0 && (self.memory.is_none() || self.world.hub.stats().slow_watchers == 0) {
                 break;
             }
         }
@@ -389,4 +419,20 @@ fn events_are_encoded_once_for_all_streams() {
         pointers.push(last.events[0].as_ptr());
     }
     assert!(pointers.windows(2).all(|pair| pair[0] == pair[1]));
+}
+
+proptest! {
+    #[test]
+    fn the_guarantees_hold_with_large_revisions_and_scarce_memory(
+        options in options(),
+        revision_bytes in prop::sample::select(vec![0, 700, usize::MAX]),
+        steps in prop::collection::vec(step(), 1..120),
+    ) {
+        let mut run = Run::new(options);
+        run.world.store.limit_revision_bytes(revision_bytes);
+        run.memory = Some(Arc::new(ScarceMemory::default()));
+        run.step(Step::Open);
+        steps.into_iter().for_each(|step| run.step(step));
+        run.finish();
+    }
 }

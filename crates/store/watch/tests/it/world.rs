@@ -13,6 +13,7 @@ use storage::memory::MemoryBackend;
 use watch::{Hub, Options, WatchReceiver};
 
 pub struct World {
+    pub store: Store,
     pub writer: Writer,
     pub hub: Hub,
     pub now: Duration,
@@ -30,7 +31,8 @@ impl World {
         let backend = Arc::new(MemoryBackend::new());
         let (store, writer) = Store::open(backend, mvcc::Options::default()).unwrap();
         World {
-            hub: Hub::new(store, options),
+            hub: Hub::new(store.clone(), options),
+            store,
             writer,
             now: Duration::ZERO,
         }

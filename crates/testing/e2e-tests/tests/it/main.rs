@@ -1,5 +1,6 @@
 //! End-to-end tests with clusters of real processes.
 
+mod applications;
 mod audit;
 mod backup;
 mod backup_uploader;
@@ -15,6 +16,7 @@ mod console_operations;
 mod console_pages;
 mod console_queries;
 mod crash_loop;
+mod crash_or_stop;
 mod ctl;
 mod ctl_outages;
 mod ctl_spellings;
@@ -38,6 +40,7 @@ mod hostile;
 mod hostile_peers;
 mod hosts;
 mod http;
+mod hung_disks;
 mod import_etcd;
 mod keep_alives;
 mod lagging;
@@ -62,6 +65,7 @@ mod replacement;
 mod replicas;
 mod restore;
 mod revert;
+mod saturation;
 mod service;
 mod sites;
 mod slow_readers;

@@ -1,6 +1,7 @@
 //! Finds problems in the metrics of this member, with the limits of the alerts. Has neither a clock nor I/O.
 
 use super::interval::{Interval, Series};
+use admission::saturation::Limit;
 use console::pb::finding::Kind;
 use console::pb::{Finding, Link};
 use prometheus::proto::{MetricFamily, MetricType};
@@ -29,7 +30,7 @@ const fn rule(kind: Kind, readings: u32, find: fn(&Interval<'_>) -> Option<Strin
     Rule { kind, readings, find }
 }
 
-const RULES: [Rule; 11] = [
+const RULES: [Rule; 12] = [
     rule(Kind::FailingWork, 1, |metrics| {
         (metrics.gauge("quorate_tls_unusable_revocation_lists") > 0.0)
             .then(|| "it cannot read a revocation list, and rejects all certificates".into())
@@ -45,6 +46,7 @@ const RULES: [Rule; 11] = [
             found.label("limit")
         ))
     }),
+    rule(Kind::ClientsLimited, 1, reached_limits),
     rule(Kind::LeaderChanges, 4, |metrics| {
         let has_changed = metrics
             .series("etcd_server_leader_changes_seen_total")
@@ -203,6 +205,18 @@ fn failed_calls(metrics: &Interval<'_>) -> Option<String> {
         (failed > all / 20.0)
             .then(|| format!("{failed} of its last {all} calls of {method} have ended with {codes}"))
     })
+}
+
+fn reached_limits(metrics: &Interval<'_>) -> Option<String> {
+    let hit = metrics
+        .series("quorate_limit_hits_total")
+        .filter(|series| series.increase() > 0.0);
+    let blocking = metrics
+        .series("quorate_limit_blocked")
+        .filter(|series| series.gauge() > 0.0);
+    let labels = Vec::from_iter(hit.chain(blocking).map(|series| series.label("limit")));
+    let reached = Limit::ALL.iter().filter(|limit| labels.contains(&limit.label()));
+    (!labels.is_empty()).then(|| Vec::from_iter(reached.map(|limit| limit.advice())).join(". Also, "))
 }
 
 fn used_quotas(metrics: &Interval<'_>) -> Option<String> {

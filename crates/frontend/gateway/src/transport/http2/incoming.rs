@@ -67,7 +67,8 @@ impl<H: Handler> Incoming<'_, H> {
                 };
                 client.backpressure.released().await;
             }
-            let response = handler.handle(request).await;
+            // Boxed, so that a stream does not keep this memory for as long as it lives.
+            let response = Box::pin(handler.handle(request)).await;
             if awaits_end && shared.is_discarding(stream) {
                 if !response.extensions().get().is_some_and(request_end::is_urgent) {
                     // Boxed, because the state of all other calls would grow.

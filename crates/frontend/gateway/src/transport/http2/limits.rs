@@ -3,6 +3,8 @@
 use super::request;
 use crate::socket::AllowedProtocols;
 use crate::transport::client::Client;
+use admission::memory::{Charge, SMALL_BYTES};
+use admission::saturation::{Limit, Reached};
 
 /// Output that the client has not read, from which on no further input is processed.
 pub(super) const OUTPUT_MAX: usize = 256 << 10;
@@ -26,13 +28,42 @@ pub(super) fn limits(client: &Client) -> http2::Options {
     let limits_pings = client.certificate.is_none() || client.protocols == AllowedProtocols::Grpc;
     http2::Options {
         unary_methods: request::unary_methods(),
-        concurrent_streams_max: match options.concurrent_streams_max {
-            u32::MAX => CONCURRENT_STREAMS_DEFAULT,
-            set => set,
-        },
+        concurrent_streams_max: streams_max(client),
         stream_window: STREAM_WINDOW,
         connection_window: CONNECTION_WINDOW,
         header_bytes_max: HEADERS_BYTES_MAX,
         ping_interval_min: Some(options.ping_interval_min).filter(|min| limits_pings && !min.is_zero()),
+    }
+}
+
+fn streams_max(client: &Client) -> u32 {
+    match client.transport.options.concurrent_streams_max {
+        u32::MAX => CONCURRENT_STREAMS_DEFAULT,
+        set => set,
+    }
+}
+
+/// Makes a connection at its limits visible to the rest of the server.
+#[derive(Default)]
+pub(super) struct Pressure {
+    /// The client's further calls wait in its own library, where nobody sees them.
+    streams: Option<Reached>,
+    /// For output that the socket does not take. Without a charge, the connection would never be closed for its memory.
+    output: Option<std::sync::Arc<Charge>>,
+}
+
+impl Pressure {
+    /// Call after each attempt to send the output.
+    pub(super) fn update(&mut self, client: &Client, http2: &http2::Connection, has_sent: bool) {
+        let is_full = http2.open_streams() >= streams_max(client) as usize;
+        if is_full != self.streams.is_some() {
+            self.streams = is_full.then(|| client.transport.memory.saturation().reach(Limit::Streams));
+        }
+        match &self.output {
+            _ if http2.output_len() < SMALL_BYTES => self.output = None,
+            Some(charge) if has_sent => charge.note_progress(),
+            Some(_) => {}
+            None => self.output = Some(client.memory.transfer(http2.output_len().min(OUTPUT_MAX))),
+        }
     }
 }

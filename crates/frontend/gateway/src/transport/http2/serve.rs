@@ -4,7 +4,7 @@ use super::calls::{Call, Calls};
 use super::direct_calls::{DirectCalls, Dispatch, Responses};
 use super::incoming::Incoming;
 use super::keepalive::{Due, Keepalive};
-use super::limits::{OUTPUT_MAX, limits};
+use super::limits::{OUTPUT_MAX, Pressure, limits};
 use super::shared_connection::SharedConnection;
 use crate::transport::application::Handler;
 use crate::transport::client::{Client, Phase};
@@ -92,6 +92,7 @@ struct Task<S, H> {
     /// Whether the socket accepts no data at the moment.
     is_blocked: bool,
     keepalive: Keepalive,
+    pressure: Pressure,
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
@@ -106,6 +107,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             has_input: !input.is_empty(),
             input,
             is_blocked: false,
+            pressure: Pressure::default(),
             keepalive: Keepalive::new(
                 options.keepalive_interval,
                 options.keepalive_timeout,
@@ -265,7 +267,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
     /// Sends the output as far as the client reads.
     fn send(&mut self, cx: &mut Context<'_>) -> Result<(), Ended> {
         let mut state = self.shared.lock();
-        let mut is_blocked = false;
+        let (mut is_blocked, mut has_sent) = (false, false);
         loop {
             let mut slices = [IoSlice::new(&[]); SLICES_MAX];
             let count = state.http2.output_slices(&mut slices);
@@ -274,7 +276,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             }
             match Pin::new(&mut self.socket).poll_write_vectored(cx, &slices[..count]) {
                 Poll::Ready(Ok(0)) => return Err(Ended::ByClient),
-                Poll::Ready(sent) => state.http2.consume_output(sent?),
+                Poll::Ready(sent) => {
+                    state.http2.consume_output(sent?);
+                    has_sent = true;
+                }
                 Poll::Pending => {
                     is_blocked = true;
                     break;
@@ -282,6 +287,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             }
         }
         state.wake_drained();
+        self.pressure.update(&self.client, &state.http2, has_sent);
         if !is_blocked && state.http2.is_finished() {
             return Err(Ended::ByServer);
         }
@@ -308,7 +314,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             self.shared.lock().http2.consume_output(output.len());
         }
         self.socket.shutdown().await?;
-        let mut discarded = [0; 4096];
+        let mut discarded = vec![0; 4096];
         while self.socket.read(&mut discarded).await? > 0 {}
         Ok(())
     }

@@ -1,0 +1,83 @@
+//! A response whose events are still in the store, because their revision is too large to hold in memory.
+
+use super::response::field_len;
+use crate::Error;
+use crate::state::watcher::Watcher;
+use bytes::Bytes;
+use model::pb::etcdserverpb::WatchResponse;
+use mvcc::{LargeRevision, StoredEvent};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// The events of one large revision for one watcher. There may be none. Reading them can wait for the disk.
+#[doc(hidden)]
+pub struct StoredResponse {
+    /// The response without its events.
+    pub message: WatchResponse,
+    pub(crate) revision: Arc<LargeRevision>,
+    pub(crate) watcher: Arc<Watcher>,
+    /// Position of the first event that has not been read.
+    pub(crate) next: i64,
+}
+
+/// Sizes of events as fields of a response.
+#[doc(hidden)]
+#[derive(Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct StoredSize {
+    /// Of all of them.
+    pub total: usize,
+    /// Of the largest one.
+    pub largest: usize,
+}
+
+impl StoredResponse {
+    /// Returns whether the client accepts the response in fragments.
+    pub fn accepts_fragments(&self) -> bool {
+        self.watcher.fragment
+    }
+
+    /// Returns the size of the events that have not been read.
+    pub fn size(&self) -> Result<StoredSize, Error> {
+        let mut size = StoredSize::default();
+        self.visit(|event| {
+            let len = field_len(event.encoded_len());
+            (size.total, size.largest) = (size.total + len, size.largest.max(len));
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(size)
+    }
+
+    /// Returns the next events that fit into `bytes_max`, but at least one if there is any.
+    pub fn read(&mut self, bytes_max: usize) -> Result<Vec<Bytes>, Error> {
+        let (mut events, mut bytes, mut next) = (Vec::new(), 0, self.next);
+        self.visit(|event| {
+            bytes += field_len(event.encoded_len());
+            if bytes > bytes_max && !events.is_empty() {
+                return Ok(ControlFlow::Break(()));
+            }
+            events.push(event.encode()?);
+            next = event.sub() + 1;
+            Ok(ControlFlow::Continue(()))
+        })?;
+        self.next = next;
+        self.watcher.queue.count_sent(events.len());
+        Ok(events)
+    }
+
+    fn visit(
+        &self,
+        mut visit: impl FnMut(StoredEvent<'_>) -> mvcc::Result<ControlFlow<()>>,
+    ) -> mvcc::Result<()> {
+        let watcher = &self.watcher;
+        self.revision.visit(
+            &watcher.range,
+            self.next,
+            watcher.prev_kv,
+            &mut |event| match watcher.wants(event.kind()) {
+                true => visit(event),
+                false => Ok(ControlFlow::Continue(())),
+            },
+        )
+    }
+}
