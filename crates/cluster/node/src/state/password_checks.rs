@@ -14,8 +14,9 @@ use parking_lot::Mutex;
 use seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 
 /// Addresses that can owe a check at the same time. With IPv6, a guesser has any number of addresses.
 const CREDITS: usize = 256;
@@ -50,13 +51,43 @@ pub(crate) struct PasswordChecks {
     pub(crate) queue: Arc<PasswordQueue>,
     tokens: Arc<Tokens>,
     credits: Arc<Semaphore>,
-    /// One permit for each address that has logins under way.
-    addresses: Mutex<HashMap<Option<IpAddr>, Weak<Semaphore>>>,
+    /// The addresses that have logins under way.
+    addresses: Mutex<HashMap<Option<IpAddr>, Weak<Address>>>,
     /// Checks that identical logins can wait for.
     running: Mutex<HashMap<Fingerprint, Verdict>>,
 }
 
-type Credit = [OwnedSemaphorePermit; 2];
+type Credit = (AddressCredit, OwnedSemaphorePermit);
+
+/// Not a fair semaphore, which would pass the credit to a task that has yet to run. A busy thread would then serve only one
+/// waiting login in each round of its thousands of tasks.
+#[derive(Default)]
+struct Address {
+    is_taken: AtomicBool,
+    returned: Notify,
+}
+
+struct AddressCredit(Arc<Address>);
+
+impl AddressCredit {
+    async fn take(address: Arc<Address>) -> AddressCredit {
+        loop {
+            let returned = address.returned.notified();
+            if !address.is_taken.swap(true, Ordering::SeqCst) {
+                break;
+            }
+            returned.await;
+        }
+        AddressCredit(address)
+    }
+}
+
+impl Drop for AddressCredit {
+    fn drop(&mut self) {
+        self.0.is_taken.store(false, Ordering::SeqCst);
+        self.0.returned.notify_waiters();
+    }
+}
 
 impl PasswordChecks {
     pub(crate) fn new(tokens: Arc<Tokens>) -> Arc<PasswordChecks> {
@@ -113,24 +144,24 @@ impl PasswordChecks {
     #[seeded_bug(LoginBug::CreditShared, address => None)]
     #[seeded_bug(LoginBug::UnlimitedCredits, self.credits.add_permits(1))]
     async fn credit(&self, address: Option<IpAddr>) -> Option<Credit> {
-        let own = self.semaphore_of(address).acquire_owned().await.ok()?;
-        Some([own, Arc::clone(&self.credits).acquire_owned().await.ok()?])
+        let own = AddressCredit::take(self.state_of(address)).await;
+        Some((own, Arc::clone(&self.credits).acquire_owned().await.ok()?))
     }
 
-    fn semaphore_of(&self, address: Option<IpAddr>) -> Arc<Semaphore> {
+    fn state_of(&self, address: Option<IpAddr>) -> Arc<Address> {
         let mut addresses = self.addresses.lock();
-        if let Some(semaphore) = addresses.get(&address).and_then(Weak::upgrade) {
-            return semaphore;
+        if let Some(state) = addresses.get(&address).and_then(Weak::upgrade) {
+            return state;
         }
         if addresses.len() == addresses.capacity() {
-            addresses.retain(|_, semaphore| semaphore.strong_count() > 0);
+            addresses.retain(|_, state| state.strong_count() > 0);
             // So that the next sweep is as many insertions away as it will cost.
             let active = addresses.len();
             addresses.reserve(active);
         }
-        let semaphore = Arc::new(Semaphore::new(1));
-        addresses.insert(address, Arc::downgrade(&semaphore));
-        semaphore
+        let state = Arc::new(Address::default());
+        addresses.insert(address, Arc::downgrade(&state));
+        state
     }
 }
 
