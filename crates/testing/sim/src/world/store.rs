@@ -259,6 +259,15 @@ impl SimStore {
                 Op::Put(ColumnFamily::Log, key, value) => {
                     digest.log = digest.log.wrapping_add(hash(ColumnFamily::Log, key, value));
                 }
+                // A compaction leaves the digest alone. But a change beyond the store's revision has never happened.
+                Op::Delete(ColumnFamily::Log, key) => {
+                    if let Some(head) = self.rows.get(ColumnFamily::Meta, b"mvcc/head")?
+                        && key[..8] > head[1..9]
+                        && let Some(value) = self.rows.get(ColumnFamily::Log, key)?
+                    {
+                        digest.log = digest.log.wrapping_sub(hash(ColumnFamily::Log, key, &value));
+                    }
+                }
                 Op::Put(family, key, value) if is_replicated(*family, key) => {
                     self.replace(&mut digest, &mut changed_rows, *family, key, Some(value))?;
                 }
