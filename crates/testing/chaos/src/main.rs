@@ -3,12 +3,13 @@
 //! A seed selects a [`plan::Plan`]. The [`nemesis`] injects its faults into a [`testbed::Testbed`] from outside, so any
 //! build will do. The [`clients`] record their calls in a [`history::History`], which also knows the faults.
 //!
-//! The command [`twin`] compares this build with etcd and with the last release instead.
+//! The command [`twin`] compares this build with etcd and with the last release instead, and [`memory`] tries to exhaust it.
 
 mod checks;
 mod clients;
 mod history;
 mod json;
+mod memory;
 mod namespaces;
 mod nemesis;
 mod options;
@@ -33,8 +34,10 @@ const SEED_VARIABLE: &str = "QUORATE_CHAOS_SEED";
 #[tokio::main(worker_threads = 1)]
 async fn main() -> anyhow::Result<ExitCode> {
     let options = Options::parse();
-    if let Some(options::Command::Twin(options)) = &options.command {
-        return twin::main(options).await;
+    match &options.command {
+        Some(options::Command::Twin(options)) => return twin::main(options).await,
+        Some(options::Command::Memory(options)) => return memory::main(options).await,
+        None => {}
     }
     if let Ok(seed) = std::env::var(SEED_VARIABLE) {
         namespaces::prepare()?;

@@ -74,6 +74,8 @@ pub struct Options {
 pub enum Command {
     /// Runs the same schedules on etcd, the last release and this build, and compares the outcomes
     Twin(TwinOptions),
+    /// Sends heavy but valid requests to members under a memory limit
+    Memory(crate::memory::MemoryOptions),
 }
 
 impl Options {
