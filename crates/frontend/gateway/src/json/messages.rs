@@ -48,7 +48,10 @@ impl MessageReader {
             if let (Some([_, len @ ..]), Some(memory)) = (self.buffer.first_bytes::<HEADER>(), &self.memory)
                 && u32::from_be_bytes(len) as usize > memory.limit()
             {
-                return Err(crate::status::rejected(model::Rejection::ResponseTooLarge));
+                let cause = model::Rejection::ResponseTooLarge.message();
+                return Err(Status::resource_exhausted(format!(
+                    "{cause}, or \"fragment\": true for a watch"
+                )));
             }
             if self.ended {
                 return Ok(None);
