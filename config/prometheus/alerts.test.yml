@@ -183,3 +183,149 @@ tests:
             exp_annotations:
               summary: "m1 rejects writes, because the alarm NOSPACE is active"
               runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#storefull
+  - name: a cluster that never started has no quorum, whatever another cluster does
+    interval: 1m
+    input_series:
+      - series: up{job="quorate/a",instance="m1"}
+        values: 0x10
+      - series: up{job="quorate",instance="m1"}
+        values: 1x10
+      - series: etcd_server_has_leader{job="quorate",instance="m1"}
+        values: 1x10
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: etcdInsufficientMembers
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate/a}
+            exp_annotations:
+              summary: "Prometheus finds neither a leader nor a majority of the voters of quorate/a"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+  - name: a pod may change its address, but must not disappear
+    interval: 1m
+    input_series:
+      - series: up{job="quorate",instance="old"}
+        values: 1 stale
+      - series: up{job="quorate",instance="new"}
+        values: _ 1x15 stale
+      - series: etcd_server_has_leader{job="quorate",instance="new"}
+        values: _ 1x15 stale
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: etcdInsufficientMembers
+      - eval_time: 12h
+        alertname: etcdInsufficientMembers
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate}
+            exp_annotations:
+              summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+  - name: learners of etcd neither vote nor prove that there is a leader
+    interval: 1m
+    input_series:
+      - series: up{job="quorate",instance="m1"}
+        values: 0x10
+      - series: up{job="quorate",instance="l1"}
+        values: 1x10
+      - series: etcd_server_is_learner{job="quorate",instance="l1"}
+        values: 1x10
+      - series: etcd_server_has_leader{job="quorate",instance="l1"}
+        values: 1x10
+      - series: up{job="quorate",instance="l2"}
+        values: 1x10
+      - series: etcd_server_is_learner{job="quorate",instance="l2"}
+        values: 1x10
+      - series: etcd_server_has_leader{job="quorate",instance="l2"}
+        values: 1x10
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: etcdInsufficientMembers
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate}
+            exp_annotations:
+              summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+  - name: a dead replica is no lost quorum
+    interval: 1m
+    input_series:
+      - series: up{job="quorate/replicas",instance="r1"}
+        values: 1 0x30
+      - series: etcd_server_is_learner{job="quorate/replicas",instance="r1"}
+        values: 1 stale
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: etcdInsufficientMembers
+      - eval_time: 30m
+        alertname: etcdMembersDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate}
+            exp_annotations:
+              summary: "1 members are down, or the others cannot reach them"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdmembersdown
+  - name: a promoted replica votes, and may move to the other job
+    interval: 1m
+    input_series:
+      - series: up{job="quorate/replicas",instance="r1"}
+        values: 1x5 0x10 stale
+      - series: etcd_server_is_learner{job="quorate/replicas",instance="r1"}
+        values: 1 0x4 stale
+      - series: up{job="quorate",instance="r1"}
+        values: _x17 0x15
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: etcdInsufficientMembers
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate}
+            exp_annotations:
+              summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+      - eval_time: 30m
+        alertname: etcdInsufficientMembers
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate}
+            exp_annotations:
+              summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+  - name: a replica that keeps losing its leader is no election
+    interval: 1m
+    input_series:
+      - series: etcd_server_leader_changes_seen_total{job="a",instance="r1"}
+        values: 0+1x20
+      - series: etcd_server_leader_changes_seen_total{job="b",instance="m1"}
+        values: 0+1x20
+      - series: etcd_server_is_learner{job="a",instance="r1"}
+        values: 1x20
+      - series: etcd_server_is_learner{job="b",instance="m1"}
+        values: 0x20
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: etcdHighNumberOfLeaderChanges
+        exp_alerts:
+          - exp_labels: {severity: warning, job: b}
+            exp_annotations:
+              summary: "15 leader changes in 15 minutes: check disks and network"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdhighnumberofleaderchanges
+  - name: failed calls count only on members
+    interval: 1m
+    input_series:
+      - series: grpc_server_handled_total{job="quorate",instance="m1",grpc_method="Put",grpc_code="Internal"}
+        values: 0+60x10
+      - series: grpc_server_handled_total{job="shop",instance="s1",grpc_method="Put",grpc_code="Internal"}
+        values: 0+60x10
+      - series: etcd_server_has_leader{job="quorate",instance="m1"}
+        values: 1x10
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: etcdHighNumberOfFailedGRPCRequests
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate, instance: m1, grpc_method: Put}
+            exp_annotations:
+              summary: "100% of the calls of Put on m1 fail"
+              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdhighnumberoffailedgrpcrequests
+  - name: a dead member does not stall
+    interval: 1m
+    input_series:
+      - series: quorate_store_write_stalled{job="quorate",instance="m1"}
+        values: 0x5 1x2 stale
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: StoreWritesStalled

@@ -1,25 +1,46 @@
 # docs/monitoring.md tells what to do about each alert. Those of the first group have the names, limits and durations of
 # etcd's own alerts.
+#
+# A cluster consists of the jobs NAME and NAME/replicas. Rules about a whole cluster group by the temporary label cluster_job,
+# because rewriting job itself fails for a target that has been in both.
 groups:
   - name: etcd
     rules:
       - alert: etcdMembersDown
         expr: |
-          max by (job) (
-            count by (job) (up{job="quorate"} == 0)
-            or count by (job) (sum by (job, To) (rate(etcd_network_peer_sent_failures_total[1m])) > 0.01)
-          ) > 0
+          max by (job) (label_replace(
+            count by (cluster_job) (label_replace(up{job=~"quorate(/.*)?"} == 0, "cluster_job", "$1", "job", "(.+?)(/replicas)?"))
+            or count by (cluster_job) (sum by (cluster_job, To) (label_replace(
+              rate(etcd_network_peer_sent_failures_total[2m]), "cluster_job", "$1", "job", "(.+?)(/replicas)?"
+            )) > 0.01),
+            "job", "$1", "cluster_job", "(.+)"
+          ))
         for: 20m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} members are down, or the others cannot reach them"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdmembersdown
       - alert: etcdInsufficientMembers
-        expr: sum by (job) (up{job="quorate"}) < (count by (job) (up{job="quorate"}) + 1) / 2
+        # Each target has the role that it last reported. One that has disappeared, like a deleted pod, counts as down for a day.
+        # It may have been removed on purpose, so the alert stays silent while there is a leader, which proves a quorum.
+        # Among learners, only replicas are trusted on that: etcd's learners never notice that their leader is gone.
+        expr: |
+          max by (job) (label_replace(
+            avg by (cluster_job) (label_replace(
+              (up{job=~"quorate(/.*)?"} or 0 * last_over_time(up{job=~"quorate(/.*)?"}[1d]))
+              unless last_over_time(etcd_server_is_learner[1d]) == 1,
+              "cluster_job", "$1", "job", "(.+?)(/replicas)?"
+            )) <= 0.5
+            unless on (cluster_job) label_replace(
+              etcd_server_has_leader == 1 unless (etcd_server_is_learner == 1 unless quorate_replica_lag_seconds),
+              "cluster_job", "$1", "job", "(.+?)(/replicas)?"
+            ),
+            "job", "$1", "cluster_job", "(.+)"
+          ))
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "only {{ $value }} members run, which is no majority: the cluster rejects writes"
+          summary: "Prometheus finds neither a leader nor a majority of the voters of {{ $labels.job }}"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
       - alert: etcdNoLeader
         expr: etcd_server_has_leader == 0
@@ -29,18 +50,20 @@ groups:
           summary: "{{ $labels.instance }} has no leader and rejects writes"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdnoleader
       - alert: etcdHighNumberOfLeaderChanges
-        expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) >= 4
+        expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m]) unless last_over_time(etcd_server_is_learner[15m]) == 1) >= 4
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} leader changes in 15 minutes: check disks and network"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdhighnumberofleaderchanges
+      # Other gRPC servers export the same metrics, so the last line of the next three expressions selects members and proxies.
       - alert: etcdHighNumberOfFailedGRPCRequests
         expr: |
           sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{
             grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"
           }[5m]))
           / sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total[5m])) > 0.01
+          and on (job, instance) (etcd_server_has_leader or etcd_grpc_proxy_events_coalescing_total)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -52,6 +75,7 @@ groups:
             grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"
           }[5m]))
           / sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total[5m])) > 0.05
+          and on (job, instance) (etcd_server_has_leader or etcd_grpc_proxy_events_coalescing_total)
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -62,6 +86,7 @@ groups:
           histogram_quantile(0.99, sum by (job, instance, grpc_service, grpc_method, le) (
             rate(grpc_server_handling_seconds_bucket{grpc_type="unary", grpc_method!="Defragment"}[5m])
           )) > 0.15
+          and on (job, instance) (etcd_server_has_leader or etcd_grpc_proxy_events_coalescing_total)
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -110,7 +135,7 @@ groups:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its storage quota: compact, or raise --quota-backend-bytes"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcddatabasequotalowspace
       - alert: etcdExcessiveDatabaseGrowth
-        expr: predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4 * 3600) > etcd_server_quota_backend_bytes
+        expr: predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4 * 3600) > (etcd_server_quota_backend_bytes > 0)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -205,7 +230,7 @@ groups:
           summary: "the {{ $labels.part }} of {{ $labels.instance }} has not been verified in time"
           runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#filesnotverified
       - alert: StoreWritesStalled
-        expr: avg_over_time(quorate_store_write_stalled[10m]) > 0.1
+        expr: avg_over_time(quorate_store_write_stalled[10m]) > 0.1 and quorate_store_write_stalled
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -9,7 +9,7 @@ scrape_configs:
   - job_name: quorate
     static_configs:
       - targets: ["node1:2379", "node2:2379", "node3:2379"]
-  # A job of its own, because the alerts count the targets of the other one for the quorum. The name exists only while the
+  # The dashboard and the alerts treat both jobs as one cluster. The DNS name exists only while the
   # replica runs. Its dot keeps the search domains of the host from supplying another machine.
   - job_name: quorate/replicas
     dns_sd_configs:

@@ -28,13 +28,8 @@ metadata:
 {{- /* Each metric selects this release, or every release would alert for all of them. */}}
 {{- $job := printf "job=%q" (include "quorate.job" .) }}
 {{- $metric := `\b((?:etcd|quorate|grpc_server)_[a-z_]+)` }}
-{{- $rules := .Files.Get "files/alerts.yml" }}
+{{- $rules := .Files.Get "files/alerts.yml" | replace `job=~"quorate(/.*)?"` `job="quorate"` }}
 {{- $rules = regexReplaceAll (print $metric `\{`) $rules `${1}{job="quorate",` }}
 {{- $rules = regexReplaceAll (print $metric `([^a-z_{])`) $rules `${1}{job="quorate"}${2}` }}
-{{- /* Read replicas share the job, but do not count for the majority. */}}
-{{- with int .Values.voterCount }}
-{{- $voters := printf `by (job) (up{job="quorate",pod=~".+-(%s)"})` (until . | join "|") }}
-{{- $rules = replace `by (job) (up{job="quorate"})` $voters $rules }}
-{{- end }}
 spec: {{ replace `job="quorate"` $job $rules | nindent 2 }}
 {{- end }}
