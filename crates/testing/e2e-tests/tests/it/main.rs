@@ -54,6 +54,7 @@ mod mixed_authentication;
 mod mixed_background;
 mod mixed_cluster;
 mod mixed_faults;
+mod monitoring;
 mod network;
 mod permissions;
 mod proxy;
