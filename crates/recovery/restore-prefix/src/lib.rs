@@ -1,15 +1,35 @@
-//! Copies the keys of one prefix from a restored store into a running cluster.
+//! Copies the keys of one prefix from a backup, a file or an old revision into a running cluster.
 //!
 //! Each write is conditional on the version that was compared, so a concurrent write is never overwritten. A run keeps
-//! no state: after a failure, another run continues with the keys that still differ. A run is not atomic.
+//! no state: after a failure, another run continues with the keys that still differ.
+//!
+//! [`run`] writes while it compares, and is not atomic. A rollback or an import first makes a plan, which the user can
+//! review, and which is atomic if it fits in one transaction.
 //!
 //! Knows the cluster only through [`Cluster`].
 
+mod batch;
+mod cluster;
 mod compare;
 mod copy;
+mod join;
+mod pages;
+mod plan;
+mod sort;
+mod spool;
 
+pub use cluster::{CallError, Cluster, Error};
 pub use compare::{Action, Policy};
-pub use copy::{CallError, Cluster, Error, run};
+pub use copy::run;
+#[doc(hidden)]
+pub use {
+    cluster::RunError,
+    copy::run_sorted,
+    mvcc::Kv,
+    pages::Pages,
+    plan::{Difference, Plan, Scope},
+    sort::{Sorted, Sorter, new_kv},
+};
 
 seeded_bugs::declare! {
     /// Bugs that the model in this crate's tests must find.
@@ -28,5 +48,28 @@ seeded_bugs::declare! {
         DropsBatch,
         /// The preview writes.
         PreviewWrites,
+    }
+}
+
+seeded_bugs::declare! {
+    /// Bugs that the model of plans must find.
+    #[doc(hidden)]
+    pub enum PlanBug {
+        /// A key that had a lease is written again.
+        RevivesLock,
+        /// A key that has a lease is replaced or deleted.
+        BreaksLock,
+        /// A plan that was announced as atomic is applied in parts.
+        SplitsAtomicPlan,
+        /// A write that arrives during the comparison counts as a difference.
+        ComparesWithLatest,
+        /// Other keys are deleted without the option for it.
+        AlwaysPrunes,
+        /// The key that the comparison jumps to counts as missing.
+        SkipsTooFar,
+        /// Runs that overlap are read as one.
+        JoinsUnsortedRuns,
+        /// The last version of a deleted key counts as present.
+        KeepsTombstone,
     }
 }

@@ -1,6 +1,8 @@
 //! A model: random differences are restored into a member's state machine, with concurrent writers, leases that
 //! expire, limits, and calls that fail before or after they are executed.
 
+mod plans;
+
 use apply::{Client, StateMachine};
 use bytes::Bytes;
 use model::pb::etcdserverpb::{

@@ -1,0 +1,194 @@
+//! Rollbacks and imports: compare first, and later write exactly the differences that the user has seen.
+//!
+//! A plan never touches a key that has a lease on either side. Such keys are locks and registrations, and a lease that
+//! is still alive does not tell whether its owner has released them.
+
+use crate::batch::{Batcher, Write, transaction, write_bytes};
+use crate::cluster::{Cluster, RunError, call_error};
+use crate::join::{Join, Pair};
+use crate::pages::Pages;
+use crate::spool::Spool;
+use crate::{Action, PlanBug};
+use model::KeyRange;
+use mvcc::Kv;
+use seeded_bugs::seeded_bug;
+use std::io;
+use std::path::PathBuf;
+
+/// The default request limit of servers, less room for the header of the log entry.
+const ATOMIC_BYTES_MAX: usize = (1536 - 4) << 10;
+
+/// What a plan covers.
+pub struct Scope {
+    /// The keys to compare. All wanted keys are in it.
+    pub range: KeyRange,
+    /// The cluster's current revision. Keys that are written after it are never overwritten.
+    pub revision: i64,
+    /// Whether to delete the keys that are not wanted.
+    pub prune: bool,
+    /// Writes that the servers accept in one transaction.
+    pub writes_max: usize,
+    /// Directory for the temporary file of a large plan.
+    pub temp_dir: PathBuf,
+}
+
+/// The result of comparing one key.
+pub enum Difference<'a> {
+    /// The key is as wanted.
+    Unchanged,
+    /// The key differs, but stays because one of its versions has a lease.
+    Leased,
+    /// The key will be written.
+    Change {
+        /// The value in the cluster; `None` if the key is missing.
+        before: Option<&'a [u8]>,
+        /// The wanted value; `None` for a deletion.
+        after: Option<&'a [u8]>,
+    },
+}
+
+/// Conditional writes that give a range its wanted contents. A compaction does not affect a finished plan.
+pub struct Plan {
+    /// The new versions, with the revisions of those that they replace. A deletion has version 0.
+    spool: Spool,
+    writes: usize,
+    writes_max: usize,
+    bytes: usize,
+}
+
+impl Plan {
+    /// Compares the cluster with the wanted keys, which are sorted and distinct. Writes nothing.
+    #[seeded_bug(PlanBug::ComparesWithLatest, scope.revision => 0)]
+    #[seeded_bug(PlanBug::AlwaysPrunes, scope.prune => true)]
+    pub fn new(
+        wanted: &mut dyn Iterator<Item = io::Result<Kv>>,
+        scope: &Scope,
+        cluster: &mut dyn Cluster,
+        report: &mut dyn FnMut(&[u8], Difference<'_>),
+    ) -> Result<Plan, RunError> {
+        let mut plan = Plan {
+            spool: Spool::new(&scope.temp_dir),
+            writes: 0,
+            writes_max: scope.writes_max,
+            bytes: 0,
+        };
+        let mut live = Pages::new(&scope.range, scope.revision);
+        let prune = scope.prune;
+        for saved in wanted.map(Some).chain([None]) {
+            let saved = saved.transpose()?;
+            if !prune {
+                let Some(saved) = &saved else { break };
+                live.skip_to(&saved.key);
+            }
+            let mut join = Join::up_to(saved);
+            while let Some(pair) = join.pair(&mut live, cluster)? {
+                match pair {
+                    Pair::Saved(saved, live) => {
+                        report(&saved.key, plan.add(&saved.key, live.as_ref(), Some(&saved))?)
+                    }
+                    Pair::Extra(live) => report(&live.key, plan.add(&live.key, Some(&live), None)?),
+                }
+            }
+        }
+        Ok(plan)
+    }
+
+    #[seeded_bug(PlanBug::RevivesLock, has_lease(saved) => false)]
+    #[seeded_bug(PlanBug::BreaksLock, has_lease(live) => false)]
+    fn add<'a>(
+        &mut self,
+        key: &[u8],
+        live: Option<&'a Kv>,
+        saved: Option<&'a Kv>,
+    ) -> io::Result<Difference<'a>> {
+        let contents = |kv: &'a Kv| (&kv.value, kv.lease);
+        if live.map(contents) == saved.map(contents) {
+            return Ok(Difference::Unchanged);
+        }
+        let has_lease = |kv: Option<&Kv>| kv.is_some_and(|kv| kv.lease != 0);
+        if has_lease(saved) || has_lease(live) {
+            return Ok(Difference::Leased);
+        }
+        let before = live.map(|kv| &kv.value[..]);
+        let after = saved.map(|kv| &kv.value[..]);
+        let value = after.unwrap_or_default();
+        let modified = live.map_or(0, |kv| kv.modified);
+        let version = i64::from(after.is_some());
+        self.spool
+            .push(&model::encode_key_value(key, 0, modified, version, value, 0))?;
+        self.writes += 1;
+        self.bytes += write_bytes(key, value);
+        Ok(Difference::Change { before, after })
+    }
+
+    /// Returns the number of keys to write.
+    pub fn writes(&self) -> usize {
+        self.writes
+    }
+
+    /// Returns whether [`Plan::apply`] writes either all keys at one revision, or none.
+    pub fn is_atomic(&self) -> bool {
+        self.writes <= 1 || (self.writes <= self.writes_max && self.bytes <= ATOMIC_BYTES_MAX)
+    }
+
+    /// Writes the keys, and reports each one after the cluster's response. A key that has changed since the comparison
+    /// is an [`Action::Conflict`], and in an atomic plan so are all others.
+    #[seeded_bug(PlanBug::SplitsAtomicPlan, self.is_atomic() => false)]
+    pub fn apply(
+        &self,
+        cluster: &mut dyn Cluster,
+        report: &mut dyn FnMut(Action, &[u8]),
+    ) -> Result<(), RunError> {
+        if self.is_atomic() {
+            return self.apply_atomically(cluster, report);
+        }
+        let mut batcher = Batcher::new(cluster, self.writes_max, report);
+        for write in self.read() {
+            batcher.add(write?)?;
+        }
+        Ok(batcher.flush()?)
+    }
+
+    fn apply_atomically(
+        &self,
+        cluster: &mut dyn Cluster,
+        report: &mut dyn FnMut(Action, &[u8]),
+    ) -> Result<(), RunError> {
+        let writes = self.read().collect::<io::Result<Vec<Write>>>()?;
+        let Some(first) = writes.first() else {
+            return Ok(());
+        };
+        let response = cluster.txn(transaction(&writes));
+        let is_written = response.map_err(|source| call_error(&first.key, source))?;
+        for write in writes {
+            report(
+                if is_written {
+                    write.action
+                } else {
+                    Action::Conflict
+                },
+                &write.key,
+            );
+        }
+        Ok(())
+    }
+
+    fn read(&self) -> impl Iterator<Item = io::Result<Write>> {
+        let mut reader = self.spool.read(0..self.spool.end());
+        std::iter::from_fn(move || reader.pop().transpose()).map(|kv| kv.map(to_write))
+    }
+}
+
+fn to_write(kv: Kv) -> Write {
+    Write {
+        action: match (kv.version, kv.modified) {
+            (0, _) => Action::Delete,
+            (_, 0) => Action::Create,
+            _ => Action::Overwrite,
+        },
+        key: kv.key,
+        modified: kv.modified,
+        value: kv.value,
+        lease: 0,
+    }
+}
