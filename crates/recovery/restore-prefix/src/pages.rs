@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 
 /// Keys in the first page, when the size of the values is still unknown.
 const FIRST_PAGE_KEYS: usize = 32;
-/// Servers count the whole rest of the range for each page, so small pages make a long range slow.
+/// etcd counts the whole rest of the range for each page, so small pages make a long range slow.
 const PAGE_KEYS_MAX: usize = 8192;
 /// The limit for clients that accept responses of any size, which large values after small ones could inflate.
 const SMALL_PAGE_KEYS_MAX: usize = 256;

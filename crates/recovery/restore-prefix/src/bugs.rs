@@ -1,0 +1,44 @@
+//! The seeded bugs of this crate.
+
+seeded_bugs::declare! {
+    /// Bugs that the model in this crate's tests must find.
+    pub enum PrefixBug {
+        /// Writes do not check that the key is unchanged.
+        Unconditional,
+        /// A key that differs is replaced without the option for it.
+        AlwaysOverwrites,
+        /// A key whose lease has expired becomes permanent.
+        RevivesExpiredKey,
+        /// A key loses a lease that still exists.
+        DropsLease,
+        /// The first key after a page of the cluster's keys is passed over.
+        SkipsKeyAfterPage,
+        /// One conflict drops the other writes of its transaction.
+        DropsBatch,
+        /// The preview writes.
+        PreviewWrites,
+    }
+}
+
+seeded_bugs::declare! {
+    /// Bugs that the model of plans must find.
+    #[doc(hidden)]
+    pub enum PlanBug {
+        /// A key that had a lease is written again.
+        RevivesLock,
+        /// A key that has a lease is replaced or deleted.
+        BreaksLock,
+        /// A plan that was announced as atomic is applied in parts.
+        SplitsAtomicPlan,
+        /// A write that arrives during the comparison counts as a difference.
+        ComparesWithLatest,
+        /// Other keys are deleted without the option for it.
+        AlwaysPrunes,
+        /// The key that the comparison jumps to counts as missing.
+        SkipsTooFar,
+        /// Runs that overlap are read as one.
+        JoinsUnsortedRuns,
+        /// The last version of a deleted key counts as present.
+        KeepsTombstone,
+    }
+}
