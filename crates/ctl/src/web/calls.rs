@@ -73,15 +73,32 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
 
 /// Returns the overview, with the fields that its struct does not have.
 async fn overview(client: &Client, codec: &Codec, body: &[u8]) -> Result<Reply, CallError> {
-    /// The overview is more important than these charts.
-    const SAMPLES_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+    /// The overview is more important than charts and links.
+    const EXTENSION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
     let request: client::pb::quorate::console::v1::OverviewRequest = codec.parse(body)?;
-    let mut overview = codec.print(&client.overview(request).await?)?;
-    if request.with_timeline
-        && let samples = client.member_samples(request.samples_after_ms)
-        && let Ok(Ok(samples)) = tokio::time::timeout(SAMPLES_TIMEOUT, samples).await
+    let extension = async {
+        let after_ms = if request.with_timeline {
+            request.samples_after_ms
+        } else {
+            i64::MAX
+        };
+        let mut extension = client.member_samples(after_ms).await?;
+        if !request.local {
+            extension.replicas = client.replicas().await?;
+        }
+        Ok::<_, client::Error>(extension)
+    };
+    let (overview, extension) = tokio::join!(
+        client.overview(request),
+        tokio::time::timeout(EXTENSION_TIMEOUT, extension)
+    );
+    let mut overview = codec.print(&overview?)?;
+    if let Ok(Ok(extension)) = extension
+        && let serde_json::Value::Object(fields) = codec.print(&extension)?
     {
-        overview["member_samples"] = codec.print(&samples)?["member_samples"].take();
+        for (name, value) in fields {
+            overview[name] = value;
+        }
     }
     Ok(Reply::Whole(overview.to_string()))
 }
