@@ -11,6 +11,11 @@ use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+/// Default timeout for each call of a command that moves many keys.
+const BULK_TIMEOUT: Duration = Duration::from_secs(30);
+/// Largest page of keys that such a command accepts by default. It asks again for fewer keys.
+const BULK_RESPONSE_BYTES: usize = 64 << 20;
+
 /// The parsed global flags.
 pub struct Context {
     pub printer: Printer,
@@ -19,6 +24,8 @@ pub struct Context {
     /// Whether `--command-timeout` was given.
     pub timeout_given: bool,
     pub endpoints: Vec<String>,
+    /// The beginning of a command for the same cluster.
+    pub program: String,
     /// Whether the endpoints are other than the default.
     endpoints_given: bool,
     options: Options,
@@ -31,6 +38,8 @@ pub enum Purpose {
     Any,
     /// At first only the status, the members and the overview.
     Status,
+    /// Pages of keys, and large transactions.
+    Bulk,
 }
 
 impl Context {
@@ -68,6 +77,7 @@ impl Context {
             timeout: global.command_timeout,
             timeout_given: global.is_given("command-timeout"),
             endpoints_given: global.is_given("endpoints") || !global.discovery_srv.is_empty(),
+            program: crate::shell::program(global),
             options: options(global)?,
             last_client: Mutex::default(),
             endpoints,
@@ -82,6 +92,19 @@ impl Context {
     /// Like [`Context::client`], with a login that needs no quorum. See [`Client::connect_for_status`].
     pub async fn status_client(&self) -> Result<Client> {
         self.client_of_any(Purpose::Status).await
+    }
+
+    /// Like [`Context::client`], with default limits that suit a command that moves many keys.
+    pub async fn bulk_client(&self) -> Result<Client> {
+        let timeout = if self.timeout_given {
+            self.timeout
+        } else {
+            BULK_TIMEOUT
+        };
+        Ok(self
+            .client_of_any(Purpose::Bulk)
+            .await?
+            .with_timeout(Some(timeout)))
     }
 
     async fn client_of_any(&self, purpose: Purpose) -> Result<Client> {
@@ -155,6 +178,7 @@ impl Context {
         };
         let client = match purpose {
             Purpose::Any => Client::connect(options).await?,
+            Purpose::Bulk => Client::connect(bulk_options(options)).await?,
             Purpose::Status => Client::connect_for_status(options).await?,
         };
         let client = client.with_timeout(Some(self.timeout));
@@ -252,6 +276,18 @@ async fn discovered(global: &Global) -> Result<Vec<String>> {
         }
     }
     Ok(endpoints)
+}
+
+fn bulk_options(mut options: Options) -> Options {
+    let defaults = Options::default();
+    if options.request_bytes_max == defaults.request_bytes_max {
+        // The server's limit decides.
+        options.request_bytes_max = i32::MAX as usize;
+    }
+    if options.response_bytes_max == defaults.response_bytes_max {
+        options.response_bytes_max = BULK_RESPONSE_BYTES;
+    }
+    options
 }
 
 fn connect_failure(error: client::Error) -> Failure {

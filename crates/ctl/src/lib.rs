@@ -7,6 +7,7 @@
 mod output;
 
 mod advice;
+mod blocking;
 mod cli;
 mod command;
 pub mod completion;
@@ -15,12 +16,17 @@ mod exit;
 mod global_flags;
 pub mod go;
 pub mod grammar;
+mod key_file;
 pub mod manual;
 pub mod print;
 pub mod progress;
+mod replay;
+mod shell;
 pub mod ui;
 mod web;
 
+#[doc(hidden)]
+pub use blocking::BlockingClient;
 pub use cli::dispatch::ETCD_VERSION;
 pub use cli::help::documented as command_line;
 pub use command::access::user::new_password;

@@ -40,11 +40,15 @@ pub fn write_out(bytes: &[u8]) -> Result {
 pub(crate) fn write_styled(bytes: &[u8]) -> Result {
     let mut out = std::io::stdout().lock();
     let written = out.write_all(bytes).and_then(|()| out.flush());
-    written.map_err(|error| match error.kind() {
+    written.map_err(write_failure)
+}
+
+pub(crate) fn write_failure(error: std::io::Error) -> Failure {
+    match error.kind() {
         // The reader has closed the pipe. Shells report this code for a program that SIGPIPE ended.
         ErrorKind::BrokenPipe => Failure::silent(141),
         _ => Failure::io(error),
-    })
+    }
 }
 
 /// Writes a line to standard output.

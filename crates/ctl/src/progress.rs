@@ -65,6 +65,59 @@ pub(crate) async fn during<T>(work: impl Future<Output = T>, line: impl Fn(Durat
     }
 }
 
+/// Shows on a terminal how many keys a blocking loop has handled.
+pub(crate) struct Counter {
+    label: &'static str,
+    done: usize,
+    total: Option<usize>,
+    /// When to draw the next line; `None` without a terminal.
+    due: Option<Instant>,
+    is_shown: bool,
+}
+
+impl Counter {
+    pub(crate) fn new(label: &'static str, total: Option<usize>) -> Counter {
+        Counter {
+            label,
+            done: 0,
+            total,
+            due: is_visible().then(|| Instant::now() + INTERVAL),
+            is_shown: false,
+        }
+    }
+
+    /// Counts one key.
+    pub(crate) fn add(&mut self) {
+        self.done += 1;
+        if self.due.is_none_or(|due| Instant::now() < due) {
+            return;
+        }
+        self.due = Some(Instant::now() + INTERVAL);
+        self.is_shown = true;
+        let Counter { label, done, .. } = *self;
+        draw(&match self.total {
+            Some(total) => format!(
+                "{label} {} {done} of {total} keys",
+                bar((100 * done / total.max(1)) as u64)
+            ),
+            None => format!("{label}: {done} keys"),
+        });
+    }
+
+    /// Clears the line for other output.
+    pub(crate) fn hide(&mut self) {
+        if std::mem::take(&mut self.is_shown) {
+            clear();
+        }
+    }
+}
+
+impl Drop for Counter {
+    fn drop(&mut self) {
+        self.hide();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #[test]

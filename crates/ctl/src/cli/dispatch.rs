@@ -9,6 +9,7 @@ use crate::command::cluster::{
 use crate::command::coordination::{elect, lease, lock};
 use crate::command::exploration::{diff, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
+use crate::command::transfer::{export, import, rollback};
 use crate::command::{check, completion, make_mirror, migrate, site};
 use crate::context::Context;
 use crate::exit::Result;
@@ -19,7 +20,7 @@ use crate::{advice, manual, ui, web};
 pub const ETCD_VERSION: &str = "3.7.1";
 
 /// Runs a command.
-pub async fn run(invocation: Invocation) -> Result {
+pub(crate) async fn run(invocation: Invocation) -> Result {
     match &invocation.command {
         Command::Version => return version(),
         Command::Completion(flags) => return completion::print_script(&flags.args, documented()),
@@ -66,6 +67,9 @@ async fn run_with(context: &Context, command: Command) -> Result {
         Command::Search(flags) => search::run(context, flags).await,
         Command::History(flags) => history::run(context, flags).await,
         Command::Diff(flags) => diff::run(context, flags).await,
+        Command::Rollback(flags) => rollback::run(context, flags).await,
+        Command::Export(flags) => export::run(context, flags).await,
+        Command::Import(flags) => import::run(context, flags).await,
         Command::Top(flags) => top::run(context, flags).await,
         Command::Events(flags) => events::run(context, flags).await,
         Command::Console(flags) => web::run(context, flags).await,

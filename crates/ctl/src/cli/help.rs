@@ -8,6 +8,7 @@ use crate::command::cluster::{
 use crate::command::coordination::{elect, lease, lock};
 use crate::command::exploration::{diff, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
+use crate::command::transfer::{export, import, rollback};
 use crate::command::{check, completion, make_mirror, migrate, site};
 use crate::grammar::ctl_name;
 use crate::manual::{self, Group, Page};
@@ -24,6 +25,7 @@ pub const GROUPS: &[Group] = &[
         "Exploration:",
         &["console", "ui", "tree", "search", "history", "diff"],
     ),
+    ("Undo, export and import:", &["rollback", "export", "import"]),
     ("Leases, locks and elections:", &["lease", "lock", "elect"]),
     (
         "Cluster maintenance:",
@@ -105,8 +107,10 @@ pub fn pages() -> Vec<Page> {
         elect::PAGES,
         endpoint::PAGES,
         events::PAGES,
+        export::PAGES,
         get::PAGES,
         history::PAGES,
+        import::PAGES,
         lease::PAGES,
         lock::PAGES,
         make_mirror::PAGES,
@@ -115,6 +119,7 @@ pub fn pages() -> Vec<Page> {
         move_leader::PAGES,
         put::PAGES,
         role::PAGES,
+        rollback::PAGES,
         search::PAGES,
         site::PAGES,
         snapshot::PAGES,

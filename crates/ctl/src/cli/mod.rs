@@ -11,6 +11,7 @@ use crate::command::cluster::{
 use crate::command::coordination::{elect, lease, lock};
 use crate::command::exploration::{diff, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
+use crate::command::transfer::{export, import, rollback};
 use crate::command::{check, completion, make_mirror, migrate, site};
 use crate::exit::{Failure, Result};
 use crate::global_flags::{Global, PREFIX, variable};
@@ -25,7 +26,7 @@ use std::ffi::OsString;
 
 /// A parsed command line.
 #[derive(Debug)]
-pub struct Invocation {
+pub(crate) struct Invocation {
     pub global: Global,
     pub command: Command,
     /// Names of the program and the command, such as `quoratectl lease grant`.
@@ -46,9 +47,9 @@ pub struct Cli {
     command: Command,
 }
 
-/// The commands. `s`, `t` and `u` are aliases, because etcdctl accepts them and has no other commands with these letters.
+/// The commands. The aliases are abbreviations that etcdctl accepts, and that our own commands would make ambiguous.
 #[derive(Subcommand, Debug)]
-pub enum Command {
+pub(crate) enum Command {
     /// Read a key or a range of keys
     Get(get::Flags),
     /// Write a key
@@ -97,7 +98,7 @@ pub enum Command {
     #[command(subcommand, infer_subcommands = true, alias = "u")]
     User(user::Command),
     /// Manage roles and their permissions
-    #[command(subcommand, infer_subcommands = true)]
+    #[command(subcommand, infer_subcommands = true, aliases = ["r", "ro", "rol"])]
     Role(role::Command),
     /// Copy keys to another cluster and keep them up to date
     MakeMirror(make_mirror::Flags),
@@ -112,6 +113,12 @@ pub enum Command {
     History(history::Flags),
     /// Compare two revisions
     Diff(diff::Flags),
+    /// List the recent changes of a prefix, or undo them
+    Rollback(rollback::Flags),
+    /// Save a prefix as a readable JSON or YAML file
+    Export(export::Flags),
+    /// Write the keys of a JSON or YAML file
+    Import(import::Flags),
     /// Show the load and the problems of the cluster
     Top(top::Flags),
     /// Show elections, alarms and other events of the cluster
@@ -133,7 +140,7 @@ pub enum Command {
 
 /// Parses a command line, which begins with the name of the program. If it requests help, prints the help and returns a
 /// silent failure with exit code 0.
-pub fn parse(args: Vec<OsString>) -> Result<Invocation> {
+pub(crate) fn parse(args: Vec<OsString>) -> Result<Invocation> {
     let mut args = grammar::accept_version_flag(args);
     let matches = matches(&args)?;
     let from_environment = environment(&matches)?;

@@ -13,3 +13,4 @@ pub mod keys;
 pub mod make_mirror;
 pub mod migrate;
 pub mod site;
+pub(crate) mod transfer;

@@ -190,6 +190,32 @@ pub fn difference(change: &Change) -> Result<String> {
     Ok(format!("{what} {}\n{}", printable(&key), lines(change)))
 }
 
+/// Returns the first changed lines between two values, either of which can be missing.
+pub(crate) fn value_difference(before: Option<&[u8]>, after: Option<&[u8]>) -> String {
+    const LINES_MAX: usize = 40;
+    const LINE_CHARS_MAX: usize = 500;
+    let decode = |value| ::console::decode(value, None);
+    let all = lines(&Change {
+        event: None,
+        prev_decoded: before.map(decode),
+        decoded: after.map(decode),
+    });
+    if all.is_empty() && before.is_some() && after.is_some() {
+        return "  (the values differ in formatting, or beyond the part that can be shown)\n".to_owned();
+    }
+    let mut out = String::new();
+    for line in all.lines().take(LINES_MAX) {
+        let _ = match line.char_indices().nth(LINE_CHARS_MAX) {
+            Some((end, _)) => writeln!(out, "{}...", &line[..end]),
+            None => writeln!(out, "{line}"),
+        };
+    }
+    if let hidden @ 1.. = all.lines().count().saturating_sub(LINES_MAX) {
+        let _ = writeln!(out, "  ({hidden} more lines)");
+    }
+    out
+}
+
 fn managed_fields(value: &Option<DecodedValue>) -> &str {
     value.as_ref().map_or("", |value| &value.managed_fields)
 }

@@ -1,10 +1,9 @@
 //! Keys, history and leases for the console's queries, through etcd's API. All calls block.
 
 use super::super::json::{CallError, UNIMPLEMENTED};
+use crate::replay::Replay;
 use bytes::Bytes;
-use client::pb::etcdserverpb::{
-    LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, WatchCreateRequest,
-};
+use client::pb::etcdserverpb::{LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse};
 use client::pb::mvccpb::KeyValue;
 use client::{Client, kv};
 use console::{ChangeVisitor, HistoryRead, Leases, QueryError, Source, Version, VersionVisitor};
@@ -13,9 +12,7 @@ use prost::Message;
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
-use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::time::Instant;
 
 type Result<T> = std::result::Result<T, QueryError>;
 
@@ -28,12 +25,6 @@ const LEASES_MAX: usize = 2000;
 const FIRST_WINDOW: i64 = 200;
 /// Bytes of the newest changes in a window that are kept.
 const WINDOW_BYTES_MAX: usize = 4 << 20;
-/// Pause after which a watch is asked whether it has sent everything.
-const PROGRESS_PAUSE: Duration = Duration::from_millis(100);
-/// Time after which a watch that sends nothing has failed. Early releases of etcd 3.4 and 3.5 report no progress.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Watch ID of the response to that question.
-const PROGRESS_ID: i64 = -1;
 
 /// The cluster, as one query sees it.
 pub struct Remote {
@@ -89,54 +80,33 @@ impl Remote {
 
     /// Replays the revisions from `first` to `last` with a watch.
     async fn replay(&self, read: &HistoryRead<'_>, first: i64, last: i64) -> client::Result<Window> {
-        let mut watcher = self.client.with_timeout(None).watch(WatchCreateRequest {
-            key: read.range.start().clone(),
-            range_end: read.range.range_end(),
-            start_revision: first,
-            prev_kv: true,
-            ..Default::default()
-        });
+        let mut replay = Replay::new(&self.client, read.range, first..=last, true);
         let encode = |kv: KeyValue| -> Bytes {
             let value = if read.with_values { kv.value } else { Bytes::new() };
             KeyValue { value, ..kv }.encode_to_vec().into()
         };
         let (mut window, mut at) = (Window::default(), RevisionKey::default());
-        let mut heard = Instant::now();
-        loop {
-            let Ok(response) = tokio::time::timeout(PROGRESS_PAUSE, watcher.next()).await else {
-                if heard.elapsed() >= SILENCE_MAX {
-                    return Err(client::Error::Timeout);
-                }
-                watcher.request_progress().await;
-                continue;
+        while let Some(event) = replay.event().await? {
+            // Counted within the range, which is the same for all parts of a query.
+            let main = Revision(event.kv.mod_revision);
+            let sub = if main == at.main { at.sub + 1 } else { 0 };
+            at = RevisionKey { main, sub };
+            if at >= read.before {
+                break;
+            }
+            let kind = if event.kv.version == 0 {
+                EventKind::Delete
+            } else {
+                EventKind::Put
             };
-            let response = response?;
-            heard = Instant::now();
-            for event in &response.events {
-                let event = kv::event(event)?;
-                // Counted within the range, which is the same for all parts of a query.
-                let main = Revision(event.kv.mod_revision);
-                let sub = if main == at.main { at.sub + 1 } else { 0 };
-                at = RevisionKey { main, sub };
-                if main.0 > last || at >= read.before {
-                    return Ok(window);
-                }
-                let kind = if event.kv.version == 0 {
-                    EventKind::Delete
-                } else {
-                    EventKind::Put
-                };
-                window.add(
-                    at,
-                    kind,
-                    encode(event.kv),
-                    event.prev_kv.map(encode).unwrap_or_default(),
-                );
-            }
-            if response.watch_id == PROGRESS_ID && response.header.unwrap_or_default().revision >= last {
-                return Ok(window);
-            }
+            window.add(
+                at,
+                kind,
+                encode(event.kv),
+                event.prev_kv.map(encode).unwrap_or_default(),
+            );
         }
+        Ok(window)
     }
 
     /// Visits the version of a single key that the compacted revision can still see.

@@ -210,13 +210,26 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ),
     (
         "ctl",
-        &["client", "discovery", "model", "support", "console", "console-ui"],
+        &[
+            "client",
+            "discovery",
+            "model",
+            "support",
+            "console",
+            "console-ui",
+            "restore-prefix",
+        ],
     ),
     // ctl: Go's formats of tables, numbers and command lines. wal: options for the log of a restored
-    // member. client: to restore keys into a running cluster.
+    // member. client: to restore keys into a running cluster. config, apply, raft-engine: the settings and the log of a
+    // stopped member.
     (
         "utl",
         &[
+            "apply",
+            "config",
+            "raft-engine",
+            "seeded-bugs",
             "auth",
             "model",
             "storage",

@@ -1,0 +1,143 @@
+//! `export`
+
+use super::session::{self, Session, failure, history_failure, keys};
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::go;
+use crate::grammar::parse_int;
+use crate::key_file::{Syntax, Writer};
+use crate::manual::Page;
+use crate::output::write_failure;
+use crate::progress::Counter;
+use bytes::Bytes;
+use clap::{Args, ValueHint};
+use model::KeyRange;
+use restore_prefix::Pages;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+
+/// Documentation of the command.
+pub(crate) const PAGES: &[Page] = &[Page {
+    path: "export",
+    args: &[("PREFIX", "Beginning of the keys to export")],
+    examples: &[
+        (
+            "Save a configuration for git",
+            "quoratectl export config/shop/ -o shop.yaml",
+        ),
+        (
+            "Print it as it was at revision 1234",
+            "quoratectl export config/shop/ --rev=1234",
+        ),
+    ],
+}];
+
+#[derive(Args, Debug)]
+pub(crate) struct Flags {
+    args: Vec<OsString>,
+    /// Export all keys instead of a prefix
+    #[arg(long)]
+    all: bool,
+    /// Write to this file instead of standard output
+    #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    output: Option<PathBuf>,
+    /// Format of the file [default: by its extension, or else json]
+    #[arg(long)]
+    format: Option<Syntax>,
+    /// Revision to export, 0 for the latest
+    #[arg(long, value_name = "REVISION", default_value_t = 0, value_parser = parse_int)]
+    rev: i64,
+}
+
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
+    let prefix = session::prefix(&flags.args, flags.all)?;
+    Session::run(context, move |session| {
+        let mut write = |out: &mut dyn Write| export(session, &flags, &prefix, out);
+        let summary = match flags.output.as_deref().filter(|path| *path != Path::new("-")) {
+            Some(path) => replace(path, &mut write)?,
+            None => write(&mut io::stdout())?,
+        };
+        print_error!("{summary}");
+        Ok(())
+    })
+    .await
+}
+
+/// Writes the keys as they are at one revision, and returns a summary.
+fn export(session: &mut Session, flags: &Flags, prefix: &Bytes, out: &mut dyn Write) -> Result<String> {
+    let range = KeyRange::prefix(prefix.clone());
+    let is_old = flags.rev > 0;
+    let revision = if is_old {
+        flags.rev
+    } else {
+        session.revision(&range)?
+    };
+    let mut pages = Pages::new(&range, revision);
+    let mut pop = || {
+        let kv = pages.pop(&mut session.cluster);
+        kv.map_err(|error| {
+            if is_old {
+                history_failure(error, revision)
+            } else {
+                failure(error)
+            }
+        })
+    };
+    // A refused read must not print the beginning of a file.
+    let mut next = pop()?;
+    let syntax = flags.format.or(flags.output.as_deref().and_then(Syntax::of));
+    let mut writer = Writer::new(out, syntax.unwrap_or(Syntax::Json), prefix).map_err(write_failure)?;
+    let shows_progress = flags.output.is_some() || !io::stdout().is_terminal();
+    let mut counter = Counter::new("Exporting", None);
+    let mut written = 0;
+    let mut leased = 0;
+    while let Some(kv) = next {
+        if kv.lease == 0 {
+            writer.add(&kv.key, &kv.value).map_err(write_failure)?;
+            written += 1;
+        } else {
+            leased += 1;
+        }
+        if shows_progress {
+            counter.add();
+        }
+        next = pop()?;
+    }
+    writer.finish().map_err(write_failure)?;
+    let mut summary = format!("Exported {} at revision {revision}.", keys(written));
+    if leased > 0 {
+        summary += &format!(" Skipped {} with a lease.", keys(leased));
+    }
+    Ok(summary)
+}
+
+/// Replaces a file only when its new contents are complete. A new file is readable only by its owner.
+fn replace(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<String>) -> Result<String> {
+    let failed = |error: io::Error| Failure::io(format!("{}: {}", path.display(), go::io_error(&error)));
+    let old = path.metadata().ok();
+    if old.as_ref().is_some_and(|old| !old.is_file()) {
+        return write(&mut File::create(path).map_err(failed)?);
+    }
+    // A symbolic link stays, and its target is replaced.
+    let target = path
+        .canonicalize()
+        .or_else(|_| std::path::absolute(path))
+        .map_err(failed)?;
+    let dir = target.parent().unwrap_or(&target);
+    let mut file = tempfile::Builder::new()
+        .prefix(".quorate-export-")
+        .tempfile_in(dir)
+        .map_err(failed)?;
+    let summary = write(&mut file)?;
+    if let Some(old) = old {
+        file.as_file()
+            .set_permissions(old.permissions())
+            .map_err(failed)?;
+    }
+    file.as_file().sync_all().map_err(failed)?;
+    file.persist(&target).map_err(|error| failed(error.error))?;
+    support::fs::sync_dir(dir).map_err(failed)?;
+    Ok(summary)
+}

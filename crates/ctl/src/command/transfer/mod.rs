@@ -1,0 +1,9 @@
+//! Commands that move a whole prefix: to a file, from a file, or back in time.
+
+pub(crate) mod export;
+pub(crate) mod import;
+mod review;
+mod revisions;
+pub(crate) mod rollback;
+mod session;
+mod time;

@@ -1,0 +1,282 @@
+//! The steps of a rollback or an import: preview, confirmation, writes, and the command that undoes them.
+
+use super::session::{Session, failure, keys, rollback_command};
+use crate::exit::{Failure, Result};
+use crate::go;
+use crate::output::print_line;
+use crate::print::console::value_difference;
+use crate::progress::Counter;
+use bytes::Bytes;
+use clap::Args;
+use client::Outcome;
+use model::KeyRange;
+use restore_prefix::{Action, Difference, Kv, Plan, Scope};
+use serde_json::json;
+use std::io::{self, IsTerminal};
+use std::num::NonZeroUsize;
+
+/// Keys with leases that the preview names. They must not crowd out the changes.
+const LEASED_SHOWN: usize = 5;
+
+#[derive(Args, Debug)]
+pub(super) struct ReviewFlags {
+    /// Only show what would change
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+    /// Do not show values
+    #[arg(long)]
+    keys_only: bool,
+    /// Number of changes to show, 0 for all
+    #[arg(long, default_value_t = 20)]
+    limit: usize,
+    /// Largest number of writes in one transaction, as set on the servers
+    #[arg(long, value_name = "NUMBER", default_value = "128")]
+    max_txn_ops: NonZeroUsize,
+}
+
+impl ReviewFlags {
+    pub(super) fn limit(&self) -> usize {
+        if self.limit == 0 { usize::MAX } else { self.limit }
+    }
+
+    pub(super) fn scope(&self, range: KeyRange, revision: i64, prune: bool) -> Scope {
+        Scope {
+            range,
+            revision,
+            prune,
+            writes_max: self.max_txn_ops.get(),
+            temp_dir: std::env::temp_dir(),
+        }
+    }
+}
+
+/// One rollback or import.
+pub(super) struct Review<'a> {
+    pub flags: &'a ReviewFlags,
+    pub scope: Scope,
+    /// The prefix that the user has named, which may be empty.
+    pub prefix: Bytes,
+    /// An import often runs in a pipeline, where nobody can answer, and whose log must not get the values.
+    pub is_import: bool,
+}
+
+#[derive(Default)]
+struct Summary {
+    create: usize,
+    change: usize,
+    delete: usize,
+    unchanged: usize,
+    leased: usize,
+    /// Longest common prefix of the keys to write.
+    common: Option<Vec<u8>>,
+    written: usize,
+    undo_revision: Option<i64>,
+}
+
+impl Summary {
+    /// Counts a key, and returns what will happen to it.
+    fn add(&mut self, key: &[u8], difference: &Difference<'_>) -> &'static str {
+        if let Difference::Change { .. } = difference {
+            let common = self.common.get_or_insert_with(|| key.to_vec());
+            while !key.starts_with(common) {
+                common.pop();
+            }
+        }
+        let (count, verb) = match difference {
+            Difference::Unchanged => (&mut self.unchanged, "keep"),
+            Difference::Leased => (&mut self.leased, "skip"),
+            Difference::Change { before: None, .. } => (&mut self.create, "create"),
+            Difference::Change { after: None, .. } => (&mut self.delete, "delete"),
+            Difference::Change { .. } => (&mut self.change, "change"),
+        };
+        *count += 1;
+        verb
+    }
+
+    fn writes(&self) -> usize {
+        self.create + self.change + self.delete
+    }
+}
+
+impl Review<'_> {
+    /// Returns whether the cluster has the wanted keys now, which after a dry run it may not.
+    pub(super) fn run(
+        &self,
+        session: &mut Session,
+        wanted: &mut dyn Iterator<Item = io::Result<Kv>>,
+    ) -> Result<bool> {
+        let mut summary = Summary::default();
+        let plan = self.compare(session, wanted, &mut summary)?;
+        self.announce(session, &plan, &summary)?;
+        let mut result = Ok(());
+        if plan.writes() > 0 && !self.flags.dry_run {
+            result = self
+                .confirm(&summary)
+                .and_then(|()| self.apply(session, &plan, &mut summary));
+        }
+        if session.is_json {
+            print_line(json!({
+                "create": summary.create,
+                "change": summary.change,
+                "delete": summary.delete,
+                "unchanged": summary.unchanged,
+                "leased": summary.leased,
+                "atomic": plan.is_atomic(),
+                "written": summary.written,
+                "undo_revision": summary.undo_revision,
+            }))?;
+        }
+        result.map(|()| summary.written == plan.writes())
+    }
+
+    fn compare(
+        &self,
+        session: &Session,
+        wanted: &mut dyn Iterator<Item = io::Result<Kv>>,
+        summary: &mut Summary,
+    ) -> Result<Plan> {
+        let shows_values = !self.flags.keys_only && (self.flags.dry_run || !self.is_import);
+        let mut counter = Counter::new("Comparing", None);
+        let mut printed = Ok(());
+        let mut report = |key: &[u8], difference: Difference<'_>| {
+            counter.add();
+            let verb = summary.add(key, &difference);
+            let detail = match difference {
+                Difference::Leased if summary.leased <= LEASED_SHOWN || self.flags.limit == 0 => {
+                    " (lease)".to_owned()
+                }
+                Difference::Change { .. } if summary.writes() > self.flags.limit() => return,
+                Difference::Change { before, after } if shows_values => {
+                    format!("\n{}", value_difference(before, after))
+                }
+                Difference::Change { .. } => String::new(),
+                _ => return,
+            };
+            if printed.is_ok() {
+                counter.hide();
+                printed = session.say(&format!(
+                    "{verb} {}{}",
+                    go::quote(key),
+                    detail.trim_end_matches('\n')
+                ));
+            }
+        };
+        let plan =
+            Plan::new(wanted, &self.scope, &mut session.cluster.clone(), &mut report).map_err(failure)?;
+        printed.map(|()| plan)
+    }
+
+    fn announce(&self, session: &Session, plan: &Plan, summary: &Summary) -> Result {
+        let Summary {
+            create,
+            change,
+            delete,
+            unchanged,
+            leased,
+            ..
+        } = *summary;
+        if let hidden @ 1.. = plan.writes().saturating_sub(self.flags.limit()) {
+            session.say(&format!("... and {hidden} more (--limit=0 shows all)"))?;
+        }
+        session.say(&format!(
+            "{create} to create, {change} to change, {delete} to delete, {unchanged} unchanged."
+        ))?;
+        if leased > 0 {
+            session.say(&format!(
+                "Skipping {} with a lease. See docs/undo.md#keys-with-leases",
+                keys(leased)
+            ))?;
+        }
+        if plan.writes() == 0 {
+            return session.say("There is nothing to change.");
+        }
+        session.say(if plan.is_atomic() {
+            "This is atomic: all keys change in one transaction."
+        } else {
+            "This is not atomic: it needs several transactions, and clients will see the states in between."
+        })?;
+        if self.flags.dry_run {
+            session.say("This was a dry run. Nothing was changed.")?;
+        }
+        Ok(())
+    }
+
+    fn confirm(&self, summary: &Summary) -> Result {
+        let is_terminal = io::stdin().is_terminal();
+        if self.flags.yes || (self.is_import && (summary.delete == 0 || !is_terminal)) {
+            return Ok(());
+        }
+        eprint!("Apply these changes? [y/N] ");
+        let mut answer = String::new();
+        io::stdin().read_line(&mut answer).map_err(Failure::io)?;
+        if !is_terminal || answer.is_empty() {
+            eprintln!();
+        }
+        match answer.trim().to_lowercase().as_str() {
+            "y" | "yes" => Ok(()),
+            _ => Err(Failure::error(
+                "not confirmed, so nothing was changed. Answer y, or add --yes",
+            )),
+        }
+    }
+
+    fn apply(&self, session: &mut Session, plan: &Plan, summary: &mut Summary) -> Result {
+        // Not the revision of the preview: an undo must keep what others wrote while the user was reading.
+        let revision = session.revision(&self.scope.range)?;
+        let undo = rollback_command(&session.program, self.undo_prefix(summary), revision);
+        if !plan.is_atomic() {
+            session.say(&format!(
+                "If this is interrupted, run it again, or roll back to revision {revision}."
+            ))?;
+        }
+        let mut counter = Counter::new("Writing", Some(plan.writes()));
+        let mut conflicts = 0;
+        let result = plan.apply(&mut session.cluster, &mut |action, key| {
+            counter.add();
+            if action != Action::Conflict {
+                summary.written += 1;
+                return;
+            }
+            conflicts += 1;
+            if !plan.is_atomic() && conflicts <= self.flags.limit() {
+                counter.hide();
+                print_error!("conflict {}", go::quote(key));
+            }
+        });
+        counter.hide();
+        let last_write = session.cluster.client.last_write();
+        let is_unknown = matches!(result, Err(restore_prefix::RunError::Cluster(_)))
+            && last_write != Some(Outcome::NotApplied);
+        if is_unknown {
+            session.say("The last transaction may have been applied too. A new run shows what is left.")?;
+        }
+        if summary.written > 0 || is_unknown {
+            summary.undo_revision = Some(revision);
+            session.say(&format!(
+                "Changed {} of {}. To undo this, run:\n  {undo}",
+                summary.written,
+                keys(plan.writes())
+            ))?;
+        } else {
+            session.say("Nothing was changed.")?;
+        }
+        result.map_err(failure)?;
+        if conflicts > 0 {
+            return Err(Failure::error(
+                "another client changed some of these keys after the preview, and its writes were kept. Run the \
+                 command again to compare with them",
+            ));
+        }
+        Ok(())
+    }
+
+    fn undo_prefix<'a>(&'a self, summary: &'a Summary) -> &'a [u8] {
+        match &summary.common {
+            Some(common) if self.prefix.is_empty() => common,
+            _ => &self.prefix,
+        }
+    }
+}

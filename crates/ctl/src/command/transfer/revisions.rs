@@ -1,0 +1,154 @@
+//! Lists the latest revisions that changed a prefix. A watch replays them, which works with etcd too.
+
+use super::session::{OTHER_SOURCES, is_json, probe, rollback_command};
+use super::time::History;
+use crate::context::{Context, revision};
+use crate::exit::Result;
+use crate::output::print_line;
+use crate::print::console::time;
+use crate::replay::Replay;
+use crate::{go, progress};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use client::pb::mvccpb::KeyValue;
+use client::{Client, kv};
+use model::KeyRange;
+use serde_json::json;
+use std::collections::VecDeque;
+
+/// Revisions that are searched first. The whole history can be gigabytes.
+const FIRST_WINDOW: i64 = 1000;
+
+/// What one revision did to the prefix.
+#[derive(Default)]
+struct Row {
+    revision: i64,
+    time_ms: Option<i64>,
+    created: u64,
+    changed: u64,
+    deleted: u64,
+    first_key: Vec<u8>,
+}
+
+pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Result {
+    let is_json = is_json(context)?;
+    let client = context.client().await?;
+    let range = KeyRange::prefix(prefix.clone());
+    let line = |elapsed: std::time::Duration| format!("Searching the history: {} s", elapsed.as_secs());
+    let (mut rows, compacted) = progress::during(search(&client, &range, limit), line).await?;
+    let mut history = History::new(&client);
+    for row in &mut rows {
+        // etcd has no times, and the list is useful without them.
+        let Ok(change) = history.newest(prefix, row.revision, row.revision).await else {
+            break;
+        };
+        row.time_ms = change.and_then(|change| change.time).map(|time| time.time_ms);
+    }
+    if is_json {
+        return print_line(json!({ "revisions": rows.iter().map(Row::json).collect::<Vec<_>>() }));
+    }
+    if let Some(newest) = rows.first() {
+        let width = newest.revision.to_string().len().max("REVISION".len());
+        print_line(format!(
+            "{:>width$}  {:<20}  CREATED  CHANGED  DELETED  FIRST KEY",
+            "REVISION", "TIME"
+        ))?;
+        rows.iter().try_for_each(|row| print_line(row.line(width)))?;
+        let command = rollback_command(&context.program, prefix, newest.revision - 1);
+        print_line(format!(
+            "\nTo undo revision {}, return to the one before it:\n  {command}",
+            newest.revision
+        ))?;
+    } else {
+        print_line("The history has no changes under this prefix.")?;
+    }
+    if rows.len() == limit {
+        print_error!("There may be older changes. Use --limit to get them.");
+    } else if compacted > 0 {
+        print_error!("The history before revision {compacted} has been compacted.\n{OTHER_SOURCES}");
+    }
+    Ok(())
+}
+
+/// Returns the newest rows first, and the compacted revision if the search has reached it.
+async fn search(client: &Client, range: &KeyRange, limit: usize) -> client::Result<(Vec<Row>, i64)> {
+    let mut last = revision(&client.range(probe(range)).await?.header);
+    let mut rows = Vec::new();
+    let mut compacted = 0;
+    let mut window = FIRST_WINDOW;
+    while rows.len() < limit && last > compacted.max(1) {
+        let base = (last - window).max(compacted).max(1);
+        match replay(client, range, base, last, limit - rows.len()).await {
+            Err(client::Error::WatchEnded(end)) if end.compact_revision > compacted => {
+                compacted = end.compact_revision
+            }
+            found => {
+                rows.extend(found?);
+                last = base;
+                window = window.saturating_mul(10);
+            }
+        }
+    }
+    Ok((rows, compacted))
+}
+
+/// Returns the newest rows after `base` and up to `last`. Fails if `base` is compacted, so every row can be undone.
+async fn replay(
+    client: &Client,
+    range: &KeyRange,
+    base: i64,
+    last: i64,
+    limit: usize,
+) -> client::Result<VecDeque<Row>> {
+    let mut replay = Replay::new(client, range, base..=last, false);
+    let mut rows = VecDeque::<Row>::new();
+    while let Some(kv::Event { kv, .. }) = replay.event().await? {
+        if kv.mod_revision == base {
+            continue;
+        }
+        if rows.front().is_none_or(|row| row.revision != kv.mod_revision) {
+            rows.push_front(Row {
+                revision: kv.mod_revision,
+                first_key: kv.key.to_vec(),
+                ..Row::default()
+            });
+            rows.truncate(limit);
+        }
+        rows[0].add(&kv);
+    }
+    Ok(rows)
+}
+
+impl Row {
+    fn add(&mut self, kv: &KeyValue) {
+        match kv.version {
+            0 => self.deleted += 1,
+            1 => self.created += 1,
+            _ => self.changed += 1,
+        }
+    }
+
+    fn line(&self, width: usize) -> String {
+        let Row {
+            revision,
+            created,
+            changed,
+            deleted,
+            ..
+        } = self;
+        let time = self.time_ms.map_or_else(|| "unknown".to_owned(), time);
+        let key = go::quote(&self.first_key);
+        format!("{revision:>width$}  {time:<20}  {created:>7}  {changed:>7}  {deleted:>7}  {key}")
+    }
+
+    fn json(&self) -> serde_json::Value {
+        json!({
+            "revision": self.revision,
+            "time_ms": self.time_ms,
+            "created": self.created,
+            "changed": self.changed,
+            "deleted": self.deleted,
+            "first_key": BASE64_STANDARD.encode(&self.first_key),
+        })
+    }
+}

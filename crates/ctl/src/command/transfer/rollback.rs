@@ -1,0 +1,137 @@
+//! `rollback`
+
+use super::review::{Review, ReviewFlags};
+use super::session::{self, Session, failure, history_failure};
+use super::{revisions, time};
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::key_file::{Syntax, Writer};
+use crate::manual::Page;
+use crate::progress::Counter;
+use crate::shell;
+use bytes::Bytes;
+use clap::Args;
+use model::KeyRange;
+use restore_prefix::{Pages, Sorted, Sorter};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+
+/// Documentation of the command.
+pub(crate) const PAGES: &[Page] = &[Page {
+    path: "rollback",
+    args: &[("PREFIX", "Beginning of the keys to roll back")],
+    examples: &[
+        (
+            "List the recent changes of a prefix",
+            "quoratectl rollback config/",
+        ),
+        (
+            "Undo all changes after revision 1234",
+            "quoratectl rollback config/ --to-revision=1234",
+        ),
+        (
+            "Undo the last ten minutes",
+            "quoratectl rollback config/ --to-time=10m",
+        ),
+    ],
+}];
+
+#[derive(Args, Debug)]
+pub(crate) struct Flags {
+    args: Vec<OsString>,
+    /// Roll back all keys instead of a prefix
+    #[arg(long)]
+    all: bool,
+    /// Return to the state after this revision
+    #[arg(long, value_name = "REVISION")]
+    to_revision: Option<i64>,
+    /// Return to the state at a time such as 2026-12-18T16:45:00Z (local without a zone), or 10m ago
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    to_time: Option<i64>,
+    #[command(flatten)]
+    review: ReviewFlags,
+}
+
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
+    let prefix = session::prefix(&flags.args, flags.all)?;
+    let revision = match (flags.to_revision, flags.to_time) {
+        (None, None) => return revisions::list(context, &prefix, flags.review.limit()).await,
+        (Some(revision @ 1..), None) => revision,
+        (Some(_), None) => return Err(Failure::arguments("--to-revision must be at least 1")),
+        (None, Some(time_ms)) => time::revision_at(context, &prefix, time_ms).await?,
+        (Some(_), Some(_)) => return Err(Failure::arguments("use either --to-revision or --to-time")),
+    };
+    Session::run(context, move |session| {
+        roll_back(session, &flags.review, prefix, revision)
+    })
+    .await
+}
+
+fn roll_back(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, revision: i64) -> Result {
+    let range = KeyRange::prefix(prefix.clone());
+    let latest = session.revision(&range)?;
+    if revision > latest {
+        return Err(Failure::error(format!(
+            "revision {revision} is in the future: the cluster is at revision {latest}"
+        )));
+    }
+    // First of all, because the next compaction can remove the revision.
+    let old = download(session, &range, revision)?;
+    session.say(&format!("Changes that lead back to revision {revision}:"))?;
+    let review = Review {
+        flags,
+        scope: flags.scope(range, latest, true),
+        prefix,
+        is_import: false,
+    };
+    let is_done = review.run(session, &mut old.iter());
+    if is_done != Ok(true) {
+        match keep(&old, &review.prefix, revision) {
+            Ok(path) => print_error!(
+                "The old keys are saved in case revision {revision} gets compacted. Delete the file, or apply it with:\n  \
+                 {} import {} --prune{}",
+                session.program,
+                shell::quote(path.as_os_str().as_bytes()),
+                if review.prefix.is_empty() { " --all" } else { "" }
+            ),
+            Err(error) => print_error!("Warning: cannot save the keys of revision {revision}: {error}"),
+        }
+    }
+    is_done.map(drop)
+}
+
+fn download(session: &mut Session, range: &KeyRange, revision: i64) -> Result<Sorted> {
+    let mut pages = Pages::new(range, revision);
+    let mut sorter = Sorter::new(&std::env::temp_dir());
+    let mut counter = Counter::new("Reading", None);
+    while let Some(kv) = pages
+        .pop(&mut session.cluster)
+        .map_err(|error| history_failure(error, revision))?
+    {
+        sorter.push(kv).map_err(failure)?;
+        counter.add();
+    }
+    sorter.finish().map_err(failure)
+}
+
+/// Saves the keys as an export that only this user can read. Kubernetes keeps just five to ten minutes of history, so
+/// a second attempt may come too late.
+fn keep(old: &Sorted, prefix: &[u8], revision: i64) -> std::io::Result<PathBuf> {
+    let name = format!("quorate-revision-{revision}-");
+    let mut file = tempfile::Builder::new()
+        .prefix(&name)
+        .suffix(".json")
+        .tempfile()?;
+    let mut writer = Writer::new(&mut file, Syntax::Json, prefix)?;
+    let mut counter = Counter::new("Saving", None);
+    for kv in old.iter() {
+        let kv = kv?;
+        if kv.lease == 0 {
+            writer.add(&kv.key, &kv.value)?;
+        }
+        counter.add();
+    }
+    writer.finish()?;
+    Ok(file.keep()?.1)
+}

@@ -1,0 +1,140 @@
+//! The connection, the prefix argument and the errors that these commands share.
+
+use crate::blocking::BlockingClient;
+use crate::command::args::to_bytes;
+use crate::context::Context;
+use crate::exit::{Failure, Result};
+use crate::output::print_line;
+use crate::print::Format;
+use crate::shell;
+use bytes::Bytes;
+use client::pb::etcdserverpb::RangeRequest;
+use model::{KeyRange, Rejection};
+use restore_prefix::{CallError, Cluster, Error, RunError};
+use std::ffi::OsString;
+
+/// Where to find keys whose history is gone.
+pub(super) const OTHER_SOURCES: &str = "Older values may still be in one of these (see docs/undo.md#after-a-compaction):\n  \
+    an export:             quoratectl import FILE\n  \
+    a snapshot:            quorateutl backup restore-prefix PREFIX --from FILE\n  \
+    the continuous backup: quorateutl backup restore-prefix PREFIX --from URL --to-time TIME";
+
+/// What a command needs on its own thread.
+pub(super) struct Session {
+    pub cluster: BlockingClient,
+    /// See [`shell::program`].
+    pub program: String,
+    pub is_json: bool,
+}
+
+impl Session {
+    /// Runs `work` on a thread that may block, while this one keeps the connection alive.
+    pub(super) async fn run(
+        context: &Context,
+        work: impl FnOnce(&mut Session) -> Result + Send + 'static,
+    ) -> Result {
+        let mut session = Session {
+            is_json: is_json(context)?,
+            cluster: BlockingClient::new(context.bulk_client().await?, tokio::runtime::Handle::current()),
+            program: context.program.clone(),
+        };
+        tokio::task::spawn_blocking(move || work(&mut session))
+            .await
+            .map_err(Failure::error)?
+    }
+
+    /// Returns the cluster's current revision.
+    pub(super) fn revision(&mut self, range: &KeyRange) -> Result<i64> {
+        let response = self.cluster.range(probe(range)).map_err(Failure::error)?;
+        Ok(crate::context::revision(&response.header))
+    }
+
+    /// Prints a line for people. With `-w json`, standard output is reserved for the result.
+    pub(super) fn say(&self, line: &str) -> Result {
+        if self.is_json {
+            print_error!("{line}");
+            return Ok(());
+        }
+        print_line(line)
+    }
+}
+
+/// Returns the cheapest request for the current revision that a reader of `range` is allowed to send.
+pub(super) fn probe(range: &KeyRange) -> RangeRequest {
+    RangeRequest {
+        key: range.start().clone(),
+        count_only: true,
+        ..RangeRequest::default()
+    }
+}
+
+pub(super) fn is_json(context: &Context) -> Result<bool> {
+    match context.printer.format {
+        Format::Simple => Ok(false),
+        Format::Json => Ok(true),
+        _ => Err(Failure::feature(
+            "this command supports only the output formats simple and json",
+        )),
+    }
+}
+
+/// Returns the prefix argument. An unset shell variable must not select all keys.
+pub(super) fn prefix(args: &[OsString], all: bool) -> Result<Bytes> {
+    match args {
+        [] if all => Ok(Bytes::new()),
+        [prefix] if !all && !prefix.is_empty() => Ok(to_bytes(prefix)),
+        _ => Err(Failure::arguments(
+            "this command needs either one prefix that is not empty, or --all for all keys",
+        )),
+    }
+}
+
+/// Returns the command that returns a prefix to a revision.
+pub(super) fn rollback_command(program: &str, prefix: &[u8], revision: i64) -> String {
+    // An argument cannot contain a zero byte.
+    let prefix = prefix.split(|byte| *byte == 0).next().unwrap_or_default();
+    let word = shell::quote(prefix);
+    match prefix {
+        [] => format!("{program} rollback --all --to-revision {revision}"),
+        [b'-', ..] => format!("{program} rollback --to-revision {revision} -- {word}"),
+        _ => format!("{program} rollback {word} --to-revision {revision}"),
+    }
+}
+
+/// Returns a number of keys in words.
+pub(super) fn keys(count: usize) -> String {
+    format!("{count} {}", if count == 1 { "key" } else { "keys" })
+}
+
+/// Converts the error of a read at a revision that the user has chosen.
+pub(super) fn history_failure(error: Error, revision: i64) -> Failure {
+    match error {
+        Error::Call {
+            source: CallError::Rejected(Rejection::Compacted),
+            ..
+        } => Failure::error(format!("revision {revision} has been compacted\n{OTHER_SOURCES}")),
+        error => failure(error),
+    }
+}
+
+pub(super) fn failure(error: impl Into<RunError>) -> Failure {
+    let error = error.into();
+    let advice = match &error {
+        RunError::Spool(_) => {
+            return Failure::io(format!("{error}\nSet TMPDIR to a directory with enough space."));
+        }
+        RunError::Cluster(Error::Call {
+            source: CallError::Rejected(rejection),
+            ..
+        }) => match rejection {
+            Rejection::Compacted => Some("A compaction interrupted the command. Run it again."),
+            Rejection::TooManyOps => Some("Set --max-txn-ops to the limit of the servers."),
+            Rejection::RequestTooLarge => {
+                Some("Lower --max-txn-ops, or raise max-request-bytes on the servers.")
+            }
+            _ => None,
+        },
+        RunError::Cluster(_) => None,
+    };
+    Failure::error(error).with_line(advice)
+}

@@ -1,0 +1,202 @@
+//! Converts between times and revisions. Only Quorate's members know when they applied a revision.
+
+use super::session::{OTHER_SOURCES, probe, rollback_command};
+use crate::command::console;
+use crate::context::{Context, revision};
+use crate::exit::{Failure, Result};
+use crate::go;
+use crate::print::age::now_ms;
+use crate::print::console::time;
+use bytes::Bytes;
+use client::pb::quorate::console::v1::cluster_event::Kind;
+use client::pb::quorate::console::v1::{ClusterEvent, HistoryRequest, OverviewRequest, RevisionTime};
+use client::{Client, kv};
+use futures::StreamExt;
+use model::KeyRange;
+
+/// Parses a time, or a duration before now, to milliseconds since 1970.
+pub(super) fn parse(text: &str) -> Result<i64, String> {
+    let now_ms = now_ms();
+    if let Ok(ago) = go::parse_duration(text.trim_start_matches('-').trim_end_matches(" ago")) {
+        return Ok(now_ms - ago.as_millis() as i64);
+    }
+    let local = || {
+        let time: jiff::civil::DateTime = text.parse()?;
+        // The hour that repeats when daylight saving time ends needs a zone.
+        jiff::tz::TimeZone::system()
+            .to_ambiguous_timestamp(time)
+            .unambiguous()
+    };
+    let time = text.parse::<jiff::Timestamp>().or_else(|_| local());
+    let time = time.map_err(|_| "expected a time such as 2026-12-18T16:45:00Z, or a duration such as 10m")?;
+    if time.as_millisecond() > now_ms {
+        return Err(format!("{time} is in the future"));
+    }
+    Ok(time.as_millisecond())
+}
+
+/// A revision that changed a prefix.
+#[derive(Clone, Copy)]
+pub(super) struct Change {
+    revision: i64,
+    /// `None` for a revision from before the member's start.
+    pub time: Option<RevisionTime>,
+}
+
+impl Change {
+    fn may_be_after(&self, time_ms: i64) -> bool {
+        self.time
+            .is_some_and(|time| time.time_ms + time.error_ms > time_ms)
+    }
+}
+
+/// A member's history.
+pub(super) struct History<'a> {
+    client: &'a Client,
+    /// The compacted revision in the last response.
+    compacted: i64,
+}
+
+impl History<'_> {
+    pub(super) fn new(client: &Client) -> History<'_> {
+        History { client, compacted: 0 }
+    }
+
+    /// Returns the newest change of a prefix from revision `first` to `last`.
+    pub(super) async fn newest(
+        &mut self,
+        prefix: &Bytes,
+        first: i64,
+        last: i64,
+    ) -> client::Result<Option<Change>> {
+        let request = HistoryRequest {
+            key: prefix.clone(),
+            prefix: true,
+            min_revision: first,
+            max_revision: last,
+            limit: 1,
+            keys_only: true,
+            ..Default::default()
+        };
+        let mut responses = self.client.history(request).await?;
+        let mut newest = None;
+        while let Some(response) = responses.next().await.transpose()? {
+            self.compacted = response.compact_revision;
+            if let Some(event) = response.changes.first().and_then(|change| change.event.as_ref()) {
+                newest = Some(Change {
+                    revision: kv::key_value(&event.kv)?.mod_revision,
+                    time: response.times.first().copied(),
+                });
+            }
+        }
+        Ok(newest)
+    }
+
+    /// Returns the last change before a time, and the first that may be after it, by binary search.
+    async fn around(
+        &mut self,
+        prefix: &Bytes,
+        latest: i64,
+        time_ms: i64,
+    ) -> client::Result<(Option<Change>, Option<Change>)> {
+        let mut found = (None, None);
+        let mut unknown = 1..latest + 1;
+        while !unknown.is_empty() {
+            let middle = unknown.start.midpoint(unknown.end - 1);
+            match self.newest(prefix, unknown.start, middle).await? {
+                Some(change) if change.may_be_after(time_ms) => {
+                    found.1 = Some(change);
+                    unknown.end = change.revision;
+                }
+                change => {
+                    found.0 = change.or(found.0);
+                    unknown.start = middle + 1;
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns whether the changes that are compacted or have no time all precede a time.
+    async fn reaches(&mut self, before: Option<Change>, time_ms: i64) -> client::Result<bool> {
+        let bound = match before {
+            Some(change) => Some(change),
+            None if self.compacted == 0 => return Ok(true),
+            // A change of any other key dates the end of the compacted history too.
+            None => {
+                self.newest(&Bytes::new(), self.compacted, self.compacted + 1)
+                    .await?
+            }
+        };
+        if bound.is_some_and(|change| change.time.is_some() && !change.may_be_after(time_ms)) {
+            return Ok(true);
+        }
+        let request = OverviewRequest {
+            local: true,
+            with_timeline: true,
+            samples_after_ms: i64::MAX,
+        };
+        let overview = self.client.overview(request).await?;
+        let compacted = self.compacted.to_string();
+        let is_last_compaction = |event: &&ClusterEvent| {
+            event.kind() == Kind::Compaction
+                && event.description.split([' ', '.']).any(|word| word == compacted)
+        };
+        let compaction = overview.events.iter().rfind(is_last_compaction);
+        if before.is_none() && compaction.is_some_and(|event| event.time_ms <= time_ms) {
+            return Ok(true);
+        }
+        let status = overview.members.iter().find_map(|member| member.status.as_ref());
+        let was_running = status.is_some_and(|status| overview.time_ms - status.uptime_us / 1000 <= time_ms);
+        Ok(was_running && bound.is_some_and(|change| change.time.is_none()))
+    }
+}
+
+/// Returns a revision at which the prefix was as at `time_ms`. Fails rather than guess.
+pub(super) async fn revision_at(context: &Context, prefix: &Bytes, time_ms: i64) -> Result<i64> {
+    let client = console::client(context).await?;
+    let timed = client.with_timeout(Some(context.timeout));
+    let latest = revision(
+        &timed
+            .range(probe(&KeyRange::prefix(prefix.clone())))
+            .await?
+            .header,
+    );
+    let mut history = History::new(&client);
+    let (before, after) = history.around(prefix, latest, time_ms).await.map_err(failure)?;
+    let target = after.map_or(latest, |change| change.revision - 1);
+    let command = rollback_command(&context.program, prefix, target);
+    if !history.reaches(before, time_ms).await.map_err(failure)? {
+        let advice = after.map(|_| format!("To undo the changes that it can date, run:\n  {command}"));
+        let message = format!(
+            "the member cannot tell the state at {}, because it has started or compacted its history since",
+            time(time_ms)
+        );
+        let sources = (history.compacted > 0).then_some(OTHER_SOURCES);
+        let listing = "Without --to-time, this command lists the revisions.";
+        return Err(Failure::error(message)
+            .with_line(Some(listing))
+            .with_line(advice.as_deref())
+            .with_line(sources));
+    }
+    match after.and_then(|change| change.time) {
+        Some(close) if close.time_ms - close.error_ms < time_ms => Err(Failure::error(format!(
+            "revision {} was written at {} ±{} s, which may be before or after --to-time\n\
+             To undo it and all later changes, run:\n  {command}",
+            close.revision,
+            time(close.time_ms),
+            close.error_ms / 1000 + 1
+        ))),
+        _ => Ok(target),
+    }
+}
+
+fn failure(error: client::Error) -> Failure {
+    if error.is_unimplemented() {
+        return Failure::error(
+            "--to-time needs Quorate with its console; etcd does not record when keys change\n\
+             Run the command without --to-time to list the revisions, and then use --to-revision.",
+        );
+    }
+    console::failure(error)
+}

@@ -1,0 +1,71 @@
+//! Reads past changes through a watch, which is the only way that etcd's API offers.
+
+use bytes::Bytes;
+use client::pb::etcdserverpb::WatchCreateRequest;
+use client::{Client, Watcher, kv};
+use model::KeyRange;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Pause after which a watch is asked whether it has sent everything.
+const PROGRESS_PAUSE: Duration = Duration::from_millis(100);
+/// Watch ID of the response to that question.
+const PROGRESS_ID: i64 = -1;
+/// Time after which a watch that sends nothing has failed. Early releases of etcd 3.4 and 3.5 report no progress.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+/// The events of some revisions, oldest first.
+pub(crate) struct Replay {
+    watcher: Watcher,
+    last: i64,
+    events: std::vec::IntoIter<Bytes>,
+}
+
+impl Replay {
+    pub(crate) fn new(
+        client: &Client,
+        range: &KeyRange,
+        revisions: RangeInclusive<i64>,
+        prev_kv: bool,
+    ) -> Replay {
+        let watcher = client.with_timeout(None).watch(WatchCreateRequest {
+            key: range.start().clone(),
+            range_end: range.range_end(),
+            start_revision: *revisions.start(),
+            prev_kv,
+            ..Default::default()
+        });
+        Replay {
+            watcher,
+            last: *revisions.end(),
+            events: Default::default(),
+        }
+    }
+
+    /// Returns the next event, or `None` after the last revision.
+    pub(crate) async fn event(&mut self) -> client::Result<Option<kv::Event>> {
+        let mut heard = Instant::now();
+        let mut pause = PROGRESS_PAUSE;
+        loop {
+            if let Some(event) = self.events.next() {
+                return Ok(Some(kv::event(&event)?).filter(|event| event.kv.mod_revision <= self.last));
+            }
+            let Ok(response) = tokio::time::timeout(pause, self.watcher.next()).await else {
+                if heard.elapsed() >= SILENCE_MAX {
+                    return Err(client::Error::Timeout);
+                }
+                // The timeout also cancels the opening of the stream, which takes longer with a distant member.
+                pause += PROGRESS_PAUSE;
+                self.watcher.request_progress().await;
+                continue;
+            };
+            let response = response?;
+            heard = Instant::now();
+            if response.watch_id == PROGRESS_ID && response.header.unwrap_or_default().revision >= self.last {
+                return Ok(None);
+            }
+            self.events = response.events.into_iter();
+        }
+    }
+}
