@@ -1,16 +1,19 @@
 //! `backup restore-prefix`
 
+mod snapshot;
+
 use crate::backup_cli::{Connection, RestorePrefix};
 use crate::directory::Engine;
 use crate::{Result, log, source};
 use bytes::Bytes;
 use client::{Client, Tls};
-use ctl::{Failure, go, write_out};
-use model::pb::etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest, RangeResponse, TxnRequest};
-use model::{KeyRange, Rejection};
-use restore_prefix::{Action, CallError, Cluster, Policy};
+use ctl::{BlockingClient, Failure, go, write_out};
+use model::KeyRange;
+use model::pb::etcdserverpb::RangeRequest;
+use restore_prefix::{Action, Cluster, Policy, RunError};
 use std::collections::BTreeMap;
 use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use tokio::runtime::Runtime;
 
 pub fn run(flags: &RestorePrefix) -> Result {
@@ -27,9 +30,10 @@ pub fn run(flags: &RestorePrefix) -> Result {
     }
     let prefix = Bytes::copy_from_slice(prefix.as_bytes());
     let range = KeyRange::new(prefix.clone(), client::kv::prefix_end(&prefix));
-    let request = source::request(&flags.source, &flags.point)?;
+    let is_snapshot = Path::new(&flags.source.from).is_file();
+    let request = (!is_snapshot).then(|| request(flags)).transpose()?;
     // A wrong address or a missing permission must not wait for the download.
-    let mut cluster = Remote::connect(&flags.connection)?;
+    let (_runtime, mut cluster) = connect(&flags.connection)?;
     let probe = cluster.range(RangeRequest {
         key: prefix,
         range_end: range.range_end(),
@@ -42,6 +46,12 @@ pub fn run(flags: &RestorePrefix) -> Result {
         .unwrap_or_default()
         .cluster_id;
 
+    let Some(request) = request else {
+        let (history, revision) = snapshot::read(flags, &range)?;
+        return restore(flags, revision, |policy, report| {
+            restore_prefix::run_sorted(&mut history.latest(), &range, &mut cluster, policy, report)
+        });
+    };
     let temporary = source::temporary_dir(flags.temp_dir.as_deref())?;
     let replay = source::replay(&flags.source, &request, temporary.path(), Engine::DEFAULT)?;
     if cluster_id != replay.timeline().cluster {
@@ -52,6 +62,38 @@ pub fn run(flags: &RestorePrefix) -> Result {
         let fields = [("cluster-id", &own[..]), ("backup-cluster-id", &other)];
         log("warn", "the backup is that of another cluster", &fields);
     }
+    restore(flags, replay.revision(), |policy, report| {
+        Ok(restore_prefix::run(
+            &*replay.view(),
+            &range,
+            &mut cluster,
+            policy,
+            report,
+        )?)
+    })
+}
+
+/// Converts the flags that select a state of a continuous backup.
+fn request(flags: &RestorePrefix) -> Result<restore::Request> {
+    let from = &flags.source.from;
+    source::request(&flags.source, &flags.point).map_err(|mut failure| {
+        // A snapshot needs none of these flags, so its name may just be mistyped.
+        if let Some(message) = &mut failure.message
+            && !from.contains("://")
+            && !Path::new(from).exists()
+        {
+            *message += &format!(", or a snapshot file; {from} does not exist");
+        }
+        failure
+    })
+}
+
+/// Runs `copy`, and prints what it does with the keys.
+fn restore(
+    flags: &RestorePrefix,
+    revision: i64,
+    copy: impl FnOnce(Policy, &mut dyn FnMut(Action, &[u8])) -> Result<(), RunError>,
+) -> Result {
     let policy = Policy {
         apply: flags.apply,
         overwrite: flags.overwrite,
@@ -66,14 +108,13 @@ pub fn run(flags: &RestorePrefix) -> Result {
             printed = write_out(format!("{} {}\n", describe(action).0, go::quote(key)).as_bytes());
         }
     };
-    let result = restore_prefix::run(&*replay.view(), &range, &mut cluster, policy, &mut report);
-    result.map_err(|error| {
+    copy(policy, &mut report).map_err(|error| {
         Failure::error(format!(
             "{error}. The prefix can be partly restored; run the same command again to continue"
         ))
     })?;
     printed?;
-    summarize(&counts, replay.revision(), flags.apply)
+    summarize(&counts, revision, flags.apply)
 }
 
 /// Returns the label of an action, and its explanation in the summary.
@@ -116,84 +157,50 @@ fn summarize(counts: &BTreeMap<Action, u64>, revision: i64, is_applied: bool) ->
     }
 }
 
-/// A cluster behind blocking calls.
-struct Remote {
-    client: Client,
-    runtime: Runtime,
-}
-
-impl Remote {
-    fn connect(flags: &Connection) -> Result<Remote> {
-        let identity = match (&flags.cert, &flags.key) {
-            (Some(cert), Some(key)) => Some((cert.clone(), key.clone())),
-            (None, None) => None,
-            _ => return Err(Failure::arguments("--cert and --key require each other")),
-        };
-        let credentials = match (flags.user.as_deref(), flags.password.as_deref()) {
-            (None, _) => None,
-            (Some(user), Some(password)) => Some((user, password)),
-            (Some(user), None) => {
-                let missing =
-                    || Failure::arguments("--user requires a password: use --password or ETCDCTL_PASSWORD");
-                Some(user.split_once(':').ok_or_else(missing)?)
-            }
-        };
-        let options = client::Options {
-            endpoints: flags
-                .endpoints
-                .iter()
-                .map(|endpoint| endpoint.trim().to_owned())
-                .collect(),
-            connect_first: true,
-            timeout: Some(flags.command_timeout).filter(|timeout| !timeout.is_zero()),
-            // The server's limit decides.
-            request_bytes_max: i32::MAX as usize,
-            credentials: credentials.map(|(user, password)| (user.to_owned(), password.to_owned())),
-            tls: (identity.is_some() || flags.cacert.is_some()).then(|| Tls {
-                trusted_ca: flags.cacert.clone(),
-                identity,
-                ..Tls::default()
-            }),
-            ..client::Options::default()
-        };
-        // A thread of its own keeps the connection alive during the download.
-        let mut runtime = tokio::runtime::Builder::new_multi_thread();
-        let runtime = runtime
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .map_err(Failure::io)?;
-        let client = runtime
-            .block_on(Client::connect(options))
-            .map_err(Failure::connection)?;
-        Ok(Remote { client, runtime })
-    }
-
-    fn call<T>(&self, call: impl Future<Output = client::Result<T>>) -> Result<T, CallError> {
-        self.runtime.block_on(call).map_err(|error| {
-            let certain = [
-                Rejection::LeaseNotFound,
-                Rejection::TooManyOps,
-                Rejection::RequestTooLarge,
-                Rejection::ResponseTooLarge,
-            ];
-            let rejection = certain.into_iter().find(|rejection| error.is(*rejection));
-            rejection.map_or_else(|| CallError::Failed(error.to_string()), CallError::Rejected)
-        })
-    }
-}
-
-impl Cluster for Remote {
-    fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, CallError> {
-        self.call(self.client.range(request))
-    }
-
-    fn txn(&mut self, request: TxnRequest) -> Result<bool, CallError> {
-        Ok(self.call(self.client.txn(request))?.succeeded)
-    }
-
-    fn has_lease(&mut self, id: i64) -> Result<bool, CallError> {
-        let request = LeaseTimeToLiveRequest { id, keys: false };
-        Ok(self.call(self.client.lease_time_to_live(request))?.ttl >= 0)
-    }
+/// Returns a client, and the runtime that must outlive it.
+fn connect(flags: &Connection) -> Result<(Runtime, BlockingClient)> {
+    let identity = match (&flags.cert, &flags.key) {
+        (Some(cert), Some(key)) => Some((cert.clone(), key.clone())),
+        (None, None) => None,
+        _ => return Err(Failure::arguments("--cert and --key require each other")),
+    };
+    let credentials = match (flags.user.as_deref(), flags.password.as_deref()) {
+        (None, _) => None,
+        (Some(user), Some(password)) => Some((user, password)),
+        (Some(user), None) => {
+            let missing =
+                || Failure::arguments("--user requires a password: use --password or ETCDCTL_PASSWORD");
+            Some(user.split_once(':').ok_or_else(missing)?)
+        }
+    };
+    let options = client::Options {
+        endpoints: flags
+            .endpoints
+            .iter()
+            .map(|endpoint| endpoint.trim().to_owned())
+            .collect(),
+        connect_first: true,
+        timeout: Some(flags.command_timeout).filter(|timeout| !timeout.is_zero()),
+        // The server's limit decides.
+        request_bytes_max: i32::MAX as usize,
+        credentials: credentials.map(|(user, password)| (user.to_owned(), password.to_owned())),
+        tls: (identity.is_some() || flags.cacert.is_some()).then(|| Tls {
+            trusted_ca: flags.cacert.clone(),
+            identity,
+            ..Tls::default()
+        }),
+        ..client::Options::default()
+    };
+    // A thread of its own keeps the connection alive during the download.
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    let runtime = runtime
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .map_err(Failure::io)?;
+    let client = runtime
+        .block_on(Client::connect(options))
+        .map_err(Failure::connection)?;
+    let cluster = BlockingClient::new(client, runtime.handle().clone());
+    Ok((runtime, cluster))
 }
