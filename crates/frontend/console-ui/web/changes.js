@@ -15,7 +15,7 @@ const PART = 50;
 /**
  * Returns a list that is loaded from the stream at `path`. `showsKeys` is whether it has changes of several keys.
  * `revisions(change)` returns the two revisions that an opened change compares, and `actions(change, value)` its
- * buttons.
+ * buttons. A deletion has no value.
  */
 export function changeList(path, request, { showsKeys, revisions = ofHistory, actions, nothing }) {
   const changes = [];
@@ -69,7 +69,8 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
     const [from, to] = revisions(change);
     const load = (revision) => api.read('console/value', { key, revision }, controller.signal);
     try {
-      values.after = change.event.type === 'DELETE' ? {} : await load(to);
+      const isDeletion = change.event.type === 'DELETE';
+      values.after = isDeletion ? {} : await load(to).catch((error) => loadSurvivor(change.event.kv, error));
       values.before = isCreation(change)
         ? {}
         : await load(from).catch((error) => {
@@ -81,6 +82,18 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
       values.failure = error;
     }
     redraw();
+  }
+
+  /** A compaction keeps the version that was current at its revision, but only later revisions can still read it. */
+  async function loadSurvivor({ key, mod_revision: written }, error) {
+    if (!error.isCompacted) throw error;
+    // The compaction can be newer than the list.
+    let revision;
+    const body = { key, max_revision: written, limit: 1, keys_only: true };
+    await api.stream('console/history', body, controller.signal, (response) => (revision = response.compact_revision));
+    const response = await api.read('console/value', { key, revision }, controller.signal);
+    if (response.kv?.mod_revision !== written) throw error;
+    return response;
   }
 
   function row(change, i) {
@@ -108,7 +121,7 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
           values.failure ? failureView(values.failure) : (values.view ?? h('p', { class: 'loading' }, 'Loading…')),
           showsKeys && h('p', {}, 'Open ', keyLink(kv.key)),
           kv.lease && h('p', {}, 'Lease ', leaseLink(kv.lease)),
-          values.after?.kv && actions?.(change, values.after.kv.value ?? ''),
+          values.after && actions?.(change, values.after.kv && (values.after.kv.value ?? '')),
         ),
     );
   }

@@ -272,7 +272,8 @@ export function keyPanel(key, onChanged) {
       { key },
       {
         nothing: ['No history', 'All changes of this key were compacted.'],
-        actions: (_, old) => session.state.isEditing && button('Restore this version', () => restore(old)),
+        actions: (_, old) =>
+          session.state.isEditing && old !== undefined && button('Restore this version', () => restore(old)),
       },
     );
     return history.view();
