@@ -5,6 +5,9 @@ import { count } from './format.js';
 import { jsonError, objectMembers, place } from './jsoncheck.js';
 
 const KEYS_MAX = 100_000;
+/** The fields of the files of `quoratectl export`, and what precedes base64 in them. */
+const EXPORT_FIELDS = ['quorate-prefix', 'quorate-keys', 'quorate-end'];
+const BINARY = '!!binary';
 const FORMAT =
   'The file must be an object such as {"name": "value"}, an export, or the output of "quoratectl get --prefix -w json".';
 
@@ -38,6 +41,7 @@ export function parseImport(text, prefix = '') {
   if (typeof file !== 'object' || file === null || Array.isArray(file)) {
     throw new Error(`This JSON is not an object. ${FORMAT}`);
   }
+  if (EXPORT_FIELDS.some((name) => name in file)) return parseExport(text, file['quorate-prefix']);
   const { kvs } = file;
   if (!Array.isArray(kvs)) {
     // The tools leave out an empty list.
@@ -69,25 +73,58 @@ export function parseImport(text, prefix = '') {
 }
 
 /**
+ * Returns the keys of a file from `quoratectl export`.
+ * @param {string} text
+ * @param {unknown} prefix
+ * @returns {Entry[]}
+ */
+function parseExport(text, prefix) {
+  const members = objectMembers(text);
+  const stray = members.find(
+    ({ name }, i) => !EXPORT_FIELDS.includes(name) || members.findIndex((other) => other.name === name) < i,
+  );
+  if (stray) throw new Error(`The field at ${place(text, stray.offset)} is repeated, or is outside "quorate-keys".`);
+  const keys = members.find(({ name }) => name === 'quorate-keys');
+  if (typeof prefix !== 'string' || !keys?.source.startsWith('{')) {
+    throw new Error('The export is incomplete: it needs "quorate-prefix" and "quorate-keys".');
+  }
+  // Blanks keep the positions in errors right.
+  const blanks = text.slice(0, text.indexOf('{', keys.offset)).replace(/[^\n]/g, ' ');
+  return parsePlain(blanks + keys.source, encodeExported(prefix), encodeExported);
+}
+
+/**
+ * @param {string} text
+ * @returns {string}
+ */
+function encodeExported(text) {
+  if (!text.startsWith(BINARY)) return encode(text);
+  const encoded = text.slice(BINARY.length).trim();
+  if (!isBase64(encoded)) throw new Error(`${JSON.stringify(text.slice(0, 60))} is not base64.`);
+  return encoded;
+}
+
+/**
  * Returns a key for each member of an object. A string is stored without its quotes, and other values as they are written.
  * @param {string} text
  * @param {string} prefix
+ * @param {(text: string) => string} toBytes Converts a name or value to base64.
  * @returns {Entry[]}
  */
-function parsePlain(text, prefix) {
+function parsePlain(text, prefix, toBytes = encode) {
   const members = objectMembers(text);
   if (members.length > KEYS_MAX) throw new Error(`The file has more than ${count(KEYS_MAX)} keys.`);
   const names = new Set();
   return members.map(({ name, offset, source }) => {
     const value = source.startsWith('"') ? JSON.parse(source) : source.replaceAll('\r\n', '\n');
     const fault =
-      (names.has(name) && 'occurs twice') ||
+      (names.has(toBytes(name)) && 'occurs twice') ||
       (name === '' && prefix === '' && 'is empty') ||
       // An encoder would replace it.
       (/\p{Cs}/u.test(`${name} ${value}`) && 'or its value has half of a surrogate pair');
     if (fault) throw new Error(`The name ${JSON.stringify(name.slice(0, 60))} (${place(text, offset)}) ${fault}.`);
-    names.add(name);
-    return { key: btoa(atob(prefix) + atob(encode(name))), value: encode(value) };
+    names.add(toBytes(name));
+    return { key: btoa(atob(prefix) + atob(toBytes(name))), value: toBytes(value) };
   });
 }
 
