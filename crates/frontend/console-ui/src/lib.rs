@@ -85,6 +85,7 @@ files! {
     "permissions.js",
     "quorum.js",
     "resource.js",
+    "rollback.js",
     "search.js",
     "session.js",
     "settings.js",

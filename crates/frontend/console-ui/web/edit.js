@@ -6,6 +6,10 @@ import { size } from './bytes.js';
 // The server accepts 128 operations per transaction by default.
 const BATCH = 100;
 const BATCH_BYTES_MAX = 1_000_000;
+// The server's default limits, and the bytes that a change needs besides its key and value.
+const ATOMIC_CHANGES_MAX = 128;
+const ATOMIC_BYTES_MAX = 1532 * 1024;
+const FRAMING_BYTES = 56;
 
 function unchanged(key, revision) {
   // A key that does not exist has the revision 0.
@@ -80,6 +84,22 @@ export async function changeAll(changes, progress) {
     progress(done, skipped);
   }
   return { done, skipped };
+}
+
+/** Returns whether the server accepts the changes in one transaction. */
+export function fitsOneTransaction(changes) {
+  if (changes.length > ATOMIC_CHANGES_MAX) return false;
+  const bytes = changes.reduce((sum, { key, value }) => sum + 2 * size(key) + size(value) + FRAMING_BYTES, 0);
+  return changes.length <= 1 || bytes <= ATOMIC_BYTES_MAX;
+}
+
+/** Like `changeAll`, but carries out all changes or none. Returns whether it did. */
+export async function changeAtomically(changes) {
+  const compare = changes.map(({ key, revision }) => unchanged(key, revision));
+  const response = await api.write('kv/txn', { compare, success: changes.map(operation) }).catch((failure) => {
+    throw Object.assign(failure, { keys: changes.length });
+  });
+  return Boolean(response.succeeded);
 }
 
 function operation({ key, revision, value }) {

@@ -1,7 +1,7 @@
 // Export, import and deletion of many keys. Import and deletion show what they would change before they do it.
 
 import * as api from './api.js';
-import { fromBase64, prefixRange, size, toBase64 } from './bytes.js';
+import { fromBase64, plain, prefixRange, size, toBase64 } from './bytes.js';
 import { h, redraw } from './dom.js';
 import { changeAll } from './edit.js';
 import { bytes, count, plural } from './format.js';
@@ -44,7 +44,7 @@ export async function exportKeys(prefix) {
         parts.push(text);
       }
       if (length > EXPORT_BYTES_MAX) {
-        throw new Error(`more than ${bytes(EXPORT_BYTES_MAX)}. Use "quoratectl get --prefix -w json", or a backup`);
+        throw new Error(`more than ${bytes(EXPORT_BYTES_MAX)}. Use "quoratectl export", or a backup`);
       }
       announce(`Exporting: ${plural(keys, 'key')}, ${bytes(length)}`);
     });
@@ -57,13 +57,20 @@ export async function exportKeys(prefix) {
   announce(`Exported ${plural(keys, 'key')} at revision ${count(at)}`);
 }
 
+/** Returns the sentence that tells how to undo a change of many keys, which can span several revisions. */
+export function undoHint(prefix, revision) {
+  return `To undo this, open "Compare revisions" for ${plain(prefix, 60)}, and roll back to revision ${revision}.`;
+}
+
 /** Returns the dialog that deletes all keys with a prefix. */
 export function deletion(prefix, close) {
+  let before;
   return preview({
     title: 'Delete all of these keys?',
     prepare: async (signal) => {
       const changes = [];
-      await eachPart(prefix, { keys_only: true }, signal, (kvs, total) => {
+      await eachPart(prefix, { keys_only: true }, signal, (kvs, total, revision) => {
+        before ??= revision;
         if (total > DELETE_KEYS_MAX) {
           throw new Error(
             `These are ${count(total)} keys. Choose a prefix with at most ${count(DELETE_KEYS_MAX)}, or use ` +
@@ -76,6 +83,7 @@ export function deletion(prefix, close) {
     },
     action: (changes) => `Delete ${plural(changes.length, 'key')}`,
     isDangerous: true,
+    afterwards: () => undoHint(prefix, before),
     close,
   });
 }
@@ -111,8 +119,11 @@ async function compare(entries, signal) {
   return changes;
 }
 
-/** Returns a dialog that first shows the changes, then carries them out, then shows the result. */
-function preview({ title, prepare, action, isDangerous, close }) {
+/**
+ * Returns a dialog that first shows the changes, then carries them out, then shows the result. Optionally, `notes`
+ * returns sentences for the preview, `afterwards` one for the result, and `apply` replaces `changeAll`.
+ */
+export function preview({ title, prepare, action, isDangerous, close, notes, apply, afterwards }) {
   const controller = new AbortController();
   let changes = null;
   let failure = null;
@@ -131,7 +142,7 @@ function preview({ title, prepare, action, isDangerous, close }) {
     result = { done: 0, skipped: 0 };
     redraw();
     try {
-      await changeAll(changes, (done, skipped) => {
+      await (apply ?? changeAll)(changes, (done, skipped) => {
         result = { done, skipped };
         redraw();
       });
@@ -165,6 +176,7 @@ function preview({ title, prepare, action, isDangerous, close }) {
     const kinds = { created: 'good', deleted: 'critical' };
     return [
       h('p', {}, h('strong', {}, summary() || 'There is nothing to change')),
+      notes?.(changes).map((note) => note && h('p', {}, note)),
       h(
         'ul',
         { class: 'preview', tabindex: 0, 'aria-label': 'Keys' },
@@ -178,6 +190,7 @@ function preview({ title, prepare, action, isDangerous, close }) {
               ' ',
               h('span', { class: 'mono key' }, bytesText(change.key, 300)),
               change.value !== undefined && h('span', { class: 'muted' }, ` ${bytes(size(change.value))}`),
+              change.detail,
             ),
           ),
       ),
@@ -200,6 +213,7 @@ function preview({ title, prepare, action, isDangerous, close }) {
       unknown > 0 && h('p', {}, `The outcome is unknown for ${plural(unknown, 'key')}. A new preview shows what is left.`),
       failure && rest > 0 && h('p', {}, `Not done: ${plural(rest, 'key')}.`),
       skipped > 0 && h('p', {}, `Left out, because they were changed after the preview: ${plural(skipped, 'key')}.`),
+      !isRunning && made + unknown > 0 && afterwards && h('p', {}, afterwards()),
     );
   }
 

@@ -6,6 +6,7 @@ import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { bytes, count, plural } from '../format.js';
 import { outcomeText } from '../outcome.js';
+import { prefixesOf, rollback } from '../rollback.js';
 import * as session from '../session.js';
 import { spaceList } from '../space.js';
 import { deletion, exportKeys, importing } from '../transfer.js';
@@ -47,9 +48,16 @@ export function prefixPanel(prefix, { revision, onChanged }) {
       {
         showsKeys: true,
         nothing: ['No changes', 'All changes of these keys were compacted.'],
+        actions: rollbackButtons,
       },
     );
     return list.view();
+  }
+
+  function rollbackButtons({ event: { kv } }) {
+    const choice = (chosen) => button(`${plain(chosen, 60)}…`, () => show(rollback(chosen, kv.mod_revision, done)));
+    const choices = session.state.isEditing ? prefixesOf(prefix, kv.key).map(choice) : [];
+    return choices.length > 0 && h('div', { class: 'actions' }, 'Undo this and all later changes under', choices);
   }
 
   function spaceTab() {
@@ -73,6 +81,9 @@ export function prefixPanel(prefix, { revision, onChanged }) {
       );
       redraw();
     };
+    const rollBack = (event) => {
+      if (event.currentTarget.form.reportValidity()) show(rollback(prefix, String(BigInt(from) + 1n), done));
+    };
     const input = (value, set, props) =>
       h('input', {
         inputmode: 'numeric',
@@ -95,6 +106,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
           input(to, (value) => (to = value), { placeholder: 'latest' }),
         ),
         h('button', { type: 'submit' }, 'Compare'),
+        session.state.isEditing && prefix && button('Roll back…', rollBack),
       ),
       compared
         ? compared.view()
@@ -125,6 +137,8 @@ export function prefixPanel(prefix, { revision, onChanged }) {
       list = null;
       space?.close();
       space = null;
+      compared?.close();
+      compared = null;
     }
     redraw();
   }
@@ -160,6 +174,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
               onchange: chooseFile,
             }),
           ),
+          prefix && button('Undo last change…', () => show(rollback(prefix, null, done))),
           prefix && button('Delete all…', () => show(deletion(prefix, done)), { class: 'danger' }),
         ],
       ),

@@ -1,0 +1,158 @@
+// Returns a prefix to an earlier revision, by the same rules as `quoratectl rollback`.
+
+import * as api from './api.js';
+import { decode, plain, size } from './bytes.js';
+import { h } from './dom.js';
+import { changeAll, changeAtomically, fitsOneTransaction } from './edit.js';
+import { bytes, count, plural } from './format.js';
+import { diffView } from './linediff.js';
+import { preview, undoHint } from './transfer.js';
+
+// Both versions of each key are in the memory of the browser.
+const KEYS_MAX = 10_000;
+const BYTES_MAX = 100_000_000;
+/** Number of changes whose values are shown, and the largest size of these values. */
+const DIFFS_MAX = 20;
+const DIFF_BYTES_MAX = 20_000;
+/** Number of prefixes that are offered for one key. */
+const LEVELS_MAX = 4;
+const OTHER_SOURCES = 'An export, a snapshot or a backup may still have the keys. See docs/undo.md#after-a-compaction';
+
+/**
+ * @typedef {{ key: string, value?: string, lease?: string, mod_revision?: string }} KeyValue
+ * @typedef {{ type?: string, kv: KeyValue, prev_kv?: KeyValue }} KeyEvent
+ * @typedef {{ changes?: { event: KeyEvent }[], cursor?: string, restricted?: boolean }} Part
+ * @typedef {{ key: string, revision: string, kind: string, value?: string, detail?: unknown }} Change
+ */
+
+/**
+ * Returns the open prefix, and the longer ones that contain a key. The tree no longer leads to a deleted prefix.
+ * @param {string} open
+ * @param {string} key
+ * @returns {string[]}
+ */
+export function prefixesOf(open, key) {
+  const name = atob(key);
+  const ends = [...name.matchAll(/\//g)].map(({ index }) => index + 1);
+  const longer = ends.filter((end) => end > Math.max(1, atob(open).length)).map((end) => btoa(name.slice(0, end)));
+  return [open, ...longer].filter(Boolean).slice(0, LEVELS_MAX);
+}
+
+/**
+ * Returns the dialog that undoes a revision and all later ones.
+ * @param {string} prefix
+ * @param {string | null} first The first revision to undo; `null` for the last one that changed the prefix.
+ * @param {(hasChanged: boolean) => void} close
+ */
+export function rollback(prefix, first, close) {
+  let target = '';
+  let undoRevision = '';
+  let leased = 0;
+  let isRestricted = false;
+
+  /** @param {AbortSignal} signal */
+  async function compare(signal) {
+    target = String(BigInt(first ?? (await lastChange(prefix, signal))) - 1n);
+    /** @type {Change[]} */
+    const changes = [];
+    let length = 0;
+    let cursor = '';
+    /** @param {Part} part */
+    const receive = (part) => {
+      for (const { event } of part.changes ?? []) {
+        length += size(event.kv.value) + size(event.prev_kv?.value);
+        if (event.kv.lease || event.prev_kv?.lease) leased++;
+        else changes.push(reverse(event, changes.length < DIFFS_MAX));
+      }
+      if (changes.length > KEYS_MAX || length > BYTES_MAX) {
+        const limits = `${count(KEYS_MAX)} keys or ${bytes(BYTES_MAX)}`;
+        throw new Error(`More than ${limits} differ. Use "quoratectl rollback" with --to-revision ${target}.`);
+      }
+      cursor = part.cursor ?? '';
+      isRestricted ||= Boolean(part.restricted);
+    };
+    do {
+      await api.stream('console/diff', { prefix, from_revision: target, limit: KEYS_MAX, cursor }, signal, receive);
+    } while (cursor);
+    return changes;
+  }
+
+  /** @param {Change[]} changes */
+  function notes(changes) {
+    const atomicity = fitsOneTransaction(changes)
+      ? 'All keys change in one transaction.'
+      : 'This is not atomic: it needs several transactions, and clients will see the states in between.';
+    return [
+      changes.length > 0 && `These keys return to revision ${count(target)}. ${atomicity}`,
+      leased > 0 && `Skipping ${plural(leased, 'key')} with a lease, so that no lock is revived or broken.`,
+      isRestricted && 'Keys that you may not read are left out.',
+    ];
+  }
+
+  /**
+   * @param {Change[]} changes
+   * @param {(done: number, skipped: number) => void} progress
+   */
+  async function apply(changes, progress) {
+    const { header } = await api.read('kv/range', { key: changes[0].key, count_only: true }, undefined);
+    undoRevision = header.revision;
+    if (!fitsOneTransaction(changes)) await changeAll(changes, progress);
+    else if (await changeAtomically(changes)) progress(changes.length, 0);
+    else throw new Error('another client changed one of these keys after the preview, so nothing was changed');
+  }
+
+  return preview({
+    title: `Roll back ${plain(prefix, 60)}?`,
+    prepare: (/** @type {AbortSignal} */ signal) =>
+      compare(signal).catch((error) => {
+        throw error.isCompacted ? new Error(`Revision ${count(target)} has been compacted. ${OTHER_SOURCES}`) : error;
+      }),
+    action: (/** @type {Change[]} */ changes) => `Roll back ${plural(changes.length, 'key')}`,
+    isDangerous: true,
+    close,
+    notes,
+    apply,
+    afterwards: () => undoHint(prefix, undoRevision),
+  });
+}
+
+/**
+ * @param {string} prefix
+ * @param {AbortSignal} signal
+ * @returns {Promise<string>}
+ */
+async function lastChange(prefix, signal) {
+  let revision = '';
+  const request = { key: prefix, prefix: true, limit: 1, keys_only: true };
+  await api.stream('console/history', request, signal, (/** @type {Part} */ part) => {
+    revision ||= part.changes?.[0]?.event.kv.mod_revision ?? '';
+  });
+  if (!revision) throw new Error(`The history has no changes under this prefix. ${OTHER_SOURCES}`);
+  return revision;
+}
+
+/**
+ * Returns the change that reverses a difference.
+ * @param {KeyEvent} event
+ * @param {boolean} showsValues
+ * @returns {Change}
+ */
+function reverse({ type, kv, prev_kv: old }, showsValues) {
+  return {
+    key: kv.key,
+    revision: kv.mod_revision ?? '0',
+    kind: type === 'DELETE' ? 'created' : old ? 'changed' : 'deleted',
+    value: old ? (old.value ?? '') : undefined,
+    detail: showsValues && valueDiff(kv.value ?? '', old?.value ?? ''),
+  };
+}
+
+/**
+ * @param {string} current
+ * @param {string} old
+ */
+function valueDiff(current, old) {
+  if (current === old || size(current) + size(old) > DIFF_BYTES_MAX) return null;
+  const [before, after] = [decode(current), decode(old)];
+  return before !== null && after !== null && h('div', {}, diffView(before, after));
+}
