@@ -105,6 +105,7 @@ pub fn node_options(
             peers: peers.clone(),
             local_member: started.identity.member,
             connector,
+            replica_runtime: config.replica.then(tokio::runtime::Handle::current),
         }),
         transport: Arc::new(peers.clone()),
         archive: None,

@@ -26,6 +26,8 @@ pub use error::Error;
 pub use handlers::etcd::{EtcdProtocol, HttpBody};
 pub use handlers::inbox::Inbox;
 pub use handlers::requests::{JoinRequest, JoinResponse, Requests, StoreEngine, StoreRequest, Versions};
+#[doc(hidden)]
+pub use http::additions::LearnerAddition;
 pub use http::foundings::{Founding, founding_of};
 pub use http::join::{
     HeardClusters, clusters_heard_by, nonce_of, request_join, serve_empty, serve_lobby, serve_nonce,

@@ -171,6 +171,12 @@ impl StateMachine {
         self.options.quota_bytes = bytes;
     }
 
+    /// Changes [`Options::learners_max`] for the next membership changes.
+    #[doc(hidden)]
+    pub fn set_learners_max(&mut self, learners: usize) {
+        self.options.learners_max = learners;
+    }
+
     /// Reads the keys of the next entries together, if the store has to wait for the disk. A commit must follow.
     pub fn prefetch<'a>(&mut self, entries: impl Iterator<Item = &'a Bytes>) {
         crate::prefetch::prefetch(&mut self.writer, entries);

@@ -22,6 +22,8 @@ pub struct PeerClient {
     pub local_member: MemberId,
     /// Opens connections for single requests.
     pub connector: Arc<dyn peer::Connector>,
+    /// Runs the requests for which the applier of a replica waits. `None` for any other member.
+    pub replica_runtime: Option<tokio::runtime::Handle>,
 }
 
 impl node::Peers for PeerClient {
@@ -89,6 +91,21 @@ impl node::Peers for PeerClient {
             }
             None
         })
+    }
+
+    fn voters_accepted(
+        &self,
+        cluster: ClusterId,
+        urls: Vec<String>,
+        learner: MemberId,
+        has_room: bool,
+    ) -> Option<bool> {
+        let addition = peer::LearnerAddition {
+            cluster,
+            learner,
+            has_room,
+        };
+        addition.ask_voters(self.replica_runtime.as_ref()?, &self.connector, urls)
     }
 
     fn capabilities(&self, member: MemberId) -> BoxFuture<Option<Vec<String>>> {

@@ -193,6 +193,9 @@ impl NodeStateMachine {
         }
         // Skipping a change that other members can decode would result in another configuration.
         let change = decode_change(step, &change.context)?;
+        if change.kind() == ChangeKind::AddLearner {
+            self.machine.set_learners_max(self.learner_limit(change.member()));
+        }
         let result = self.machine.change_members(index, term, &change, configuration)?;
         if change.kind() == ChangeKind::AddLearner {
             self.node.notifiers.learner_addition.notify_one();
@@ -214,6 +217,29 @@ impl NodeStateMachine {
         };
         log_change(&text, &result);
         Ok(result)
+    }
+
+    /// Returns the limit that decides about the addition of `learner`. As in etcd, voters check a committed addition against
+    /// their own `--max-learners`, and the log does not show the result. So a replica asks them.
+    fn learner_limit(&self, learner: MemberId) -> usize {
+        let (options, cluster) = (&self.node.options, self.machine.cluster());
+        let learners = cluster.learners().count();
+        if learners == 0 || cluster.voters().any(|voter| voter.id == self.node.member) {
+            return options.learners_max;
+        }
+        let urls = cluster
+            .voters()
+            .flat_map(|voter| voter.peer_urls.clone())
+            .collect();
+        let has_room = learners < options.learners_max;
+        match options
+            .peers
+            .voters_accepted(self.node.cluster, urls, learner, has_room)
+        {
+            Some(true) => usize::MAX,
+            Some(false) => 0,
+            None => options.learners_max,
+        }
     }
 
     fn change_site(

@@ -64,6 +64,20 @@ pub trait Peers: Send + Sync + 'static {
         Box::pin(std::future::ready(None))
     }
 
+    /// Returns whether the voters at `urls` have accepted the committed addition of `learner`. With `None`, this member's own
+    /// limit decides, and `has_room` is that result. Blocks the applier, for a few seconds at most.
+    #[doc(hidden)]
+    fn voters_accepted(
+        &self,
+        cluster: ClusterId,
+        urls: Vec<String>,
+        learner: MemberId,
+        has_room: bool,
+    ) -> Option<bool> {
+        let _ = (cluster, urls, learner, has_room);
+        None
+    }
+
     /// Returns the names of a member's capabilities. `None` if it does not respond or reports none, like earlier versions.
     fn capabilities(&self, member: MemberId) -> BoxFuture<Option<Vec<String>>> {
         let _ = member;

@@ -1,7 +1,8 @@
 //! Finds out whether this member lists other members than its cluster.
 //!
 //! As in etcd, each member accepts or rejects a committed addition of a learner by its own `--max-learners`. etcd does not
-//! report that setting, so the results are compared: at the start, and after each such entry.
+//! report that setting, so the results are compared: at the start, and after each such entry. A replica follows its
+//! voters instead, but only if it gets an answer from them.
 
 use crate::state::fitness::Problem;
 use crate::state::inner::NodeInner;

@@ -1,5 +1,6 @@
 //! etcd's HTTP endpoints on peer URLs (`/version`, `/members`, `/health`, ...): server side and client side.
 
+pub(crate) mod additions;
 pub(crate) mod foundings;
 pub(crate) mod join;
 pub(crate) mod probe;

@@ -143,13 +143,10 @@ async fn a_failed_join_leaves_no_member_behind() {
     cluster.wait_serving(replica).await;
 }
 
-/// Catches: a replica lists a learner that etcd has rejected, and stays ready.
-#[needs(etcd)]
-#[tokio::test(flavor = "multi_thread")]
-async fn a_replica_with_other_members_than_etcd_is_not_ready() {
-    let mut cluster = start_etcds(&etcd_binary(), 1, Setup::default()).await;
+/// Starts a replica with a limit of its own, and asks the first member to add a learner. Returns the index of the replica.
+async fn add_learner_beside_replica(cluster: &mut Cluster, limit: &str, response: &str) -> usize {
     let replica = cluster.prepare_replica();
-    set_flag(&mut cluster, replica, "max-learners", "2");
+    set_flag(cluster, replica, "max-learners", limit);
     cluster.members[replica].start();
     cluster.wait_serving(replica).await;
     let unused = cluster.prepare_replica();
@@ -157,9 +154,41 @@ async fn a_replica_with_other_members_than_etcd_is_not_ready() {
         "member add m2 --learner --peer-urls={}",
         cluster.members[unused].peer_url()
     );
-    prints(&cluster, 0, &add, "too many learner").await;
-    prints(&cluster, replica, "endpoint status", "--max-learners of 2").await;
-    assert!(!is_ready(&cluster, replica).await);
+    prints(cluster, 0, &add, response).await;
+    replica
+}
+
+/// Returns the number of members that a member lists once it has applied all entries so far.
+async fn listed(cluster: &Cluster, member: usize) -> usize {
+    let mut client = cluster.client_of(member).await;
+    client.put("barrier", "", None).await.expect("a put");
+    client.member_list().await.expect("a list").members().len()
+}
+
+/// Catches: a replica lists a learner that etcd has rejected.
+#[needs(etcd)]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_rejects_the_learner_that_etcd_has_rejected() {
+    let mut cluster = start_etcds(&etcd_binary(), 1, Setup::default()).await;
+    let replica = add_learner_beside_replica(&mut cluster, "2", "too many learner").await;
+    assert_eq!(listed(&cluster, replica).await, 2);
+}
+
+/// Catches: a replica rejects a learner by its own limit, or a member with other members than its voters stays ready.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_accepts_the_learner_that_its_voters_have_accepted() {
+    let setup = Setup::default()
+        .flag("--max-learners=2")
+        .flag("--strict-reconfig-check=false");
+    let mut cluster = setup.start(3).await;
+    cluster.members[2].stop().await;
+    set_flag(&mut cluster, 2, "max-learners", "1");
+    cluster.members[2].start();
+    cluster.wait_ready().await;
+    let replica = add_learner_beside_replica(&mut cluster, "1", "added as learner").await;
+    assert_eq!(listed(&cluster, replica).await, 5);
+    prints(&cluster, 2, "endpoint status", "--max-learners of 1").await;
+    assert!(!is_ready(&cluster, 2).await);
 }
 
 /// Catches: the leader removes a voter that has lost its disk, and cannot add it again because of a replica.
