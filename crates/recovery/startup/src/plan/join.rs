@@ -203,6 +203,7 @@ fn choose<'a, 'b>(
             entry(cluster).is_some_and(|member| member.name == settings.name || member.name.is_empty())
                 || cluster.all.iter().any(has_listed)
                 || (is_seeded(cluster) && cluster.is_confirmed(settings, initial))
+                || (clusters.len() == 1 && is_restored_alone(settings, initial, cluster.newest().profile))
         }
     };
     let rank = |cluster: &Responders<'a>| {
@@ -227,6 +228,23 @@ fn choose<'a, 'b>(
         ))),
         (None, _) => Err(not_listed(settings, clusters)),
     }
+}
+
+/// Returns whether a member of the settings was restored as the only voter. Its cluster has no second member to confirm it,
+/// so its name, its address and its token must all match.
+fn is_restored_alone(settings: &Settings, initial: &Initial, other: &Profile) -> bool {
+    let is_listed = |entry: &Member| {
+        let mut listed = initial.members.members.iter();
+        listed.any(|(name, urls)| {
+            (initial.is_from_dns || *name == entry.name) && overlap(urls, &entry.peer_urls)
+        })
+    };
+    let token = other.details.as_ref().and_then(|details| details.token);
+    settings.target_voters.is_some()
+        && other.origin() == Origin::Restored
+        && other.voters().count() == 1
+        && other.own_entry().is_some_and(is_listed)
+        && token == Some(token_digest(&settings.token))
 }
 
 fn not_listed(settings: &Settings, clusters: &[Responders<'_>]) -> Step {

@@ -366,3 +366,30 @@ seeded_bugs::test_detection!(
     HintBug,
     default_flags_found_a_cluster
 );
+
+/// Fault: empty machines wait for ever beside a member that was restored alone, or one wrong URL leads into another cluster.
+#[test]
+fn empty_members_join_a_member_that_was_restored_alone() {
+    use crate::history::{Origin, token_digest};
+    let asks_to_join = |origin, flags: &str, token: &str| {
+        let (mut settings, facts) = empty_member(THREE);
+        settings.target_voters = Some(3);
+        let history = History {
+            origin,
+            members: members(flags, "bxy"),
+            ..History::default()
+        };
+        let own = membership::member_id(&[url("b")], "", None);
+        let record = Record::at_start(None, (9, own.0), Start::Force(FoundingId(2)), 3);
+        let mut other = Profile::of_files(record, &history, 4, &[url("b")]);
+        let details = other.details.as_mut().unwrap();
+        (details.has_leader, details.token) = (true, Some(token_digest(token)));
+        let answers = [(url("b"), Answer::Running(Box::new(other)))];
+        matches!(decide(&settings, &facts, &answers), Step::Admit(_))
+    };
+    assert!(asks_to_join(Origin::Restored, "b=http://b:1", ""));
+    assert!(!asks_to_join(Origin::Empty, "b=http://b:1", ""));
+    assert!(!asks_to_join(Origin::Restored, "x=http://b:1", ""));
+    assert!(!asks_to_join(Origin::Restored, "b=http://b:1", "another"));
+    assert!(!asks_to_join(Origin::Restored, "b=http://b:1,y=http://y:1", ""));
+}
