@@ -7,6 +7,7 @@
 //! `startup::start` decides when to restore, and calls [`backup_members`] and [`stage`]. The other items are released
 //! interfaces that a member no longer uses.
 
+mod bump;
 mod error;
 mod legacy;
 mod stage;

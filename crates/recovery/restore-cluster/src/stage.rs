@@ -1,6 +1,7 @@
 //! Reads the backup for a member that starts with an empty data directory.
 
 use crate::Error;
+use crate::bump::{catalog, revision_bump};
 use archive::{Location, Reader, Target};
 use membership::{Cluster, Member};
 use model::ClusterId;
@@ -8,10 +9,6 @@ use restore::{Context, Event, Request};
 use startup::Restored;
 use startup::data_dir::{NewMember, Staging, StoreOpener, log_progress};
 use tracing::{info, warn};
-
-/// Revisions that the restored cluster skips. Clients can have seen revisions that the backup lacks. At 10,000 writes
-/// a second, this covers a day.
-const REVISION_BUMP: u64 = 1_000_000_000;
 
 /// Returns the members of the cluster whose state [`stage`] would restore; none if the backup does not name them.
 pub fn backup_members(reader: &Reader) -> Result<Vec<Member>, Error> {
@@ -51,7 +48,8 @@ pub fn stage(
     if let Some(digest) = staging.digest(origin)? {
         return Ok(Restored::Cluster(cluster_id(digest)));
     }
-    if reader.catalog()?.timelines.is_empty() {
+    let listing = reader.listing()?;
+    if catalog(&listing).timelines.is_empty() {
         // A misspelled path, or a mount point without its disk, looks the same as the destination of a new cluster.
         if !reader.is_marked_as_new()? {
             return Err(Error::NoBackup(location.clone()));
@@ -74,6 +72,7 @@ pub fn stage(
     };
     let replay = restore::restore(&context, &Request::new(Target::Latest))?;
     let (timeline, hash) = (replay.timeline(), replay.hash()?);
+    let bump = revision_bump(&listing, timeline, replay.revision());
     let state = [
         founder.cluster.id().0,
         timeline.cluster,
@@ -81,7 +80,7 @@ pub fn stage(
         replay.applied(),
         hash.revision as u64,
         hash.hash.into(),
-        REVISION_BUMP,
+        bump,
     ];
     let digest = state.iter().fold(0, |digest, part| support::mix(digest ^ part));
     let id = cluster_id(digest);
@@ -90,13 +89,9 @@ pub fn stage(
         own: founder.own,
     };
     let rows = member.rows(&replay.members())?;
-    replay.into_store(&staging.store(), REVISION_BUMP, rows)?;
+    replay.into_store(&staging.store(), bump, rows)?;
     staging.add_log(&member)?;
     staging.record(origin, digest)?;
-    info!(
-        revision = hash.revision,
-        bump = REVISION_BUMP,
-        "restored the continuous backup"
-    );
+    info!(revision = hash.revision, bump, "restored the continuous backup");
     Ok(Restored::Cluster(id))
 }

@@ -1,0 +1,66 @@
+//! The revisions that a restore on start skips. They depend only on the listing, so all members skip the same number.
+
+use archive::{Catalog, Timeline};
+use std::collections::BTreeSet;
+
+/// Clients can have seen revisions that the backup lacks. At 10,000 writes a second, this covers a day.
+const STEP: u64 = 1_000_000_000;
+
+/// Returns the number to add to `revision`, which is the end of the timeline `restored`.
+pub(crate) fn revision_bump(listing: &[(String, u64)], restored: Timeline, revision: i64) -> u64 {
+    let catalog = catalog(listing);
+    // An operator may have chosen this timeline over one that has reached higher revisions.
+    let others = catalog
+        .timelines
+        .iter()
+        .filter(|(timeline, _)| **timeline != restored);
+    let ends = others.filter_map(|(_, objects)| objects.listed_end());
+    let lead = ends
+        .map(|end| end.revision)
+        .fold(revision, i64::max)
+        .abs_diff(revision);
+    // A restored cluster that was lost before its first upload of data has left only marks, but has used its revisions.
+    let all = listing
+        .iter()
+        .filter_map(|(path, _)| path.split_once('/')?.0.parse::<Timeline>().ok());
+    let lost: BTreeSet<Timeline> = all
+        .filter(|timeline| {
+            *timeline > restored
+                && timeline.cluster != restored.cluster
+                && !catalog.timelines.contains_key(timeline)
+        })
+        .collect();
+    (lead.div_ceil(STEP) + lost.len() as u64 + 1).saturating_mul(STEP)
+}
+
+pub(crate) fn catalog(listing: &[(String, u64)]) -> Catalog {
+    Catalog::new(listing.iter().map(|(path, bytes)| (&path[..], *bytes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use archive::{Object, SnapshotName};
+
+    /// Fault: a restore on start repeats revisions of an abandoned timeline, or of an earlier restore.
+    #[test]
+    fn the_revisions_of_other_timelines_are_skipped() {
+        let [first, second] = [1, 2].map(|time| {
+            let name = format!("34dbadae750f857{time}-179866551701{time}-d5f2cafe24986dd3");
+            name.parse::<Timeline>().unwrap()
+        });
+        let snapshot = |timeline, revision| {
+            let name = SnapshotName {
+                index: 9,
+                revision,
+                time_ms: 1,
+                member: 1,
+            };
+            (Object::Snapshot(timeline, name).path(), 1)
+        };
+        let bump = |other| revision_bump(&[snapshot(first, 7), other], first, 7);
+        assert_eq!(bump(snapshot(second, 5)), 1_000_000_000, "as in version 0.3");
+        assert_eq!(bump(snapshot(second, 5_000_000_012)), 7_000_000_000);
+        assert_eq!(bump((format!("{second}/mark"), 0)), 2_000_000_000);
+    }
+}
