@@ -1,6 +1,7 @@
 //! The grammar of the commands for continuous backups.
 
 use crate::cli::NewMember;
+use crate::point_cli::Point;
 use clap::{Args, Subcommand, ValueHint};
 use ctl::go;
 use std::ffi::OsString;
@@ -19,23 +20,6 @@ pub struct Source {
     /// Use only this timeline, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
     pub timeline: Option<archive::Timeline>,
-}
-
-/// The state to restore.
-#[derive(Args, Debug)]
-pub struct Point {
-    /// Restore everything in the backup
-    #[arg(long)]
-    pub latest: bool,
-    /// Restore the state at this time, such as 2026-12-18T16:45:00Z. Without a zone, it is local time
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub to_time: Option<u64>,
-    /// Restore the state after this revision
-    #[arg(long, value_name = "REVISION")]
-    pub to_revision: Option<i64>,
-    /// If the backup lacks that state, restore the newest one before it instead of failing
-    #[arg(long)]
-    pub accept_loss: bool,
 }
 
 #[derive(Args, Debug)]
@@ -189,28 +173,4 @@ pub struct Connection {
     /// Timeout for each request
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = go::parse_duration)]
     pub command_timeout: Duration,
-}
-
-/// Parses a time to milliseconds since 1970.
-fn parse_time(text: &str) -> Result<u64, String> {
-    let local = || {
-        let time: jiff::civil::DateTime = text.parse()?;
-        Ok::<_, jiff::Error>(time.to_zoned(jiff::tz::TimeZone::system())?.timestamp())
-    };
-    let time = text.parse::<jiff::Timestamp>().or_else(|_| local());
-    let time = time.map_err(|_| "expected a time such as 2026-12-18T16:45:00Z".to_owned())?;
-    u64::try_from(time.as_millisecond()).map_err(|_| "the time is before 1970".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_can_have_any_zone() {
-        assert_eq!(parse_time("1970-01-01T00:00:01Z"), Ok(1000));
-        assert_eq!(parse_time("1970-01-01 02:00:01.5+02:00"), Ok(1500));
-        assert!(parse_time("2026-12-18T16:45:00").is_ok());
-        assert!(parse_time("yesterday").is_err() && parse_time("1960-01-01T00:00:01Z").is_err());
-    }
 }

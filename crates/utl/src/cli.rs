@@ -51,7 +51,12 @@ pub enum Command {
     /// List, verify and maintain continuous backups
     #[command(subcommand, infer_subcommands = true)]
     Backup(Backup),
+    /// Recover a stopped member, with the settings of its configuration file
+    #[command(subcommand, infer_subcommands = true)]
+    Member(crate::member::cli::Member),
     /// Convert a data directory for another version of etcd
+    // This abbreviation is older than `member`.
+    #[command(alias = "m")]
     Migrate(Migrate),
     /// Convert the data directory of a stopped member back for etcd
     Revert(Revert),
@@ -253,6 +258,7 @@ const GROUPS: &[Group] = &[
             "passwd",
         ],
     ),
+    ("Disaster recovery:", &["member"]),
     ("Split brain:", &["history"]),
     ("Tools:", &["completion", "version"]),
 ];
@@ -421,7 +427,13 @@ const PAGES: &[Page] = &[
 
 /// Returns the documentation pages of all commands.
 pub fn pages() -> Vec<Page> {
-    [PAGES, crate::command::history::PAGES, ctl::COMPLETION_PAGES].concat()
+    [
+        PAGES,
+        crate::command::history::PAGES,
+        crate::member::cli::PAGES,
+        ctl::COMPLETION_PAGES,
+    ]
+    .concat()
 }
 
 /// Returns the documented form of the grammar, see [`manual`].

@@ -210,7 +210,8 @@ pub fn replace_database(path: &Path, version: Option<&str>, timeout: Duration) -
     Ok(())
 }
 
-fn lock(path: &Path, operation: FlockOperation, timeout: Duration) -> Result<File> {
+/// Locks a file or a directory until the result is dropped.
+pub fn lock(path: &Path, operation: FlockOperation, timeout: Duration) -> Result<File> {
     let failed = |error: io::Error| {
         let reason = ctl::go::io_error(&error);
         Failure::error(format!("open {}: {reason}", path.display()))

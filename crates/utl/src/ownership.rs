@@ -51,6 +51,19 @@ impl Ownership {
         })
     }
 
+    /// Returns the owner of a directory, if that is another user and root runs the command.
+    pub fn of_other_user(dir: &Path) -> Option<Ownership> {
+        Ownership::of(dir.to_owned(), dir).filter(|_| rustix::process::geteuid().is_root())
+    }
+
+    /// Returns the same owner for another directory.
+    pub fn at(&self, dir: &Path) -> Ownership {
+        Ownership {
+            path: dir.to_owned(),
+            ..*self
+        }
+    }
+
     /// Gives root's files in the directory to its owner.
     pub fn restore(&self) -> Result {
         let walk = || {

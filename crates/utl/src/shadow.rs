@@ -15,7 +15,8 @@ pub fn create(store: &Path) -> io::Result<TempDir> {
     Ok(shadow)
 }
 
-fn fill(from: &Path, to: &Path) -> io::Result<()> {
+/// Creates the stand-in in the empty directory `to`. `from` must be absolute.
+pub fn fill(from: &Path, to: &Path) -> io::Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (source, target) = (entry.path(), to.join(entry.file_name()));

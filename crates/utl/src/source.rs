@@ -1,7 +1,8 @@
 //! Opens a continuous backup, and restores a point of it into a temporary store.
 
-use crate::backup_cli::{Point, Source};
+use crate::backup_cli::Source;
 use crate::directory::Engine;
+use crate::point_cli::Point;
 use crate::{Result, log, progress};
 use archive::{Key, Location, Reader, Target};
 use ctl::Failure;
@@ -13,6 +14,8 @@ use tempfile::TempDir;
 /// Time after the end of the backup that `--to-time` accepts with a warning, and that it gives a running cluster to
 /// upload. An idle cluster uploads nothing, so a time just after its last write could otherwise never be restored.
 const IDLE_MS: u64 = 5000;
+
+type OpenStore<'a> = dyn Fn(&Path) -> storage::Result<std::sync::Arc<dyn storage::Backend>> + 'a;
 
 /// Opens the destination of a backup. Fails if it does not exist.
 pub fn open(source: &Source) -> Result<Reader> {
@@ -81,9 +84,19 @@ pub fn request(source: &Source, point: &Point) -> Result<Request> {
 
 /// Restores a state into a temporary store in `dir`.
 pub fn replay(source: &Source, request: &Request, dir: &Path, engine: Engine) -> Result<Replay> {
+    replay_with(source, request, dir, &|path| engine.open(path))
+}
+
+/// Like [`replay`], with a function that creates the store.
+pub fn replay_with(
+    source: &Source,
+    request: &Request,
+    dir: &Path,
+    open_store: &OpenStore<'_>,
+) -> Result<Replay> {
     let reader = open(source)?;
     let context = Context {
-        open_store: &|path| engine.open(path),
+        open_store,
         ..context(&reader, dir)
     };
     let mut request = *request;

@@ -8,6 +8,7 @@ mod reports;
 pub use promotion::{PromotionMarks, VoterSurvey};
 
 use crate::Refusal;
+use crate::data_dir::handoff::remove_force;
 use crate::data_dir::new_member::{RESTORED_FROM, source_members};
 use crate::files::blocking::blocking;
 use crate::files::{self, Disk, Layout};
@@ -199,7 +200,11 @@ impl Supervisor {
         let began = Instant::now().checked_sub(self.listened)?;
         node.replayed().await.then_some(())?;
         // The log has its entries now, and no other member has seen them yet.
-        if let Err(error) = blocking(|| Promotion::remove(&self.disk, &self.layout)) {
+        let removed = blocking(|| {
+            Promotion::remove(&self.disk, &self.layout)?;
+            remove_force(&self.disk, &self.layout)
+        });
+        if let Err(error) = removed {
             return self.fail(error.into());
         }
         let has_peers = node.view()?.cluster.members().len() > 1;

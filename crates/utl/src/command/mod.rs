@@ -18,6 +18,8 @@ mod restore_prefix;
 mod revert;
 mod status;
 
+pub(crate) use restore::open as open_snapshot;
+
 use crate::backup_cli::Backup;
 use crate::cli::{Cli, Command, Snapshot};
 use crate::ownership::Ownership;
@@ -48,6 +50,7 @@ fn dispatch(cli: &Cli) -> Result {
         Command::Backup(Backup::Prune(flags)) => prune::run(flags),
         Command::Backup(Backup::Snapshot(flags)) => request_snapshot::run(flags),
         Command::Backup(Backup::Choose(flags)) => backup::choose(flags),
+        Command::Member(command) => crate::member::run(command, timeout),
         Command::Migrate(flags) => migrate::run(flags, timeout),
         Command::Downgrade(flags) => downgrade::run(flags, timeout),
         Command::Revert(flags) => revert::run(flags, timeout),

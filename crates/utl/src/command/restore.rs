@@ -95,7 +95,7 @@ fn log_bump(newest: i64, bump: u64) {
 }
 
 /// Opens the snapshot after checking its hash and its pages.
-fn open(path: &Path, skip_hash_check: bool, timeout: Duration) -> Result<BboltReader> {
+pub(crate) fn open(path: &Path, skip_hash_check: bool, timeout: Duration) -> Result<BboltReader> {
     if !skip_hash_check {
         let failed = |error: &std::io::Error| {
             let reason = ctl::go::io_error(error);
@@ -211,11 +211,12 @@ impl Plan {
     }
 }
 
-/// Returns whether a directory has nothing but what a new file system has.
+/// Returns whether a directory has nothing but what a new file system has, and data that was set aside.
 fn is_empty(dir: &Path) -> bool {
-    let is_lost_and_found =
-        |entry: std::io::Result<fs::DirEntry>| entry.is_ok_and(|entry| entry.file_name() == "lost+found");
-    fs::read_dir(dir).is_ok_and(|mut entries| entries.all(is_lost_and_found))
+    let is_ignored = |name: &str| name == "lost+found" || crate::member::aside_number(name).is_some();
+    fs::read_dir(dir).is_ok_and(|mut entries| {
+        entries.all(|entry| entry.is_ok_and(|entry| is_ignored(&entry.file_name().to_string_lossy())))
+    })
 }
 
 /// Creates a directory that only its owner can read.

@@ -169,12 +169,14 @@ impl RaftLog {
             ));
         }
         let promotion = startup::Promotion::load(&options.data_dir).map_err(fault("promotion"))?;
+        let lowest = startup::data_dir::handoff::requested_force(&options.data_dir);
         force_new_cluster::force_single_voter(
             &mut self.wal,
             &self.recovered,
             self.member,
             machine.cluster(),
             promotion.as_ref(),
+            lowest.map_err(|error| Error::Fault(error.to_string()))?,
         )?;
         // Releases the lock on the WAL.
         drop(self);

@@ -20,6 +20,8 @@
 
 mod downgrade;
 mod etcd_members;
+#[doc(hidden)]
+pub mod handoff;
 mod import;
 pub(crate) mod log;
 pub(crate) mod new_member;

@@ -126,6 +126,11 @@ impl Layout {
         self.member.join("promotion")
     }
 
+    /// Returns the path of the request of `quorateutl member force`.
+    pub fn force(&self) -> PathBuf {
+        self.member.join("force")
+    }
+
     /// Returns the path of the peer URLs at which a member without data has met its cluster.
     pub fn peers(&self) -> PathBuf {
         self.member.join("peers")

@@ -6,7 +6,7 @@ mod repairs;
 pub use repairs::begin_repair;
 
 use crate::Refusal;
-use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging};
+use crate::data_dir::{DataDir, Identity, NewMember, Owned, Staging, handoff};
 use crate::files::Disk;
 use crate::files::blocking::blocking;
 use crate::history::{Absences, Kept, Origin, Profile, Promotion, Rivals, RoundTrip, overlap, store_hints};
@@ -62,6 +62,12 @@ pub async fn start(
     environment: &mut dyn Environment,
     repair_delay: Duration,
 ) -> Result<Started, Error> {
+    handoff::check_no_swap(&settings.data_dir)?;
+    let is_force_requested = handoff::requested_force(&settings.data_dir)?.is_some();
+    let settings = &Settings {
+        force_new_cluster: settings.force_new_cluster || is_force_requested,
+        ..settings.clone()
+    };
     let mut run = Run {
         settings,
         disk: environment.disk(),

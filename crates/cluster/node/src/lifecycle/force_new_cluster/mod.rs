@@ -9,7 +9,7 @@
 
 use crate::{Error, Result, SiteBug};
 use membership::{Change, Cluster, Member, SiteChange};
-use model::MemberId;
+use model::{MemberId, Revision};
 use prost::Message;
 use raft_engine::ChangeKind;
 use raft_engine::consensus::HardState;
@@ -51,7 +51,7 @@ struct ConfChange {
 }
 
 /// Appends the changes that make `own` the only voter. The others are those in `cluster`, which comes from the store,
-/// and those that the log adds.
+/// and those that the log adds. The revision rises to at least `lowest`, if that is given.
 #[seeded_bug(ForceBug::DropsEntries, !removes(entry, own) => false)]
 pub(crate) fn force_single_voter(
     wal: &mut Wal,
@@ -59,6 +59,7 @@ pub(crate) fn force_single_voter(
     own: MemberId,
     cluster: &Cluster,
     promotion: Option<&Promotion>,
+    lowest: Option<Revision>,
 ) -> Result<()> {
     let unreadable = || Error::Fault("the WAL contains no readable hard state".to_owned());
     let state = HardState::decode(recovered.hard_state.clone()).ok_or_else(unreadable)?;
@@ -78,6 +79,11 @@ pub(crate) fn force_single_voter(
         .collect();
     let mut changes = promotions(own, cluster);
     changes.extend(promotion.into_iter().flat_map(|it| site_changes(own, it)));
+    changes.extend(lowest.map(|lowest| ConfChange {
+        kind: UPDATE,
+        member: own.0,
+        context: SiteChange::RaiseRevision(own, lowest).encode(),
+    }));
     changes.extend(others.iter().map(|id| ConfChange {
         kind: REMOVE,
         member: *id,

@@ -96,7 +96,7 @@ fn force(disk: &MemoryDir, store: &Cluster, failure: Option<u64>, seed: u64) -> 
     if let Some(operations) = failure {
         faulty.fail_after(operations, 5);
     }
-    let result = force_single_voter(&mut wal, &recovered, OWN, store, None);
+    let result = force_single_voter(&mut wal, &recovered, OWN, store, None, None);
     (result.is_ok(), disk.crash(seed))
 }
 

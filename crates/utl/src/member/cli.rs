@@ -1,0 +1,124 @@
+//! The grammar of `member`.
+
+use super::plan::{Plan, REVISION_LIMIT};
+use crate::point_cli::Point;
+use clap::{Args, Subcommand, ValueHint, value_parser};
+use ctl::manual::Page;
+use std::path::PathBuf;
+
+#[derive(Subcommand, Debug)]
+pub enum Member {
+    /// Restore a snapshot or the continuous backup at a revision that no client has seen
+    Restore(Box<Restore>),
+    /// Continue as the only member at the next start, at a revision that no client has seen
+    Force(Force),
+    /// Save the data of a stopped member as a snapshot
+    Export(Export),
+    /// Move the data aside on its volume, so that the member starts empty
+    SetAside(Settings),
+}
+
+#[derive(Args, Debug)]
+pub struct Settings {
+    /// Configuration file of the member [default: its ETCD_ variables]
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub config_file: Option<String>,
+}
+
+#[derive(Args, Debug)]
+pub struct Floor {
+    /// Continue at this revision or a higher one
+    #[arg(long, value_name = "REVISION", value_parser = value_parser!(i64).range(1..REVISION_LIMIT))]
+    pub min_revision: Option<i64>,
+}
+
+#[derive(Args, Debug)]
+pub struct Restore {
+    pub args: Vec<PathBuf>,
+    #[command(flatten)]
+    pub settings: Settings,
+    #[command(flatten)]
+    pub point: Point,
+    /// Restore the same as the first machine, which has printed this value
+    #[arg(long, value_name = "PLAN")]
+    pub plan: Option<Plan>,
+    #[command(flatten)]
+    pub floor: Floor,
+    /// Voters of the restored cluster [default: the member's initial-cluster]
+    #[arg(long, value_name = "NAME=URL,...")]
+    pub initial_cluster: Option<String>,
+    /// Make this member the only voter
+    #[arg(long)]
+    pub alone: bool,
+    /// Destination of the continuous backup [default: the member's]
+    #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
+    pub from: Option<String>,
+    /// Key of an encrypted backup. Repeat it if the key was changed [default: the member's]
+    #[arg(long = "encryption-key-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub encryption_key_files: Vec<PathBuf>,
+    /// Use only this timeline, as printed by backup list
+    #[arg(long, value_name = "TIMELINE")]
+    pub timeline: Option<archive::Timeline>,
+    /// Do not check the hash of the snapshot. A database file copied from etcd's data directory has none
+    #[arg(long)]
+    pub skip_hash_check: bool,
+}
+
+#[derive(Args, Debug)]
+pub struct Force {
+    #[command(flatten)]
+    pub settings: Settings,
+    #[command(flatten)]
+    pub floor: Floor,
+}
+
+#[derive(Args, Debug)]
+pub struct Export {
+    pub args: Vec<PathBuf>,
+    #[command(flatten)]
+    pub settings: Settings,
+    /// Save data that was set aside instead: 1 for the most recent, 2 for the data before that
+    #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u32).range(1..))]
+    pub previous: Option<u32>,
+}
+
+pub(crate) const PAGES: &[Page] = &[
+    Page {
+        path: "member restore",
+        args: &[("[FILE]", "Snapshot to restore instead of the continuous backup")],
+        examples: &[
+            (
+                "Return to a point in time. This prints the command for the other voters",
+                "quorateutl member restore --config-file=/etc/quorate/quorate.yaml --to-time=2026-12-18T16:45:00Z",
+            ),
+            (
+                "Restore a snapshot",
+                "quorateutl member restore backup.db --config-file=/etc/quorate/quorate.yaml",
+            ),
+        ],
+    },
+    Page {
+        path: "member force",
+        args: &[],
+        examples: &[(
+            "Continue from the last surviving member",
+            "quorateutl member force --config-file=/etc/quorate/quorate.yaml",
+        )],
+    },
+    Page {
+        path: "member export",
+        args: &[("FILE", "Snapshot to create")],
+        examples: &[(
+            "Save the data from before the last restore",
+            "quorateutl member export previous.db --previous=1 --config-file=/etc/quorate/quorate.yaml",
+        )],
+    },
+    Page {
+        path: "member set-aside",
+        args: &[],
+        examples: &[(
+            "Prepare a machine to join as a new member",
+            "quorateutl member set-aside --config-file=/etc/quorate/quorate.yaml",
+        )],
+    },
+];

@@ -1,0 +1,143 @@
+//! Finds the highest revision that clients may have seen. A recovery must work with damaged data and without the backup, so
+//! an unreadable source is only a warning.
+
+use super::machine::{Machine, at};
+use super::plan::{self, Plan};
+use super::stopped::{Stopped, has_data, read_log};
+use super::swap::Dirs;
+use crate::backup_cli::Source;
+use crate::{Result, log, progress, source};
+use ctl::Failure;
+use membership::Member;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// What this machine knows about the cluster before the recovery.
+#[derive(Default)]
+pub(super) struct Evidence {
+    /// The highest revision that a cluster has reached.
+    pub reached: i64,
+    /// The plan of the present data, if that comes from a restore and has never been in a cluster with a leader.
+    pub unused: Option<Plan>,
+    /// The voters in the most recent readable data.
+    pub voters: Vec<Member>,
+}
+
+/// Returns the path of the file with the plan that has created the data.
+pub(super) fn plan_file(dirs: &Dirs) -> PathBuf {
+    dirs.member().join("restore-plan")
+}
+
+fn read_plan(dirs: &Dirs) -> Option<Plan> {
+    std::fs::read_to_string(plan_file(dirs)).ok()?.parse().ok()
+}
+
+/// Reads the member's present and previous data, which the caller has locked, and lists the backup.
+pub(super) fn collect(machine: &Machine, backup: Option<&str>) -> Evidence {
+    log("info", "looking for the highest revision so far", &[]);
+    let _progress = progress::bar("reading");
+    let dirs = &machine.dirs;
+    // The initial members are added in term 1, before the first election.
+    let is_unused = |log: wal::Recovered| log.marker.term == 1 && log.entries.is_empty();
+    let mut evidence = Evidence {
+        unused: read_plan(dirs).filter(|_| read_log(dirs).is_ok_and(is_unused)),
+        ..Evidence::default()
+    };
+    let warn = |place: &str, failure: Failure| {
+        let message = "cannot read all revisions here; relying on the other data and on the clock";
+        log(
+            "warn",
+            message,
+            &[("place", place), ("error", &failure.message.unwrap_or_default())],
+        );
+    };
+    let present = evidence.unused.is_none().then(|| dirs.clone());
+    for data in present
+        .into_iter()
+        .chain(dirs.previous().unwrap_or_default())
+        .filter(has_data)
+    {
+        if let Err(failure) = evidence.read(&data, &dirs.staged().data) {
+            warn(&data.to_string(), failure);
+        }
+    }
+    if let Some(backup) = backup {
+        match highest_in(backup, machine.timeout) {
+            Ok(revision) => evidence.note(revision),
+            Err(failure) => warn(backup, failure),
+        }
+    }
+    evidence
+}
+
+impl Evidence {
+    /// Returns the revision that a new plan must exceed. Other machines may have served with the unused one.
+    pub fn highest(&self) -> i64 {
+        self.reached.max(self.unused.map_or(0, |plan| plan.revision))
+    }
+
+    fn note(&mut self, revision: i64) {
+        self.reached = self.reached.max(revision);
+    }
+
+    fn read(&mut self, dirs: &Dirs, work: &Path) -> Result {
+        self.note(read_plan(dirs).map_or(0, |plan| plan.revision));
+        if let Some(path) = backup::etcd_database(&dirs.data).map_err(at(&dirs.data))? {
+            // An import would take long, and no entry of etcd adds more than one revision.
+            let position = backup::BboltReader::open(&path).and_then(|database| database.position());
+            let (revision, _) = position.map_err(Failure::error)?;
+            self.note(revision.0);
+            self.note(revision.0.saturating_add(read_log(dirs)?.entries.len() as i64));
+            return Ok(());
+        }
+        let mut stopped = Stopped::open(dirs, work)?;
+        self.note(stopped.state.revision().0);
+        stopped.catch_up(&read_log(dirs)?)?;
+        self.note(stopped.state.revision().0);
+        if self.voters.is_empty() {
+            self.voters = stopped.state.cluster().voters().cloned().collect();
+        }
+        Ok(())
+    }
+}
+
+/// Returns the highest revision of all timelines. Gives up after `timeout`, unless that is zero.
+fn highest_in(destination: &str, timeout: Duration) -> Result<i64> {
+    let backup = Source {
+        from: destination.to_owned(),
+        encryption_key_files: Vec::new(),
+        timeline: None,
+    };
+    let list = move || {
+        let catalog = source::open(&backup)?.catalog().map_err(Failure::error)?;
+        let ends = catalog
+            .timelines
+            .values()
+            .filter_map(|objects| objects.listed_end());
+        Ok(ends.map(|end| end.revision).max().unwrap_or(0))
+    };
+    let (sender, result) = std::sync::mpsc::channel();
+    std::thread::spawn(move || drop(sender.send(list())));
+    let result = result.recv_timeout(if timeout.is_zero() { Duration::MAX } else { timeout });
+    result.unwrap_or_else(|_| Err(Failure::error("no response within --timeout")))
+}
+
+/// Returns a revision above `highest`, by the clock of this machine.
+pub(super) fn choose_now(highest: i64, min_revision: Option<i64>) -> i64 {
+    let now_ms = source::now_ms();
+    if !plan::PLAUSIBLE_MS.contains(&now_ms) {
+        log(
+            "warn",
+            "the clock of this machine is wrong; choosing the revision without it",
+            &[],
+        );
+    }
+    if highest >= plan::REVISION_LIMIT {
+        log(
+            "warn",
+            "the revision is already close to 2^53 or above it, where JSON clients round numbers",
+            &[],
+        );
+    }
+    plan::choose(highest, now_ms).max(min_revision.unwrap_or(0))
+}

@@ -1,0 +1,91 @@
+//! `member export`
+
+use super::cli::Export;
+use super::machine::{Machine, at};
+use super::stopped::{Stopped, has_data, read_log};
+use super::swap::{Dirs, create_dir};
+use crate::{Result, progress};
+use ctl::{Failure, write_out};
+use membership::Version;
+use std::fs::{self, File};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+pub(super) fn run(flags: &Export, machine: &Machine) -> Result {
+    let [output] = &flags.args[..] else {
+        return Err(Failure::arguments("member export requires exactly one argument"));
+    };
+    if output.exists() {
+        return Err(Failure::error(format!("{} exists already", output.display())));
+    }
+    data_dir::handoff::check_no_swap(&machine.dirs.data).map_err(Failure::error)?;
+    let dirs = select(&machine.dirs, flags.previous)?;
+    let _locks = machine.lock_out_servers(&dirs)?;
+    // The name is fixed, so that the next run removes what a killed one has left.
+    let mut work = output.clone().into_os_string();
+    work.push(".quorate-export");
+    let work = PathBuf::from(work);
+    let _ = fs::remove_dir_all(&work);
+    create_dir(&work).map_err(at(&work))?;
+    let summary = export(&dirs, &work, output);
+    let removed = fs::remove_dir_all(&work).map_err(at(&work));
+    write_out(summary?.as_bytes()).and(removed)
+}
+
+fn select(present: &Dirs, previous: Option<u32>) -> Result<Dirs> {
+    let Some(number) = previous else {
+        return Ok(present.clone());
+    };
+    let mut all = present.previous().map_err(at(&present.data))?;
+    all.retain(has_data);
+    all.get(number as usize - 1).cloned().ok_or_else(|| {
+        Failure::error(match all.len() {
+            0 => format!("no data was set aside in {present}"),
+            count => format!("--previous can be at most {count} in {present}"),
+        })
+    })
+}
+
+/// Writes the snapshot, and returns a summary.
+fn export(dirs: &Dirs, work: &Path, output: &Path) -> Result<String> {
+    let mut stopped = Stopped::open(dirs, work)?;
+    stopped.catch_up(&read_log(dirs)?)?;
+    let (state, applied) = (&stopped.state, stopped.state.applied());
+    // etcd 3.5 has no storage version.
+    let version = state
+        .cluster()
+        .version()
+        .filter(|version| *version >= Version::new(3, 6));
+    let source = backup::Source {
+        view: &state.applied_state().store.view(),
+        applied: (applied.index, applied.term),
+        configuration: &applied.configuration,
+        version: &version.map(|version| version.to_string()).unwrap_or_default(),
+    };
+    let unfinished = work.join("snapshot.db");
+    write(&source, &unfinished).map_err(|error| Failure::error(format!("{}: {error}", output.display())))?;
+    fs::rename(&unfinished, output).map_err(at(output))?;
+    support::fs::sync_parent(output).map_err(at(output))?;
+    Ok(format!(
+        "Saved {dirs} as {}.\nTerm {}, index {}, revision {}.\n",
+        output.display(),
+        applied.term.0,
+        applied.index.0,
+        state.revision().0
+    ))
+}
+
+fn write(source: &backup::Source<'_>, path: &Path) -> backup::Result<()> {
+    let mut file = File::options()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    let measuring = progress::bar("measuring");
+    let layout = backup::compute_layout(source)?;
+    drop(measuring);
+    backup::write_with_progress(source, layout, &mut file, &progress::bar("writing"))?;
+    backup::append_hash_with_progress(&mut file, &progress::bar("hashing"))?;
+    Ok(file.sync_all()?)
+}

@@ -1,0 +1,69 @@
+//! `member`: the recovery of a stopped member, with the settings of its own configuration.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `plan` | chooses the revision, and makes sure that all machines restore the same; no I/O |
+//! | `evidence` | finds the highest revision that clients may have seen |
+//! | `stopped` | reads the newest state of a data directory without changing it |
+//! | `swap` | sets data aside and installs new data, in steps that survive a kill |
+
+pub(crate) mod cli;
+mod evidence;
+mod export;
+mod full_disk;
+mod machine;
+mod plan;
+mod restore;
+mod settings;
+mod stopped;
+mod swap;
+
+pub(crate) use swap::aside_number;
+
+use crate::Result;
+use crate::directory::Directory;
+use cli::Member;
+use ctl::{Failure, write_out};
+use data_dir::handoff;
+use machine::Machine;
+use std::time::Duration;
+
+pub(crate) fn run(command: &Member, timeout: Duration) -> Result {
+    match command {
+        Member::Restore(flags) => restore::run(flags, &Machine::load(&flags.settings, timeout)?),
+        Member::Export(flags) => export::run(flags, &Machine::load(&flags.settings, timeout)?),
+        Member::Force(flags) => force(flags, &Machine::load(&flags.settings, timeout)?),
+        Member::SetAside(settings) => set_aside(&Machine::load(settings, timeout)?),
+    }
+}
+
+fn set_aside(machine: &Machine) -> Result {
+    let text = match machine.lock()?.swap(swap::Old::Keep)? {
+        Some(aside) => format!("The previous data is in {aside}.\n"),
+        None => format!("{} has no data to set aside.\n", machine.dirs),
+    };
+    write_out(text.as_bytes())
+}
+
+fn force(flags: &cli::Force, machine: &Machine) -> Result {
+    let dirs = &machine.dirs;
+    handoff::check_no_swap(&dirs.data).map_err(Failure::error)?;
+    if let Directory::Etcd { .. } = Directory::find(&dirs.data)? {
+        return Err(Failure::error(format!(
+            "{dirs} belongs to etcd; run `member export` and `member restore`, or start with --force-new-cluster"
+        )));
+    }
+    let session = machine.lock()?;
+    let highest = evidence::collect(machine, machine.config.backup_destination.as_deref()).highest();
+    let revision = evidence::choose_now(highest, flags.floor.min_revision);
+    let request = handoff::request_force(&dirs.data, model::Revision(revision)).map_err(Failure::error)?;
+    session.keep_owner(&dirs.member())?;
+    let text = format!(
+        "At its next start, {} removes all other members and raises the revision to at least {revision}.\n\
+         To cancel that, delete {}.\n\
+         Next, start this member, and then add the other machines with empty data directories.\n",
+        machine.config.name,
+        request.display()
+    );
+    write_out(text.as_bytes())
+}

@@ -1,0 +1,344 @@
+//! `member restore`
+
+use super::cli::Restore;
+use super::evidence::{self, Evidence};
+use super::full_disk::open_watched;
+use super::machine::{Machine, at, check_movable};
+use super::plan::{Plan, digest};
+use super::settings::Settings;
+use super::swap::Old;
+use crate::backup_cli::Source;
+use crate::{Result, cli, log, progress, source};
+use backup::{BboltReader, Restored};
+use ctl::{Failure, write_out};
+use data_dir::NewMember;
+use membership::{Cluster, InitialCluster};
+use std::fs;
+use std::path::Path;
+
+/// The data that the flags name.
+enum Origin<'a> {
+    Snapshot(&'a Path),
+    Backup(Source, restore::Request),
+}
+
+/// That data, read and verified.
+enum State {
+    Snapshot(Box<BboltReader>),
+    Backup(Box<restore::Replay>),
+}
+
+pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
+    let origin = origin(flags, machine)?;
+    let voters = voters(flags, &machine.config)?;
+    let session = machine.lock()?;
+    check_movable(&machine.dirs)?;
+    let evidence = evidence::collect(machine, destination(flags, machine));
+    if flags.initial_cluster.is_none() && !flags.alone {
+        warn_of_other_voters(&voters, &evidence);
+    }
+    let voters_digest = digest(voters.to_string().bytes().map(u64::from)) as u16;
+    if let Some(plan) = flags.plan {
+        check_plan(plan, &evidence, voters_digest)?;
+    }
+
+    let state = State::read(&origin, flags, machine)?;
+    let (revision, state_digest) = state.identify()?;
+    let plan = flags.plan.unwrap_or_else(|| Plan {
+        revision: evidence::choose_now(evidence.highest().max(revision), flags.floor.min_revision),
+        state: state_digest,
+        voters: voters_digest,
+    });
+    if plan.state != state_digest || plan.revision <= revision {
+        return Err(Failure::error(format!(
+            "this data, at revision {revision}, is not what the first machine has restored. Use the same snapshot or point \
+             in time. If the old cluster is still running, stop it, and begin again without --plan"
+        )));
+    }
+    let restored = state.stage(machine, &voters, plan, plan.revision.abs_diff(revision))?;
+    // A repeated command must not push the data from before the restore further back.
+    let aside = session.swap(evidence.unused.map_or(Old::Keep, |_| Old::Discard))?;
+
+    let name = &machine.config.name;
+    let mut lines = vec![
+        format!(
+            "Restored {name} from revision {revision}. Keys: {}.",
+            restored.keys
+        ),
+        format!("The cluster continues at revision {}.", restored.revision.0),
+        format!("Its voters are {voters}."),
+    ];
+    match aside.or_else(|| machine.dirs.previous().ok()?.into_iter().next()) {
+        Some(aside) => lines.push(format!("The previous data is in {aside}.")),
+        None if session.is_roots() => lines.push(format!(
+            "The files belong to root. If the member runs as another user, run chown -R on {}.",
+            machine.dirs
+        )),
+        None => {}
+    }
+    lines.push(next_steps(flags, name, &voters, plan));
+    write_out(lines.join("\n").as_bytes())
+}
+
+fn destination<'a>(flags: &'a Restore, machine: &'a Machine) -> Option<&'a str> {
+    flags
+        .from
+        .as_deref()
+        .or(machine.config.backup_destination.as_deref())
+}
+
+fn origin<'a>(flags: &'a Restore, machine: &Machine) -> Result<Origin<'a>> {
+    let point = &flags.point;
+    if flags.plan.is_some() && flags.floor.min_revision.is_some() {
+        return Err(Failure::arguments(
+            "--plan already has a revision; use --min-revision on the first machine",
+        ));
+    }
+    match (
+        &flags.args[..],
+        point.latest || point.to_time.is_some() || point.to_revision.is_some(),
+    ) {
+        ([_], false) if flags.from.is_some() || flags.timeline.is_some() || point.accept_loss => Err(
+            Failure::arguments("--from, --timeline and --accept-loss do not apply to a snapshot file"),
+        ),
+        ([snapshot], false) => Ok(Origin::Snapshot(snapshot)),
+        ([], true) => {
+            let missing =
+                || Failure::error("the member has no backup destination; give --from, or a snapshot file");
+            let source = Source {
+                from: destination(flags, machine).ok_or_else(missing)?.to_owned(),
+                encryption_key_files: match &flags.encryption_key_files[..] {
+                    [] => Vec::from_iter(machine.config.backup_key_file.clone()),
+                    given => given.to_vec(),
+                },
+                timeline: flags.timeline,
+            };
+            let request = source::request(&source, point)?;
+            Ok(Origin::Backup(source, request))
+        }
+        _ => Err(Failure::arguments(
+            "member restore requires exactly one of a snapshot file, --latest, --to-time and --to-revision",
+        )),
+    }
+}
+
+fn voters(flags: &Restore, config: &Settings) -> Result<InitialCluster> {
+    let (name, urls) = (&config.name, &config.peer_urls);
+    let text = match &flags.initial_cluster {
+        Some(_) if flags.alone => return Err(Failure::arguments("give either --alone or --initial-cluster")),
+        Some(text) => text.clone(),
+        None if flags.alone => Vec::from_iter(urls.iter().map(|url| format!("{name}={url}"))).join(","),
+        None if config.is_replica => {
+            return Err(Failure::error(
+                "this member is a replica. Run `member set-aside` here, and add it again after the voters are restored",
+            ));
+        }
+        None => config.initial_cluster.clone().ok_or_else(|| {
+            Failure::error("this member uses discovery; list the voters with --initial-cluster")
+        })?,
+    };
+    let voters = InitialCluster::parse(&text).map_err(Failure::error)?;
+    if config.force_new_cluster && voters.members.len() > 1 {
+        return Err(Failure::error(
+            "remove force-new-cluster from the member's settings, or it would leave the restored cluster at its start",
+        ));
+    }
+    voters.verify(name, Some(urls)).map_err(|error| {
+        Failure::error(format!(
+            "{error}. List all voters with --initial-cluster, or run `member set-aside` if this member should not vote"
+        ))
+    })?;
+    Ok(voters)
+}
+
+/// A running member ignores its `initial-cluster`, so that setting is often out of date.
+fn warn_of_other_voters(voters: &InitialCluster, evidence: &Evidence) {
+    let members = evidence
+        .voters
+        .iter()
+        .map(|voter| (voter.name.clone(), voter.peer_urls.clone()));
+    let before = InitialCluster {
+        members: members.collect(),
+    };
+    if !before.members.is_empty() && before.members != voters.members {
+        let message = "the cluster had other voters than initial-cluster lists; to keep them, repeat with --initial-cluster";
+        log("warn", message, &[("previous-voters", &before.to_string())]);
+    }
+}
+
+fn check_plan(plan: Plan, evidence: &Evidence, voters_digest: u16) -> Result {
+    if plan.voters != voters_digest {
+        return Err(Failure::error(
+            "this member lists other voters than the first machine; add --initial-cluster with the voters printed there",
+        ));
+    }
+    if plan.revision <= evidence.reached {
+        return Err(Failure::error(format!(
+            "the cluster has already reached revision {}, so this plan would repeat revisions. Begin again on this machine, \
+             without --plan. To join voters that are already running instead, run `member set-aside`, and start this member",
+            evidence.reached
+        )));
+    }
+    Ok(())
+}
+
+impl State {
+    fn read(origin: &Origin<'_>, flags: &Restore, machine: &Machine) -> Result<State> {
+        Ok(match origin {
+            Origin::Snapshot(path) => {
+                log(
+                    "info",
+                    "checking the snapshot",
+                    &[("path", &path.display().to_string())],
+                );
+                State::Snapshot(Box::new(crate::command::open_snapshot(
+                    path,
+                    flags.skip_hash_check,
+                    machine.timeout,
+                )?))
+            }
+            Origin::Backup(source, request) => State::Backup(Box::new(source::replay_with(
+                source,
+                request,
+                &machine.dirs.staged().data,
+                &|path| open_watched(machine, path),
+            )?)),
+        })
+    }
+
+    /// Returns the revision and a digest. The log index stands for leases and users, which the hash does not cover.
+    fn identify(&self) -> Result<(i64, u32)> {
+        let _progress = progress::bar("hashing");
+        let (revision, index, hash) = match self {
+            State::Snapshot(database) => (
+                database.position().map_err(Failure::error)?.0.0,
+                // Snapshots of old versions of etcd lack the position in the log.
+                database.applied().map_or(0, |(index, _)| index.0),
+                database.hash_kv(model::Revision(0)).map_err(Failure::error)?.hash,
+            ),
+            State::Backup(replay) => (
+                replay.revision(),
+                replay.applied(),
+                replay.hash().map_err(source::failure)?.hash,
+            ),
+        };
+        Ok((revision, digest([revision as u64, index, hash.into()]) as u32))
+    }
+
+    /// Creates a complete and durable member in the staging directory.
+    fn stage(self, machine: &Machine, voters: &InitialCluster, plan: Plan, bump: u64) -> Result<Restored> {
+        log(
+            "info",
+            "creating the member",
+            &[("revision", &plan.revision.to_string())],
+        );
+        // The IDs depend on the plan, so neither old members nor those of another restore can take part.
+        let cluster = Cluster::bootstrap(voters, &plan.to_string()).map_err(Failure::error)?;
+        let own = cluster
+            .member_by_name(&machine.config.name)
+            .map(|member| member.id);
+        let own = own.ok_or_else(|| Failure::error("this member is missing in --initial-cluster"))?;
+        let (member, staged) = (NewMember { cluster, own }, machine.dirs.staged());
+        data_dir::create_for_restore(&staged.data).map_err(Failure::io)?;
+        let store = staged.member().join("store.unfinished");
+        let restored = match self {
+            State::Snapshot(database) => {
+                let backend = open_watched(machine, &store).map_err(Failure::error)?;
+                let database = database.with_progress(progress::bar("restoring"));
+                member
+                    .fill_store(&database, backend, bump)
+                    .map_err(Failure::error)?
+            }
+            State::Backup(replay) => {
+                let rows = member.rows(&replay.members()).map_err(Failure::error)?;
+                replay.into_store(&store, bump, rows).map_err(source::failure)?
+            }
+        };
+        let options = wal::Options {
+            background: false,
+            ..wal::Options::default()
+        };
+        member.create_log(&staged.wal, options).map_err(Failure::error)?;
+        let plan_file = evidence::plan_file(&staged);
+        fs::write(&plan_file, format!("{plan}\n"))
+            .and_then(|()| fs::File::open(&plan_file)?.sync_all())
+            .and_then(|()| fs::rename(&store, staged.member().join("store")))
+            .and_then(|()| support::fs::sync_dir(&staged.member()))
+            .map_err(at(&staged.data))?;
+        Ok(restored)
+    }
+}
+
+fn next_steps(flags: &Restore, name: &str, voters: &InitialCluster, plan: Plan) -> String {
+    let others = Vec::from_iter(
+        voters
+            .members
+            .keys()
+            .map(String::as_str)
+            .filter(|other| *other != name),
+    );
+    if others.is_empty() {
+        return "Next, start this member. Other machines can then join with empty data directories.\n"
+            .to_owned();
+    }
+    if flags.plan.is_some() {
+        return "When all voters are restored, start them.\n".to_owned();
+    }
+    format!(
+        "Next, run this on {}{}:\n\n  {}\n\nThen start all voters.\n",
+        others.join(", "),
+        if flags.args.is_empty() {
+            ""
+        } else {
+            ", with a copy of the snapshot"
+        },
+        command_for_others(flags, plan)
+    )
+}
+
+fn command_for_others(flags: &Restore, plan: Plan) -> String {
+    let (point, text) = (&flags.point, |path: &Path| path.display().to_string());
+    let mut words = vec![cli::program_name(), "member restore".to_owned()];
+    words.extend(flags.args.iter().map(|path| quote(&text(path))));
+    let values = [
+        ("config-file", flags.settings.config_file.clone()),
+        ("from", flags.from.clone()),
+        ("timeline", flags.timeline.map(|timeline| timeline.to_string())),
+        // In UTC, because the machines may have different time zones.
+        ("to-time", point.to_time.map(restore::format_time)),
+        (
+            "to-revision",
+            point.to_revision.map(|revision| revision.to_string()),
+        ),
+        ("initial-cluster", flags.initial_cluster.clone()),
+    ];
+    let keys = flags
+        .encryption_key_files
+        .iter()
+        .map(|file| ("encryption-key-file", Some(text(file))));
+    let values = values.into_iter().chain(keys);
+    words.extend(values.filter_map(|(flag, value)| Some(format!("--{flag} {}", quote(&value?)))));
+    let switches = [
+        ("latest", point.latest),
+        ("accept-loss", point.accept_loss),
+        ("skip-hash-check", flags.skip_hash_check),
+    ];
+    words.extend(
+        switches
+            .iter()
+            .filter(|(_, is_set)| *is_set)
+            .map(|(flag, _)| format!("--{flag}")),
+    );
+    format!("{} --plan {plan}", words.join(" "))
+}
+
+/// Returns a text as one word of a shell command.
+fn quote(text: &str) -> String {
+    if text
+        .chars()
+        .all(|letter| letter.is_alphanumeric() || "/._-:=,".contains(letter))
+    {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}

@@ -1,0 +1,76 @@
+//! The settings of a member that a recovery needs, read with the server's own parser.
+
+use crate::Result;
+use crate::directory::Engine;
+use ctl::Failure;
+use std::path::PathBuf;
+
+pub(super) struct Settings {
+    pub name: String,
+    pub peer_urls: Vec<String>,
+    /// `None` if the member uses discovery.
+    pub initial_cluster: Option<String>,
+    pub is_replica: bool,
+    pub force_new_cluster: bool,
+    pub data_dir: PathBuf,
+    pub wal_dir: PathBuf,
+    pub engine: Engine,
+    pub backup_destination: Option<String>,
+    pub backup_key_file: Option<PathBuf>,
+}
+
+/// Reads a configuration file, or else the `ETCD_` variables.
+#[cfg(target_os = "linux")]
+pub(super) fn read(file: Option<&str>) -> Result<Settings> {
+    use config::command_line::{self, CommandLineError, Request};
+    let failed = |error| match error {
+        CommandLineError::Usage(error) => Failure::error(error),
+        CommandLineError::Settings(error) => Failure::error(error),
+    };
+    let variables = command_line::environment(std::env::vars_os()).map_err(failed)?;
+    let names_data = |(name, value): &(String, String)| {
+        ["ETCD_CONFIG_FILE", "ETCD_DATA_DIR"].contains(&&**name) && !value.is_empty()
+    };
+    let missing = || {
+        Failure::arguments(
+            "give the member's --config-file, or set ETCD_DATA_DIR and its other ETCD_ variables",
+        )
+    };
+    let (flag, variables) = match file {
+        // A file overrides all variables.
+        Some(file) if !file.is_empty() => (Some(format!("--config-file={file}")), Vec::new()),
+        None if variables.iter().any(names_data) => (None, variables),
+        _ => return Err(missing()),
+    };
+    let Request::Run(config) = command_line::parse(flag, variables).map_err(failed)? else {
+        return Err(missing());
+    };
+    let has_list = matches!(config.discovery, config::discover::Source::Flag);
+    Ok(Settings {
+        engine: match config.storage.engine {
+            config::Engine::RocksDb => Engine::RocksDb,
+            config::Engine::Fjall => Engine::Fjall,
+            config::Engine::Memory => {
+                return Err(Failure::error(
+                    "the memory engine keeps no data; choose rocksdb or fjall",
+                ));
+            }
+        },
+        wal_dir: config.log_dir(),
+        peer_urls: config::address::texts(&config.advertise_peer),
+        backup_destination: config.backup.as_ref().map(|backup| backup.location.to_string()),
+        backup_key_file: config.backup.and_then(|backup| backup.key_file),
+        initial_cluster: has_list.then_some(config.initial_cluster),
+        is_replica: config.replica,
+        force_new_cluster: config.force_new_cluster,
+        data_dir: config.data_dir,
+        name: config.name,
+    })
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn read(_file: Option<&str>) -> Result<Settings> {
+    Err(Failure::error(
+        "members run only on Linux; run this command on the member's machine",
+    ))
+}

@@ -1,0 +1,90 @@
+//! Kills a swap after each of its changes, and runs it again.
+
+use super::*;
+use std::cell::Cell;
+
+fn fill(dirs: &Dirs, text: &str) {
+    for path in [
+        dirs.member().join("store"),
+        dirs.wal.join("0.wal"),
+        dirs.wal.join("1.wal"),
+    ] {
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+}
+
+fn has(dirs: &Dirs, text: &str) -> bool {
+    [
+        dirs.member().join("store"),
+        dirs.wal.join("0.wal"),
+        dirs.wal.join("1.wal"),
+    ]
+    .iter()
+    .all(|path| fs::read_to_string(path).is_ok_and(|found| found == text))
+}
+
+fn count_files(path: &Path) -> usize {
+    fs::read_dir(path).map_or(1, |entries| {
+        entries.map(|entry| count_files(&entry.unwrap().path())).sum()
+    })
+}
+
+/// Returns whether the swap was killed, or the property that it has violated.
+fn trial(wal: &str, old: Old, changes: u32) -> Result<bool, &'static str> {
+    let root = tempfile::tempdir().unwrap();
+    let dirs = Dirs {
+        data: root.path().join("data"),
+        wal: root.path().join(wal),
+    };
+    fill(&dirs.aside("set-aside-1"), "oldest");
+    fill(&dirs, "old");
+    fill(&dirs.staged(), "new");
+    let left = Cell::new(changes);
+    let swap = Swap {
+        dirs: &dirs,
+        changed: &|| match left.replace(left.get().wrapping_sub(1)) {
+            0 => Err(io::Error::other("killed")),
+            _ => Ok(()),
+        },
+        keep_owner: &|_| Ok(()),
+    };
+    let is_killed = swap.run(old).is_err();
+    left.set(u32::MAX);
+    if data_dir::handoff::check_no_swap(&dirs.data).is_ok() && !has(&dirs, "old") && !has(&dirs, "new") {
+        return Err("a member can start on partial data");
+    }
+    swap.resume().map_err(|_| "the second run fails")?;
+    let expected: &[&str] = match old {
+        _ if is_killed && has(&dirs, "old") => &["old", "oldest"],
+        Old::Keep => &["new", "old", "oldest"],
+        Old::Discard => &["new", "oldest"],
+    };
+    let found = [vec![dirs.clone()], dirs.previous().unwrap()].concat();
+    if found.len() != expected.len() || !found.iter().zip(expected).all(|(dirs, text)| has(dirs, text)) {
+        return Err("data is lost or mixed");
+    }
+    if count_files(root.path()) != 3 * expected.len() {
+        return Err("files are left behind");
+    }
+    Ok(is_killed)
+}
+
+fn explore() -> Result<(), String> {
+    for wal in ["log", "data/member/wal", "data"] {
+        for old in [Old::Keep, Old::Discard] {
+            let mut changes = 0;
+            while trial(wal, old, changes).map_err(|fault| format!("{wal}, {old:?}, {changes}: {fault}"))? {
+                changes += 1;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_killed_swap_loses_nothing() {
+    assert_eq!(explore(), Ok(()));
+}
+
+seeded_bugs::test_detection!(seeded_bugs_are_found, SwapBug, || explore().is_err());
