@@ -2,7 +2,7 @@
 # backup.md up to the restore of one prefix, and backup-guarantees.md. The cluster begins without a backup.
 edit '/^backup:/,/encryption-key-file:/d' node1 node2 node3
 rm node?/etc/quorate/backup.key
-start_cluster
+CLIENT_ENDPOINTS=$ETCDCTL_ENDPOINTS start_cluster
 
 # Continuous backup
 take 'backup:'

@@ -23,3 +23,4 @@ unset ETCDCTL_USER
 run /usr/local/bin/quorate-backup
 quorateutl snapshot status node1/var/backups/quorate/*.db
 run "echo '0 */6"
+log_in

@@ -1,27 +1,31 @@
 # shellcheck shell=bash
-# emergency.md, from the force to the way back.
+# emergency.md, from the forced recovery to the raise of the revision.
 start_cluster
 
-# Continue from one member
+# Continue from one member. The clients have seen writes that the survivor lacks.
 healthy node1
+end KILL node1
+put greeting newest
+check_clients
+healthy node2 node3
 end KILL node2 node3
-STATUS=1 poll 'quoratectl endpoint status'
-printed 'RAFT INDEX'
 run 'systemctl stop'
-run 'cp -a'
-edit '1i force-new-cluster: true' node1
+run 'quorateutl member export'
+run 'quorateutl member force'
 run 'systemctl start'
 poll 'quoratectl member list'
-edit '/^force-new-cluster:/d' node1
+check_clients
 await has_value greeting hello
 put greeting forced
 replace node2
 replace node3
 
-# Replace one member. The last procedure needs the directory from before the force.
-mv node3/var/lib/quorate.old node3/before
+# The request must not force the survivor again.
+[ ! -e node1/var/lib/quorate/member/force ]
+
+# Replace one member
 run 'systemctl stop' node3
-run 'mv -T' node3
+run 'quorateutl member set-aside' node3
 poll 'quoratectl member list'
 substitute OLD_ID "$(id_of node3)"
 poll 'quoratectl member remove'
@@ -31,13 +35,19 @@ substitute NEW_ID "$(id_of node3)"
 poll 'quoratectl member promote'
 poll 'quoratectl endpoint health'
 await are_voters node1 node2 node3
-rm -r node3/var/lib/quorate.old
-mv node3/before node3/var/lib/quorate.old
+check_clients
 
 # Go back
 run 'systemctl stop' node1 node2 node3
-run 'mv -T /var/lib/quorate ' node1 node2 node3
-run 'mv -T /var/lib/quorate.old' node1 node2 node3
+run 'quorateutl member export' node2
+run 'quorateutl member restore' node2
+MACHINE=node2 restore_others previous.db
 run 'systemctl start' node1 node2 node3
-poll 'quoratectl endpoint health'
-await has_value greeting hello
+await has_value greeting newest
+check_clients
+
+# Raise the revision
+run 'systemctl stop' node1 node2 node3
+run 'quorateutl member export' node1 node2 node3
+restore_newest ''
+await has_value greeting newest

@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # emergency.md, from the split brain on. node1 bootstraps an empty cluster while the others are down.
-start_cluster
+# The clients use only node1, so they are on the side that loses.
+CLIENT_ENDPOINTS=$(urls node1) start_cluster
 end TERM node2 node3
 lose_disk node1
 cp "$(settings node1)" node1/settings
@@ -20,6 +21,11 @@ cp node1/settings "$(settings node1)"
 replace node1
 poll 'quoratectl endpoint health'
 ETCDCTL_ENDPOINTS=$(urls node1) await has_value greeting right
+end TERM node1
+# The split brain itself has handed out low tokens. From here on, each must exceed all of them.
+sort -n -u -o tokens tokens
+restore_newest ''
+check_clients
 
 # Sides without contact. node3 is forced at a new address.
 end TERM node3
@@ -41,6 +47,8 @@ grep -qx lost node1/other.txt
 run 'systemctl stop' node3
 edit '/^force-new-cluster:/d' node3
 await quoratectl member remove "$(ADDRESSES+=([node3]=10.0.0.3) && id_of node3)"
+# Its new certificate has the old name, so the other members keep running.
 replace node3
 healthy node1 node2 node3
 fails warns endpoint health
+restore_newest '' --initial-cluster "$(sed -n 's/^initial-cluster: //p' "$(settings node3)")"

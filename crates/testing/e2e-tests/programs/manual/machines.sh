@@ -20,7 +20,9 @@ provision() {
     local MACHINE address
     for MACHINE in "$@"; do
         address=${ADDRESSES[$MACHINE]}
-        mkdir -p "$MACHINE"/{etc/quorate,etc/cron.d,var/lib,usr/local/bin}
+        mkdir -p "$MACHINE"/{etc/quorate,etc/cron.d,var/lib/quorate,usr/local/bin}
+        # As in production, the data directory is a mount point, which cannot be renamed.
+        mount --bind "$MACHINE/var/lib/quorate" "$MACHINE/var/lib/quorate"
         [ -e "certs/$MACHINE.pem" ] || (cd certs && ./certificate "$MACHINE" "IP:$address,IP:127.0.0.1" 2>/dev/null)
         cp certs/{ca.pem,backup.key,"$MACHINE".pem,"$MACHINE".key} "$MACHINE/etc/quorate"
         localize "$(block production yaml)" >"$(settings "$MACHINE")"
@@ -54,7 +56,7 @@ end() {
 lose_disk() {
     local name
     end KILL "$@"
-    for name in "$@"; do rm -r "$WORK/$name/var/lib/quorate"; done
+    for name in "$@"; do rm -r "$WORK/$name/var/lib/quorate/"*; done
 }
 
 has_logged() { grep -qF -- "$2" "$WORK/$1/journal"; }
@@ -96,10 +98,12 @@ has_value() {
 # Prints the ID of the member at this machine's address.
 id_of() { eventually quoratectl member list | grep -F "//${ADDRESSES[$1]}:2380" | cut -d , -f 1; }
 
+newest_revision() { quoratectl get greeting -w json | grep -oE '"revision":[0-9]+' | cut -d : -f 2; }
+
 # Succeeds if the backup has the cluster's newest revision.
 is_uploaded() {
     local revision
-    revision=$(quoratectl get greeting -w json | grep -oE '"revision":[0-9]+' | cut -d : -f 2) &&
+    revision=$(newest_revision) &&
         quorateutl backup list --from "$WORK/bucket" -w json | grep -F "\"lastRevision\":$revision,"
 }
 
@@ -108,7 +112,7 @@ log_in() { export ETCDCTL_USER=root:secret ETCDCTL_CERT=$WORK/certs/operator.pem
 
 has_root() { quoratectl user add root:secret || quoratectl user get root; }
 
-# Brings the three provisioned machines to the state at the end of production.md, with one key.
+# Brings the three provisioned machines to the state at the end of production.md, with one key and running clients.
 start_cluster() {
     start node1 node2 node3
     healthy node1 node2 node3
@@ -117,13 +121,40 @@ start_cluster() {
     await quoratectl auth enable
     log_in
     edit '/^initial-cluster-state:/s/new/existing/' node1 node2 node3
+    start_clients
+}
+
+# Runs the command that a restore on MACHINE has printed on the other voters, with a copy of the snapshot $1 if there is one.
+restore_others() {
+    local name line
+    line=$(grep -F -e --plan "$WORK/printed")
+    for name in node1 node2 node3; do
+        [ $name != "$MACHINE" ] || continue
+        [ -z "${1:-}" ] || cp "$MACHINE/$1" $name
+        (cd $name && eval "${line//$WORK\/$MACHINE/$WORK/$name}")
+    done
+}
+
+# restore_newest PREVIOUS [FLAG …]: the procedure "Go back", or "Raise the revision" if PREVIOUS is empty.
+restore_newest() {
+    local MACHINE
+    end TERM node1 node2 node3
+    for MACHINE in node1 node2 node3; do
+        rm -f $MACHINE/newest.db
+        quorateutl member export $MACHINE/newest.db ${1:+--previous "$1"} --config-file "$(settings $MACHINE)" | sed -n "/^Term/s/$/ $MACHINE/p"
+    done >positions
+    MACHINE=$(sort -V positions | awk 'END { print $NF }')
+    (cd "$MACHINE" && quorateutl member restore newest.db --config-file "$(settings "$MACHINE")" "${@:2}") >printed
+    restore_others newest.db
+    start node1 node2 node3
+    healthy node1 node2 node3
 }
 
 # The procedure "Replace one member", for the pages that link to it.
 replace() {
     local MACHINE=$1 old
     end TERM "$1"
-    mv -T "$1/var/lib/quorate" "$1/var/lib/quorate.old"
+    quorateutl member set-aside --config-file "$(settings "$1")"
     old=$(id_of "$1" || true)
     [ -z "$old" ] || await quoratectl member remove "$old"
     await quoratectl member add "$1" --learner --peer-urls "https://${ADDRESSES[$1]}:2380"
@@ -148,6 +179,8 @@ allow_standby() { edit 's/node3]/node3, b1, b2, b3]/; 1i max-learners: 4' "$@"; 
 are_voters() { [ "$(quoratectl member list | awk -F ', ' '$6 == "false" { print $3 }' | sort | xargs)" = "$*" ]; }
 
 (eval "$(block tls sh)" && ./certificate operator DNS:operator && openssl rand -hex 32 >backup.key) 2>/dev/null
+# Python 3.13 and other clients verify as strictly.
+openssl verify -x509_strict -CAfile certs/ca.pem certs/node1.pem
 provision node1 node2 node3
 ETCDCTL_ENDPOINTS=$(urls node1 node2 node3)
 export ETCDCTL_ENDPOINTS ETCDCTL_CACERT=$WORK/certs/ca.pem ETCDCTL_CERT=$WORK/certs/root.pem ETCDCTL_KEY=$WORK/certs/root.key

@@ -112,5 +112,6 @@ poll() {
 printed() { grep -qE -- "$1" "$WORK/printed" || die "the output lacks \"$1\""; }
 
 finish() {
+    check_clients
     [ ! -e "$WORK/steps/$((STEP + 1)).command" ] || die "the page has further commands"
 }

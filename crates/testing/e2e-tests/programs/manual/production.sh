@@ -12,5 +12,6 @@ log_in
 put greeting hello
 ETCDCTL_USER='' fails quoratectl get greeting 2>/dev/null
 edit '/^initial-cluster-state:/s/new/existing/' node1 node2 node3
+start_clients
 await is_uploaded
 poll 'quorateutl backup verify'

@@ -19,6 +19,7 @@ poll 'quoratectl endpoint health'
 await are_voters b1 b2 b3
 await has_value greeting hello
 put greeting promoted
+check_clients
 
 # When the old site returns
 start node1 node2 node3
@@ -27,7 +28,7 @@ for name in node1 node2 node3; do
     has_logged $name 'was promoted, and continues without'
 done
 run 'systemctl stop' node1 node2 node3
-run 'mv -T' node1 node2 node3
+run 'quorateutl member set-aside' node1 node2 node3
 edit '/^initial-cluster:/{s/node/b/g; s/10\.0\.0/10.1.0/g}' node1 node2 node3
 add_replicas node1 node2 node3
 poll 'quoratectl site switch'

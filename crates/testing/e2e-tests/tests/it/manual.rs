@@ -282,7 +282,7 @@ fn procedure_steps(page: &str) -> Vec<Step> {
 }
 
 /// Runs `programs/manual/SCENARIO.sh`, which must take all commands of `text` in their order. `procedures.sh` has the
-/// functions for that, and `machines.sh` has the cluster.
+/// functions for that, `machines.sh` has the cluster, and `clients.sh` its watcher and its lock holder.
 fn rehearse(scenario: &str, text: &str) {
     let work = install(&[]);
     let directory = work.path().join("steps");
@@ -293,7 +293,7 @@ fn rehearse(scenario: &str, text: &str) {
             std::fs::write(directory.join(format!("{number}.shown")), output).unwrap();
         }
     }
-    let script = scripts(&["common", "procedures", "machines", scenario]) + "finish\n";
+    let script = scripts(&["common", "procedures", "machines", "clients", scenario]) + "finish\n";
     let result = run(&work, &script);
     println!("{}", String::from_utf8_lossy(&result.stdout));
     assert!(
@@ -378,4 +378,10 @@ fn replicas_are_added_and_the_sites_are_switched() {
 #[test]
 fn the_standby_is_promoted_and_the_old_site_returns() {
     rehearse("replicas-promotion", &replica_page()[1]);
+}
+
+#[prerequisites::needs(namespaces, "openssl")]
+#[test]
+fn a_restore_refuses_mistakes_and_empty_machines_join_it() {
+    rehearse("restore-mistakes", "");
 }
