@@ -5,8 +5,14 @@ use sim::{Loss, Plot, crash_after_each_step, run_seed};
 /// Checks that a procedure survives a crash after each of its steps.
 fn crash_throughout(action: &'static str, steps_min: u64) {
     const LOSSES: [Loss; 4] = [Loss::AllButLast, Loss::All, Loss::Nothing, Loss::Half];
-    let steps = crash_after_each_step(0, Plot::Operator(Some(action)), |step| LOSSES[step as usize % 4]);
-    let steps = steps.unwrap_or_else(|failure| panic!("{failure}"));
+    let steps_of = |seed| {
+        crash_after_each_step(seed, Plot::Operator(Some(action)), |step| {
+            LOSSES[step as usize % 4]
+        })
+        .unwrap_or_else(|failure| panic!("{failure}"))
+    };
+    // The cluster of a seed can refuse the action, for example because its members have just restarted.
+    let steps = (0..5).map(steps_of).find(|steps| *steps > 0).unwrap_or(0);
     assert!(steps >= steps_min, "{action} has only {steps} steps");
 }
 
