@@ -193,7 +193,8 @@ async fn users_see_only_what_they_may_read() {
     )
     .await;
 
-    // Requests renew a token, and the page makes one every ten seconds.
+    // An open watch keeps a token alive. Other pages renew it only with a request every ten seconds.
+    tab.click("nav .long", "Access").await;
     tab.wait_for_text("Your login has expired").await;
     log_in(&mut tab, "lovelace").await;
     tab.wait_for("!document.querySelector('dialog')").await;
