@@ -19,11 +19,24 @@ pub enum Limit {
     Streams,
     /// Memory for requests, responses and watches.
     Memory,
+    /// Watchers of all clients.
+    Watchers,
+    /// Concurrent password checks.
+    Logins,
+    /// Concurrent snapshots.
+    Snapshots,
 }
 
 impl Limit {
     /// All limits.
-    pub const ALL: &[Limit] = &[Limit::Connections, Limit::Streams, Limit::Memory];
+    pub const ALL: &[Limit] = &[
+        Limit::Connections,
+        Limit::Streams,
+        Limit::Memory,
+        Limit::Watchers,
+        Limit::Logins,
+        Limit::Snapshots,
+    ];
 
     /// Returns its label in the metrics.
     pub fn label(self) -> &'static str {
@@ -31,6 +44,9 @@ impl Limit {
             Limit::Connections => "connections",
             Limit::Streams => "streams",
             Limit::Memory => "memory",
+            Limit::Watchers => "watchers",
+            Limit::Logins => "logins",
+            Limit::Snapshots => "snapshots",
         }
     }
 
@@ -44,6 +60,11 @@ impl Limit {
                 "a client has reached the limit of concurrent streams; raise max-concurrent-streams"
             }
             Limit::Memory => "the memory for clients is used up; raise client-memory-bytes",
+            Limit::Watchers => {
+                "watcher limit reached; raise client-memory-bytes, for up to 2,000,000 watchers"
+            }
+            Limit::Logins => "logins are waiting for password checks; raise max-password-checks",
+            Limit::Snapshots => "too many concurrent snapshots; look for backup jobs that hang",
         }
     }
 }

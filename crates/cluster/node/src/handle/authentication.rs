@@ -167,6 +167,12 @@ impl Handle {
         self.node.password_checks.queue.set_limit(max);
     }
 
+    /// Returns whether a login that needs a password check would wait for seconds.
+    #[doc(hidden)]
+    pub fn are_logins_congested(&self) -> bool {
+        self.node.password_checks.queue.is_congested()
+    }
+
     /// Hashes a password for a command (`hashed_password`), with the concurrency limit of password checks. Only for
     /// administrators: they do not take turns with logins from their address.
     pub async fn hash_password(&self, password: String) -> Result<String> {

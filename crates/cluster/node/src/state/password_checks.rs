@@ -188,6 +188,7 @@ impl Check {
             Some(turn) => turn,
             None => self.checks.queue.acquire(self.address, &self.user).await,
         };
+        self.checks.queue.count_check();
         let verdict = verify.await;
         if let Some(fingerprint) = self.fingerprint.filter(|_| verdict == Some(true)) {
             self.checks

@@ -17,6 +17,9 @@ const CONCURRENT_MAX: usize = 2;
 /// Minimum number of new waiters between two removals of the canceled ones.
 const SWEEP_INTERVAL_MIN: usize = 64;
 
+/// Rounds of checks without a pause from which the queue counts as congested: two seconds at the default cost.
+const CONGESTED_ROUNDS: usize = 30;
+
 pub(crate) struct PasswordQueue {
     state: Mutex<State>,
 }
@@ -24,6 +27,8 @@ pub(crate) struct PasswordQueue {
 struct State {
     running: usize,
     running_max: usize,
+    /// Checks that have begun since a permit last found no waiter.
+    streak: usize,
     /// New waiters until the canceled ones are removed. No limit of their clients counts them any more.
     until_sweep: usize,
     waiting: Turns<Option<IpAddr>, Turns<String, VecDeque<oneshot::Sender<Permit>>>>,
@@ -40,11 +45,22 @@ impl PasswordQueue {
         self.state.lock().running_max = max.max(1);
     }
 
+    pub(crate) fn is_congested(&self) -> bool {
+        let state = self.state.lock();
+        state.streak / state.running_max >= CONGESTED_ROUNDS
+    }
+
+    /// Notes that a permit is used for bcrypt, and not only for a look at the cache.
+    pub(crate) fn count_check(&self) {
+        self.state.lock().streak += 1;
+    }
+
     pub fn new() -> Arc<PasswordQueue> {
         Arc::new(PasswordQueue {
             state: Mutex::new(State {
                 running: 0,
                 running_max: CONCURRENT_MAX,
+                streak: 0,
                 until_sweep: 0,
                 waiting: Turns::default(),
             }),
@@ -96,6 +112,7 @@ impl Drop for Permit {
             let mut state = queue.state.lock();
             let Some(next) = state.waiting.next() else {
                 state.running -= 1;
+                state.streak = 0;
                 return;
             };
             drop(state);
@@ -272,5 +289,20 @@ mod tests {
             CONCURRENT_MAX
         );
         assert!(queue.state.lock().waiting.keep(&|_| true) <= SWEEP_INTERVAL_MIN + 1);
+    }
+
+    #[tokio::test]
+    async fn a_long_line_is_congested_until_it_ends() {
+        let queue = PasswordQueue::new();
+        queue.set_limit(1);
+        let mut permit = queue.acquire(None, "a").await;
+        for _ in 0..CONGESTED_ROUNDS {
+            assert!(!queue.is_congested());
+            queue.count_check();
+            (permit, ()) = tokio::join!(biased; queue.acquire(None, "a"), async move { drop(permit) });
+        }
+        assert!(queue.is_congested());
+        drop(permit);
+        assert!(!queue.is_congested());
     }
 }

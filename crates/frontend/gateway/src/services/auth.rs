@@ -6,6 +6,7 @@ use crate::shared::Shared;
 use crate::shared::caller::{Credentials, is_status_login};
 use crate::shared::quorum_loss::login_status;
 use crate::status::status;
+use admission::saturation::Limit;
 use api::etcdserverpb::auth_server;
 use model::pb::etcdserverpb as pb;
 use model::{Rejection, Request as Command};
@@ -72,6 +73,9 @@ macro_rules! commands {
             ) -> Result<Response<pb::AuthenticateResponse>, Status> {
                 let client = request.extensions().get::<ClientAddress>().and_then(|client| client.0);
                 let is_go_client = request.metadata().contains_key("client-api-version");
+                if self.0.node.are_logins_congested() {
+                    self.0.memory.saturation().reach(Limit::Logins);
+                }
                 let login = match is_status_login(request.metadata().as_ref()) {
                     true => self.0.node.authenticate_for_status(request.into_inner(), client).await,
                     false => self.0.node.authenticate(request.into_inner(), client).await,

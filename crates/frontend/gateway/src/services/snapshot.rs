@@ -5,6 +5,7 @@ mod spill;
 use crate::messages::responses::Responses;
 use crate::options::SnapshotWriter;
 use crate::shared::Shared;
+use admission::saturation::Limit;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use model::pb::etcdserverpb as pb;
@@ -41,6 +42,7 @@ pub(super) async fn blobs(
     writer: SnapshotWriter,
 ) -> Result<Responses<pb::SnapshotResponse>, Status> {
     let Ok(permit) = Arc::clone(&shared.snapshots).try_acquire_owned() else {
+        shared.memory.saturation().reach(Limit::Snapshots);
         return Err(Status::resource_exhausted(format!(
             "too many concurrent snapshots (maximum {SNAPSHOTS_MAX}); retry when one has finished"
         )));

@@ -16,6 +16,7 @@ use crate::shared::accounting::CallAccount;
 use crate::shared::caller::Credentials;
 use crate::status::{go_text, rejected, status};
 use admission::client_limits::OpenWatches;
+use admission::saturation::Limit;
 use bytes::Bytes;
 use futures::Stream;
 use model::pb::etcdserverpb as pb;
@@ -173,7 +174,14 @@ impl WatchStream {
         match delivery {
             Delivery::Ready(response) if self.permissions.is_revoked(&response.message) => None,
             Delivery::Stored(stored) if self.permissions.is_revoked(&stored.message) => None,
-            Delivery::Ready(response) => Some(Outgoing::Whole(self.complete(response))),
+            Delivery::Ready(response) => {
+                if response.message.canceled
+                    && response.message.cancel_reason == Rejection::TooManyRequests.message()
+                {
+                    self.shared.memory.saturation().reach(Limit::Watchers);
+                }
+                Some(Outgoing::Whole(self.complete(response)))
+            }
             Delivery::Stored(mut stored) => {
                 self.shared.fill(&mut stored.message.header);
                 Some(Outgoing::Pieces(self.memory.pieces(stored)))

@@ -223,3 +223,15 @@ fn a_snapshot_ends_the_tokens_of_changed_users() {
     let works = tokens.map(|token| world.member.tokens().identify(&token, MOMENT, 0, 1).is_ok());
     assert_eq!(works, [true, false, false]);
 }
+
+/// A busy thread would otherwise serve one waiting login in each round of its tasks.
+#[test]
+fn a_returned_credit_does_not_wait_for_a_task_that_has_yet_to_run() {
+    let address = Arc::new(Address::default());
+    let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
+    let [mut first, mut second, mut third] = [(); 3].map(|()| Box::pin(AddressCredit::take(address.clone())));
+    let credit = first.as_mut().poll(&mut cx);
+    assert!(second.as_mut().poll(&mut cx).is_pending() && third.as_mut().poll(&mut cx).is_pending());
+    drop(credit);
+    assert!(third.as_mut().poll(&mut cx).is_ready() && second.as_mut().poll(&mut cx).is_ready());
+}
