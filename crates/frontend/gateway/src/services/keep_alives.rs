@@ -5,11 +5,12 @@
 
 use crate::shared::Shared;
 use crate::shared::caller::Credentials;
-use crate::status::status;
+use crate::status::{rejected, status};
+use crate::transport::client::Phase;
 use admission::memory::{Charge, ConnectionMemory};
 use futures::Stream;
-use model::LeaseId;
 use model::pb::etcdserverpb as pb;
+use model::{LeaseId, Rejection};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -139,6 +140,9 @@ impl Stream for KeepAlives {
                     Ok(responses) => {
                         this.waiting.drain(..responses.len());
                         this.responses = responses.into();
+                        if *this.shared.phase.borrow() != Phase::Serving {
+                            this.end.get_or_insert(Err(rejected(Rejection::Stopped)));
+                        }
                     }
                     Err(status) => {
                         this.waiting.clear();

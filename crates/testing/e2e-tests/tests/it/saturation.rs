@@ -160,3 +160,29 @@ async fn probes_and_the_status_get_through_at_the_limit_of_connections() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crowded_member_renews_a_lease_once_more_before_it_stops() {
+    let mut cluster = Cluster::start(1).await;
+    let mut crowd = Vec::new();
+    let lease = cluster.client().await.lease_grant(60, None).await.unwrap().id();
+    for _ in 0..900 {
+        crowd.push(cluster.client().await.lease_keep_alive(lease).await.unwrap());
+    }
+    let mut watch = cluster.client().await.watch("k", None).await.unwrap();
+    let renew = async {
+        while watch.message().await.is_ok() {}
+        let (keeper, responses) = &mut crowd[0];
+        keeper.keep_alive().await.unwrap();
+        assert_eq!(responses.message().await.unwrap().unwrap().ttl(), 60);
+        assert!(
+            responses
+                .message()
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("server stopped")
+        );
+    };
+    tokio::join!(cluster.members[0].stop(), renew);
+}
