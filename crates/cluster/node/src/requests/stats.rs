@@ -122,6 +122,16 @@ impl RequestStats {
         stats
     }
 
+    /// Copies the keys, which would otherwise keep a large request in memory beside its log entry.
+    pub(crate) fn release_request(bytes: usize) {
+        if bytes >= 4096 {
+            RequestStats::update(|stats| {
+                stats.key = Bytes::copy_from_slice(&stats.key);
+                stats.range_end = Bytes::copy_from_slice(&stats.range_end);
+            });
+        }
+    }
+
     fn set_keys(&mut self, request: &Request) {
         match request {
             Request::Put(put) => self.key = put.key.clone(),

@@ -60,6 +60,7 @@ impl NodeInner {
         };
         let entry = command.encode();
         drop(command);
+        RequestStats::release_request(entry.len());
         self.check_entry(&entry)?;
         let started = self.clock.now();
         RequestStats::proposed(pending.id, started);

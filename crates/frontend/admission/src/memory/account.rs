@@ -26,6 +26,9 @@ pub struct MemoryAccount {
 }
 
 const POOL_BYTES_MIN: usize = 16 << 20;
+
+/// Memory that others may take from evicted connections before these have freed it.
+const EVICTED_BYTES_MAX: usize = 8 << 20;
 /// A request that can wait gives stalled connections this much more time than other requests do.
 pub(super) const GRACE: Duration = Duration::from_secs(2);
 
@@ -129,6 +132,8 @@ impl MemoryAccount {
             Claim::Spare => return held + more <= self.limit / 2,
             Claim::Free => return held + more <= self.limit,
             _ if more > self.limit.saturating_mul(2).saturating_sub(held) => return false,
+            // An evicted connection can keep its memory for seconds, while its write is being applied.
+            _ if held > self.limit + EVICTED_BYTES_MAX && !ledger.evicted.is_empty() => return false,
             _ if more <= free => return true,
             _ => {}
         }

@@ -320,4 +320,16 @@ mod tests {
         drop(charge);
         assert_eq!(account.reserved(), 0);
     }
+
+    #[test]
+    fn the_memory_of_an_evicted_connection_is_not_given_away_before_it_is_free() {
+        let account = MemoryAccount::new(64 * MIB);
+        let (evicted, other) = (account.connect(None), account.connect(None));
+        let held = evicted.charge(64 * MIB).unwrap();
+        evicted.evict();
+        let charges: Vec<_> = (0..64).map_while(|_| other.charge(MIB).ok()).collect();
+        assert!((1..12).contains(&charges.len()), "{}", charges.len());
+        drop(held);
+        assert!(other.charge(50 * MIB).is_ok());
+    }
 }

@@ -7,7 +7,7 @@ use super::guard::RpcMetricsGuard;
 use super::kv_responses::reject;
 use super::mobility::Library;
 use super::waiting_reads::WaitingReads;
-use crate::services::{reads_one_key, returns_values};
+use crate::services::{reads_one_key, returns_many_values, returns_values};
 use crate::shared::accounting::CallAccount;
 use crate::shared::caller::Credentials;
 use crate::shared::quorum_loss::single_proposal_status;
@@ -151,7 +151,11 @@ impl KvCalls {
                 // Without a valid caller, the request is rejected after its validation.
                 let anonymous = Caller::anonymous();
                 let caller = caller.as_ref().unwrap_or(&anonymous);
-                RequestMessage::Write(shared.node.decode_request(kind, message, caller).ok()??)
+                let write = shared.node.decode_request(kind, message, caller).ok()??;
+                if returns_many_values(write.request()) {
+                    return None;
+                }
+                RequestMessage::Write(write)
             }
         };
         Some(DirectRequest { message, caller })

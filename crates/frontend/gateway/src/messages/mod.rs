@@ -1,5 +1,6 @@
 //! Requests and responses of calls, between the bytes of a connection and the messages of a handler.
 
+pub(crate) mod chunked;
 pub(crate) mod grpc_body;
 pub(crate) mod long_lived_body;
 pub(crate) mod request_body;

@@ -3,7 +3,7 @@
 use super::range_stream;
 use crate::messages::grpc_body::{GrpcBody, Metered};
 use crate::messages::responses::Responses;
-use crate::messages::unary;
+use crate::messages::{chunked, unary};
 use crate::shared::Shared;
 use crate::shared::quorum_loss::single_proposal_status;
 use crate::status::rejected;
@@ -76,7 +76,7 @@ impl Kv {
         memory: &Arc<ConnectionMemory>,
     ) -> http::Response<GrpcBody> {
         let meter = request.get_ref().prev_kv.then(|| memory.meter());
-        metered(unary::write(self.run_delete_range(request, meter).await))
+        metered(chunked::write(self.run_delete_range(request, meter).await))
     }
 
     /// Handles a transaction. The values in its response are charged to `memory` while they are read.
@@ -87,7 +87,7 @@ impl Kv {
     ) -> http::Response<GrpcBody> {
         if !txn::is_read_only(request.get_ref()) {
             let meter = txn_returns_values(request.get_ref()).then(|| memory.meter());
-            return metered(unary::write(self.run_txn(request, meter).await));
+            return metered(chunked::write(self.run_txn(request, meter).await));
         }
         let (metadata, extensions, txn) = request.into_parts();
         let read = |meter: Arc<dyn ReadMemory>| {
@@ -96,7 +96,7 @@ impl Kv {
                 Some(meter),
             )
         };
-        let mut response = metered(unary::write(memory.read_in_turn(read).await));
+        let mut response = metered(chunked::write(memory.read_in_turn(read).await));
         response.extensions_mut().insert(Outcome::NotApplied);
         response
     }
@@ -214,6 +214,23 @@ pub(crate) fn returns_values(request: &model::Request) -> bool {
         model::Request::Put(put) => put.prev_kv,
         model::Request::DeleteRange(delete) => delete.prev_kv,
         model::Request::Txn(txn) => txn_returns_values(txn),
+        _ => false,
+    }
+}
+
+/// Returns whether the response to a write can have so many values that it must be encoded in chunks.
+pub(crate) fn returns_many_values(request: &model::Request) -> bool {
+    const OPERATIONS_MAX: usize = 8;
+    let is_long = |branch: &[pb::RequestOp]| {
+        let is_nested =
+            |op: &pb::RequestOp| matches!(op.request, Some(pb::request_op::Request::RequestTxn(_)));
+        branch.len() > OPERATIONS_MAX || branch.iter().any(is_nested)
+    };
+    match request {
+        model::Request::DeleteRange(delete) => delete.prev_kv && !delete.range_end.is_empty(),
+        model::Request::Txn(txn) => {
+            (is_long(&txn.success) || is_long(&txn.failure)) && txn_returns_values(txn)
+        }
         _ => false,
     }
 }

@@ -22,7 +22,7 @@ mod watch_permissions;
 pub(crate) use self::console::QueryThread;
 pub(crate) use self::console::{Recording, member_status};
 pub(crate) use cluster::SiteCall;
-pub(crate) use kv::{reads_one_key, returns_values, unexpected_response};
+pub(crate) use kv::{reads_one_key, returns_many_values, returns_values, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 
 use crate::messages::grpc_body::GrpcBody;

@@ -336,7 +336,11 @@ impl RangeSink for Selection<'_> {
         {
             return Ok(());
         }
-        let kv = self.plan.strip(found, &mut self.arena)?;
+        let mut kv = self.plan.strip(found, &mut self.arena)?;
+        // A candidate must not keep a chunk alive whose other keys were pruned.
+        if self.plan.scan_limit != self.plan.limit && !kv.is_unique() {
+            kv = Bytes::copy_from_slice(&kv);
+        }
         let sort_key = match self.plan.sort {
             None => SortKey::Unsorted,
             Some((target, _)) => SortKey::of(target, &kv)?,
