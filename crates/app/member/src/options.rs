@@ -51,11 +51,15 @@ pub fn node_options(
     tokens: Arc<auth::Tokens>,
     registry: prometheus::Registry,
 ) -> node::Options {
+    let memory = system_memory::available();
     node::Options {
         data_dir: config.data_dir.clone(),
         wal_dir: config.wal_dir.clone(),
         wal_files: None,
-        environment: Arc::new(node::SystemEnvironment),
+        environment: Arc::new(node::LimitedMemory(
+            Arc::new(node::SystemEnvironment),
+            memory as u64,
+        )),
         name: config.name.clone(),
         client_urls: texts(&config.advertise_client),
         bootstrap: node::Bootstrap::of(started),
@@ -88,8 +92,11 @@ pub fn node_options(
         row_cache_bytes: store::row_cache_bytes(config.storage),
         watch: watch::Options {
             progress_interval: config.progress_interval,
-            // A watcher takes some 500 bytes, so they get at most half of the memory.
-            watchers_max: (system_memory::available() / 1000).min(watch::Options::default().watchers_max),
+            // A watcher takes some 500 bytes, so by default they get at most half of the memory.
+            watchers_max: (memory / 1000)
+                .max(config.client_memory_bytes / 250)
+                .min(watch::Options::default().watchers_max),
+            ring_bytes_max: (memory / 64).min(watch::Options::default().ring_bytes_max),
             ..watch::Options::default()
         },
         lease_checkpoints: config.features.is_enabled("LeaseCheckpoint"),

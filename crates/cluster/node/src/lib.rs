@@ -98,7 +98,7 @@ pub use integrity::{IntegrityBug, OverlapBug};
 pub use jobs::job::WakeupBug;
 pub use lease::Handover as LeaseHandover;
 pub use lifecycle::single_threaded::SingleThreadedNode;
-pub use options::environment::{Environment, SystemEnvironment};
+pub use options::environment::{Environment, LimitedMemory, SystemEnvironment};
 pub use options::log_archive::{AppliedEntry, LogArchive};
 pub use options::peers::{BoxFuture, Peers};
 pub use options::{AutoCompaction, Bootstrap, Options, SpaceOptions, StoreOpener};

@@ -47,6 +47,13 @@ pub trait StateMachine: Send + 'static {
     /// write may reach the disk before it is released: a state that is ahead of its log cannot restart.
     fn hold_writes(&mut self, _group: EntryRange) {}
 
+    /// Returns a lower limit than the engine's own for the bytes of entries that wait for the leader or for a quorum. Twice
+    /// as many may wait for the disk or for this machine.
+    #[doc(hidden)]
+    fn window_bytes(&self) -> u64 {
+        u64::MAX
+    }
+
     /// Returns the last entries of a held group, which [`apply`](Self::apply) has left out because their writes are too
     /// large to hold. The machine gets them again when they are durable.
     #[doc(hidden)]

@@ -73,6 +73,8 @@ pub struct SimConfig {
     pub alarms: bool,
     /// Corruption checks are enabled, both periodic and after compactions.
     pub corruption_checks: bool,
+    /// The memory by which members size the buffers of their logs.
+    pub memory_bytes: u64,
     /// Members on odd hosts neither offer bound proposals nor save round trips, like etcd and older versions.
     pub older_members: bool,
     /// All faults hit this member. No request at the others may fail.
@@ -199,6 +201,7 @@ impl SimConfig {
             users: rng.percent(30),
             alarms: rng.percent(15),
             corruption_checks: rng.percent(30),
+            memory_bytes: u64::MAX,
             older_members: rng.percent(20),
             faulty_member: None,
             priorities: false,

@@ -379,6 +379,11 @@ impl StateMachine for NodeStateMachine {
         self.node.wakeups.flush.request();
     }
 
+    /// A leader can hold some six windows, including its messages and the proposals of two followers.
+    fn window_bytes(&self) -> u64 {
+        self.node.options.environment.memory_bytes() / 32
+    }
+
     fn can_hold_writes(&self) -> bool {
         true
     }

@@ -43,6 +43,14 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     let machine = StateMachine::open(held.wrap(backend.clone()), machine_options(&options, log.cluster))
         .map_err(error_chain)?
         .with_bounded_memory();
+    // A piece of a large request is copied several times on its way to the disk. The default size suits 1 GiB.
+    let memory = options.environment.memory_bytes();
+    if memory < 1 << 30 {
+        machine
+            .applied_state()
+            .store
+            .limit_revision_bytes(memory as usize / 128);
+    }
     log.rewind_to(&machine)?;
     if options.force_new_cluster {
         log = log.force_new_cluster(&options, &data_dir, &machine)?;
@@ -347,7 +355,7 @@ fn engine_options(node: &Arc<Shared>, data_dir: &DataDir) -> raft_engine::Option
         initial_election_tick_advance: options.initial_election_tick_advance,
         snapshot_count: options.snapshot_count,
         log_retain_entries: options.snapshot_catchup_entries,
-        log_retain_bytes: RETAINED_BYTES_MAX,
+        log_retain_bytes: RETAINED_BYTES_MAX.min(options.environment.memory_bytes() / 16),
         request_timeout: node.request_timeout(),
         is_abandoned: Arc::new(is_abandoned),
         observer: Arc::new(RaftObserver::new(node)),

@@ -19,6 +19,38 @@ pub trait Environment: Send + Sync + 'static {
 
     /// Returns unpredictable bits.
     fn random(&self) -> u128;
+
+    /// Returns the memory that the process may use.
+    #[doc(hidden)]
+    fn memory_bytes(&self) -> u64 {
+        u64::MAX
+    }
+}
+
+/// An environment with a memory limit in bytes, by which a node sizes the buffers of its log.
+#[doc(hidden)]
+pub struct LimitedMemory(pub Arc<dyn Environment>, pub u64);
+
+impl Environment for LimitedMemory {
+    fn now(&self) -> Instant {
+        self.0.now()
+    }
+
+    fn time_of_day(&self) -> Duration {
+        self.0.time_of_day()
+    }
+
+    fn suspended(&self) -> Duration {
+        self.0.suspended()
+    }
+
+    fn random(&self) -> u128 {
+        self.0.random()
+    }
+
+    fn memory_bytes(&self) -> u64 {
+        self.1
+    }
 }
 
 /// The system's clocks and random numbers.

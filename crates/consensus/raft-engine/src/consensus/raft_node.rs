@@ -15,8 +15,8 @@ use crate::{AppliedPosition, Configuration, PeerStatus, Replication, Role};
 /// Maximum number of append messages in flight to one follower. Same as etcd.
 const INFLIGHT_MAX: usize = 512;
 
-/// Maximum size in bytes of a leader's uncommitted entries. Further proposals wait.
-const UNCOMMITTED_BYTES_MAX: u64 = 64 << 20;
+/// Largest [`RaftNode::window_bytes`].
+const WINDOW_BYTES_MAX: u64 = 64 << 20;
 
 /// Maximum size in bytes of the committed entries in one Ready.
 const COMMITTED_BYTES_MAX: u64 = 8 << 20;
@@ -26,6 +26,7 @@ pub(super) struct RaftNode {
     raw: RawNode<InMemoryLog>,
     now: u64,
     election_ticks: u64,
+    window_bytes: u64,
 }
 
 /// Entries and messages to write, send and apply. The log in memory already has the snapshot and the entries.
@@ -54,6 +55,11 @@ impl RaftNode {
     /// Returns the configured election timeout.
     pub fn election_ticks(&self) -> u64 {
         self.election_ticks
+    }
+
+    /// Returns how many bytes of entries may wait for the leader or for a quorum. Further proposals stay in their queue.
+    pub(super) fn window_bytes(&self) -> u64 {
+        self.window_bytes
     }
 
     pub fn term(&self) -> u64 {
@@ -140,7 +146,7 @@ impl RaftNode {
     /// Returns how many bytes a leader would append now, if that is enough for a proposal of `bytes`.
     pub fn room_for(&self, bytes: usize) -> Option<usize> {
         let uncommitted = self.raw.raft.uncommitted_size();
-        let room = (UNCOMMITTED_BYTES_MAX as usize).saturating_sub(uncommitted);
+        let room = (self.window_bytes as usize).saturating_sub(uncommitted);
         (uncommitted == 0 || bytes <= room).then_some(room)
     }
 
@@ -248,7 +254,7 @@ impl RaftNode {
             // Both are off by default in the `raft` crate.
             check_quorum: true,
             pre_vote: options.pre_vote,
-            max_uncommitted_size: UNCOMMITTED_BYTES_MAX,
+            max_uncommitted_size: WINDOW_BYTES_MAX,
             max_committed_size_per_ready: COMMITTED_BYTES_MAX,
             ..Config::default()
         };
@@ -270,7 +276,12 @@ impl RaftNode {
             raw,
             now: 0,
             election_ticks: options.election_ticks as u64,
+            window_bytes: WINDOW_BYTES_MAX,
         })
+    }
+
+    pub(super) fn limit_window(&mut self, bytes: u64) {
+        self.window_bytes = bytes.clamp(1, WINDOW_BYTES_MAX);
     }
 
     pub fn advance_clock(&mut self) {

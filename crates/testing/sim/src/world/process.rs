@@ -119,7 +119,7 @@ impl NodeSetup {
                 fsync: true,
             },
             open_store: Arc::new(move |dir: &Path| crate::world::bit_rot::open(&stores, dir)),
-            environment: self.clock.clone(),
+            environment: Arc::new(node::LimitedMemory(self.clock.clone(), config.memory_bytes)),
             ..Options::for_tests(self.dir.clone(), self.bootstrap.clone(), transport.clone())
         };
         if config.plot == Plot::Scenario(Scenario::SmallQuotas) {

@@ -87,7 +87,17 @@ fn run_each(plots: impl IntoIterator<Item = Plot>) {
     }
 }
 
+/// The buffers of the log hold only a few entries, so members keep delaying proposals and rejecting appends.
+fn run_with_little_memory() {
+    for seed in support::seeds(0..16) {
+        let mut config = Plot::Faults.config(seed);
+        config.memory_bytes = 4096 << (seed % 4);
+        run_seed(seed, Some(config), false).unwrap_or_else(|failure| panic!("{failure}"));
+    }
+}
+
 full_tests! {
+    faults_with_little_memory_cause_no_violation => run_with_little_memory(),
     each_scenario_passes => run_each(Scenario::all().into_iter().map(Plot::Scenario)),
     each_scenario_of_damage_passes => run_each(Damage::ALL.map(Plot::Damage)),
 }

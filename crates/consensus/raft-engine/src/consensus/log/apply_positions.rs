@@ -13,10 +13,9 @@ use wal::Entry;
 use crate::consensus::raft_node::RaftNode;
 use crate::consensus::violation::{InvariantViolation, ensure};
 
-/// Limits for the entries that are ahead of the disk, whose writes stay in memory. They last for 30 seconds of 1,000 small
-/// writes per second, or of 200 with 10 KiB each.
+/// Limit for the entries that are ahead of the disk, whose writes stay in memory. It lasts for 30 seconds of 1,000 small
+/// writes per second. Their size is limited to one window.
 const ENTRIES_MAX: u64 = 32_768;
-const BYTES_MAX: u64 = 64 << 20;
 
 pub struct ApplyPositions {
     /// Whether the state machine can keep writes in memory.
@@ -60,7 +59,7 @@ impl ApplyPositions {
             return None;
         }
         let entry = raft.log().get(index)?;
-        (entry.is_normal() && raft.log().bytes(self.durable, index) <= BYTES_MAX).then_some(entry)
+        (entry.is_normal() && raft.log().bytes(self.durable, index) <= raft.window_bytes()).then_some(entry)
     }
 
     pub fn set_applied(&mut self, index: u64) -> Result<(), InvariantViolation> {

@@ -25,9 +25,9 @@ const BYPASS_FROM: usize = 64;
 /// Maximum number of groups of messages that wait for the disk. Raft tolerates the loss of further ones.
 const DEFERRED_MAX: usize = 4096;
 
-/// Limit in bytes for entries that are committed but not applied, and for entries that are not durable. Above it no new
+/// Limit in windows for entries that are committed but not applied, and for entries that are not durable. Above it no new
 /// entries are accepted.
-const UNAPPLIED_BYTES_MAX: u64 = 128 << 20;
+const UNAPPLIED_WINDOWS_MAX: u64 = 2;
 
 /// Limit for Readies that wait for the disk. With small entries, they take more memory than the entries. A single
 /// write causes two, for its entry and for its commit.
@@ -92,7 +92,8 @@ impl Writes {
         let unapplied = raft
             .log()
             .bytes(raft.applied(), raft.committed().min(raft.last_index()));
-        unapplied.max(self.unpersisted_bytes) > UNAPPLIED_BYTES_MAX || self.in_flight.len() > IN_FLIGHT_MAX
+        unapplied.max(self.unpersisted_bytes) > UNAPPLIED_WINDOWS_MAX * raft.window_bytes()
+            || self.in_flight.len() > IN_FLIGHT_MAX
     }
 
     /// Returns whether the whole log, the term and the vote are durable.

@@ -105,7 +105,7 @@ impl Forwarding {
 
     /// Returns whether a follower may forward more proposals.
     pub fn may_forward(&self, raft: &RaftNode, sent: &SentProposals) -> bool {
-        !self.is_bound(raft) || !(self.has_gap || sent.is_full())
+        !self.is_bound(raft) || !(self.has_gap || sent.is_full(raft.window_bytes()))
     }
 
     /// Returns a message with proposals for the leader. It need not wait for a write, because it promises nothing.

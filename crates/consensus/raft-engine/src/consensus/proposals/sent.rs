@@ -63,8 +63,8 @@ fn is_full(stats: ProposalStats) -> bool {
 }
 
 impl SentProposals {
-    pub fn is_full(&self) -> bool {
-        is_full(self.bound_stats)
+    pub fn is_full(&self, window_bytes: u64) -> bool {
+        is_full(self.bound_stats) || self.bound_stats.bytes as u64 >= window_bytes
     }
 
     pub fn add_bound(&mut self, proposal: SentProposal) {

@@ -106,6 +106,10 @@ impl RaftCore {
         self.lost_tail.set(&self.raft, lost_tail);
     }
 
+    pub(crate) fn limit_window(&mut self, bytes: u64) {
+        self.raft.limit_window(bytes);
+    }
+
     pub(crate) fn defer_elections(&mut self, defers: bool) {
         self.suspicion.defers = defers;
     }
