@@ -3,21 +3,23 @@
 use crate::error::runtime_error;
 use crate::key::{decode, encode_bounds, is_shared};
 use crate::long_keys;
-use fjall::{Iter, Keyspace, Readable, Snapshot, UserKey, UserValue};
+use crate::snapshots::{DetachableSnapshot, Rows};
+use fjall::{Keyspace, UserKey, UserValue};
 use std::ops::{Bound, RangeBounds};
-use storage::{Cursor, DamageRecord, Result, read_with_retry};
+use storage::{ColumnFamily, Cursor, DamageRecord, Result, read_with_retry};
 
 /// A cursor over a range. fjall's iterator cannot seek, so a seek creates a new one.
 pub struct RangeCursor<'a> {
-    snapshot: &'a Snapshot,
-    keyspace: &'a Keyspace,
+    snapshot: &'a DetachableSnapshot,
+    keyspaces: &'a [Keyspace],
+    family: ColumnFamily,
     damage: &'a DamageRecord,
     low: Bound<Vec<u8>>,
     high: Bound<Vec<u8>>,
     /// Lower bound since the last seek.
     sought: Option<Bound<Vec<u8>>>,
     /// `None` at the end of the range, or if the range is empty.
-    iterator: Option<Iter>,
+    iterator: Option<Rows>,
     row: Option<(UserKey, UserValue)>,
     /// The rest of a shared row. The next one is last.
     long_rows: Vec<(UserKey, UserValue)>,
@@ -25,16 +27,18 @@ pub struct RangeCursor<'a> {
 
 impl<'a> RangeCursor<'a> {
     pub fn new(
-        snapshot: &'a Snapshot,
-        keyspace: &'a Keyspace,
+        snapshot: &'a DetachableSnapshot,
+        keyspaces: &'a [Keyspace],
+        family: ColumnFamily,
         damage: &'a DamageRecord,
         (low, high): (Bound<&[u8]>, Bound<&[u8]>),
     ) -> RangeCursor<'a> {
-        let iterator = iterate(snapshot, keyspace, (low, high));
+        let iterator = encode_bounds((low, high)).map(|bounds| snapshot.range(keyspaces, family, bounds));
         let (low, high) = (low.map(<[u8]>::to_vec), high.map(<[u8]>::to_vec));
         RangeCursor {
             snapshot,
-            keyspace,
+            keyspaces,
+            family,
             damage,
             low,
             high,
@@ -62,8 +66,9 @@ impl<'a> RangeCursor<'a> {
     }
 
     /// Returns an iterator over those rows. One that has failed may have skipped some.
-    fn resume(&self, is_forward: bool) -> Option<Iter> {
-        iterate(self.snapshot, self.keyspace, self.remaining(is_forward))
+    fn resume(&self, is_forward: bool) -> Option<Rows> {
+        let bounds = encode_bounds(self.remaining(is_forward))?;
+        Some(self.snapshot.range(self.keyspaces, self.family, bounds))
     }
 
     fn step(&mut self, is_forward: bool) -> Result<Option<(&[u8], &[u8])>> {
@@ -101,17 +106,13 @@ impl<'a> RangeCursor<'a> {
                 true => rows.next(),
                 false => rows.next_back(),
             });
-            row.map(fjall::Guard::into_inner).transpose().map_err(|error| {
+            row.transpose().map_err(|error| {
                 self.iterator = self.resume(is_forward);
                 runtime_error(error)
             })
         });
         row.map_err(|error| self.damage.note(error))
     }
-}
-
-fn iterate(snapshot: &Snapshot, keyspace: &Keyspace, bounds: (Bound<&[u8]>, Bound<&[u8]>)) -> Option<Iter> {
-    Some(snapshot.range(keyspace, encode_bounds(bounds)?))
 }
 
 impl Cursor for RangeCursor<'_> {

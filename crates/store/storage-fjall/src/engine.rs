@@ -8,6 +8,7 @@ use crate::key::{self, encode};
 use crate::long_keys;
 use crate::oldest_journal::OldestJournal;
 use crate::options::Options;
+use crate::snapshots::{DetachableSnapshot, Snapshots};
 use bytes::Bytes;
 use fjall::{Database, Keyspace, PersistMode, Readable};
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -29,6 +30,7 @@ struct Db {
     /// Dropped after `database`, whose workers delete journals.
     oldest_journal: OldestJournal,
     damage: DamageRecord,
+    snapshots: Snapshots,
 }
 
 struct Engine {
@@ -83,6 +85,7 @@ impl Db {
             database,
             oldest_journal: OldestJournal::new(path),
             damage: DamageRecord::default(),
+            snapshots: Snapshots::default(),
         })
     }
 
@@ -145,10 +148,10 @@ impl Db {
                         *value = None;
                     }
                     let (snapshot, bounds) = (
-                        self.database.snapshot(),
+                        self.snapshots.open(&self.database),
                         (Bound::Included(&start[..]), Bound::Excluded(&end[..])),
                     );
-                    let mut rows = RangeCursor::new(&snapshot, self.keyspace(family), &self.damage, bounds);
+                    let mut rows = RangeCursor::new(&snapshot, &self.keyspaces, family, &self.damage, bounds);
                     while let Some((key, _)) = rows.next()? {
                         net.insert((family, Bytes::copy_from_slice(key)), None);
                     }
@@ -245,12 +248,13 @@ impl Backend for Engine {
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>> {
         Ok(Arc::new(OwnedSnapshot {
-            snapshot: self.db.database.snapshot(),
+            snapshot: self.db.snapshots.open(&self.db.database),
             db: self.db.clone(),
         }))
     }
 
     fn write(&self, batch: Batch) -> Result<()> {
+        self.db.snapshots.add_written(batch.bytes(), &self.db.keyspaces);
         self.fail_stop.guard(|| {
             let out = self.db.prepare_write(batch).map_err(|e| self.diagnose(e))?;
             out.commit().map_err(|e| self.diagnose(runtime_error(e)))
@@ -332,14 +336,14 @@ impl Backend for Engine {
 
 /// A snapshot that keeps its database open.
 struct OwnedSnapshot {
-    snapshot: fjall::Snapshot,
+    snapshot: Arc<DetachableSnapshot>,
     db: Arc<Db>,
 }
 
 impl Snapshot for OwnedSnapshot {
     fn get(&self, family: ColumnFamily, key: &[u8]) -> Result<Option<Bytes>> {
         self.db
-            .read(key, |key| self.snapshot.get(self.db.keyspace(family), key))
+            .read(key, |key| self.snapshot.get(&self.db.keyspaces, family, key))
     }
 
     fn scan(
@@ -349,7 +353,8 @@ impl Snapshot for OwnedSnapshot {
     ) -> Result<Box<dyn Cursor + '_>> {
         Ok(Box::new(RangeCursor::new(
             &self.snapshot,
-            self.db.keyspace(family),
+            &self.db.keyspaces,
+            family,
             &self.db.damage,
             bounds,
         )))

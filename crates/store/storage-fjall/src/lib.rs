@@ -21,6 +21,7 @@ mod key;
 mod long_keys;
 mod oldest_journal;
 mod options;
+mod snapshots;
 
 pub use engine::open;
 pub use options::Options;

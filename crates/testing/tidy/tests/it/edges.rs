@@ -23,7 +23,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("wal", &["failpoint", "seeded-bugs", "support"]),
     ("storage", &["support"]),
     ("storage-rocksdb", &["storage", "support"]),
-    ("storage-fjall", &["storage", "support"]),
+    ("storage-fjall", &["seeded-bugs", "storage", "support"]),
     ("test-runner", &[]),
     (
         "quorate",
@@ -479,6 +479,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("stateright", &["raft-model"]),
     ("rocksdb", &["storage-rocksdb"]),
     ("fjall", &["storage-fjall"]),
+    ("lsm-tree", &["storage-fjall"]),
     ("serde_yaml", &["config"]),
     (
         "anyhow",
