@@ -110,6 +110,10 @@ func (c *cluster) leader() int {
 	}
 }
 
+func (c *cluster) openFiles(member int) int {
+	return len(must(os.ReadDir(fmt.Sprintf("/proc/%d/fd", c.members[member].Process.Pid))))
+}
+
 // usage returns the CPU seconds and the resident megabytes of all members.
 func (c *cluster) usage() (cpu, megabytes float64) {
 	for _, member := range c.members {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"strings"
 	"sync"
 	"syscall"
@@ -58,7 +59,7 @@ func main() {
 	flag.Parse()
 	// Real instances do not share a garbage collector that scans all their stacks. So it runs between the phases.
 	debug.SetGCPercent(-1)
-	debug.SetMemoryLimit(int64(*size+500) << 20)
+	debug.SetMemoryLimit(int64(*size+250) << 21)
 	names := strings.FieldsFunc(*phaseList, func(r rune) bool { return r == ',' })
 	for _, name := range names {
 		if phases[name] == nil {
@@ -89,13 +90,17 @@ func main() {
 
 // run measures a phase, and then checks that the fleet is whole.
 func (f *fleet) run(name string, phase func(*fleet)) {
+	collected := time.Now()
 	runtime.GC()
+	// The renewals that the collection has held up must not fall into the phase.
+	time.Sleep(2 * time.Since(collected))
+	delay := timeScheduler()
 	began := time.Now()
 	before, _ := f.usage()
 	ownBefore := ownCPU()
 	phase(f)
 	after, megabytes := f.usage()
-	seconds, own := time.Since(began).Seconds(), ownCPU()-ownBefore
+	seconds, own, ownDelay := time.Since(began).Seconds(), ownCPU()-ownBefore, delay()
 	f.publish("check")
 	registrations := *size - f.count("/services/")
 	locks := (*size+serviceSize-1)/serviceSize - f.count("/locks/")
@@ -111,7 +116,7 @@ func (f *fleet) run(name string, phase func(*fleet)) {
 	round := func(value float64) float64 { return math.Round(value*100) / 100 }
 	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
 		"phase": name, "seconds": round(seconds), "cpu_seconds": round(after - before), "resident_mb": math.Round(megabytes),
-		"renewal_gap_ms": gap, "client_cpu_seconds": round(own),
+		"renewal_gap_ms": gap, "client_cpu_seconds": round(own), "client_delay_ms": ownDelay,
 		"lost": map[string]int{"registrations": registrations, "locks": locks, "watches": watches, "sessions": sessions},
 	}))
 	if registrations+locks+watches+sessions > 0 {
@@ -177,8 +182,30 @@ func (f *fleet) interrupt(member int, signal syscall.Signal, seconds int) {
 	time.Sleep(time.Duration(seconds) * time.Second)
 	f.start(member)
 	f.leads(member)
-	// Clients reconnect with a backoff.
+	// Real instances reconnect in parallel. Here their handshakes queue for the same cores, and must not pile up.
+	for deadline := time.Now().Add(patience); f.openFiles(member) < *size && time.Now().Before(deadline); {
+		time.Sleep(500 * time.Millisecond)
+	}
 	time.Sleep(5 * time.Second)
+}
+
+// timeScheduler returns a function that tells the longest wait of a runnable goroutine since now, in milliseconds. If that
+// is long, this program limits the size of the fleet.
+func timeScheduler() func() float64 {
+	read := func() *metrics.Float64Histogram {
+		samples := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
+		metrics.Read(samples)
+		return samples[0].Value.Float64Histogram()
+	}
+	before := read()
+	return func() (longest float64) {
+		for bucket, count := range read().Counts {
+			if count > before.Counts[bucket] {
+				longest = max(longest, before.Buckets[bucket])
+			}
+		}
+		return math.Round(longest * 1000)
+	}
 }
 
 func ownCPU() float64 {
