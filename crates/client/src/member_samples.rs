@@ -38,7 +38,9 @@ impl Client {
         Ok(health.into_iter().flat_map(|member| member.findings).collect())
     }
 
-    async fn overview_extension(&self, request: OverviewRequest) -> Result<OverviewExtension> {
+    /// Returns all fields of an overview that its struct does not have.
+    #[doc(hidden)]
+    pub async fn overview_extension(&self, request: OverviewRequest) -> Result<OverviewExtension> {
         let (client, bytes_max) = (self.for_status(), self.options().response_bytes_max);
         client
             .unary(Retry::Idempotent, request, move |channel, request| async move {

@@ -76,18 +76,7 @@ async fn overview(client: &Client, codec: &Codec, body: &[u8]) -> Result<Reply, 
     /// The overview is more important than charts and links.
     const EXTENSION_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
     let request: client::pb::quorate::console::v1::OverviewRequest = codec.parse(body)?;
-    let extension = async {
-        let after_ms = if request.with_timeline {
-            request.samples_after_ms
-        } else {
-            i64::MAX
-        };
-        let mut extension = client.member_samples(after_ms).await?;
-        if !request.local {
-            extension.replicas = client.replicas().await?;
-        }
-        Ok::<_, client::Error>(extension)
-    };
+    let extension = client.overview_extension(request);
     let (overview, extension) = tokio::join!(
         client.overview(request),
         tokio::time::timeout(EXTENSION_TIMEOUT, extension)
