@@ -91,6 +91,8 @@ fn run_each(plots: impl IntoIterator<Item = Plot>) {
 fn run_with_little_memory() {
     for seed in support::seeds(0..16) {
         let mut config = Plot::Faults.config(seed);
+        // Runs with one faulty member assume that no other needs a snapshot, which takes a long log.
+        config.faulty_member = None;
         config.memory_bytes = 4096 << (seed % 4);
         run_seed(seed, Some(config), false).unwrap_or_else(|failure| panic!("{failure}"));
     }
