@@ -19,6 +19,7 @@ use anyhow::Context;
 use config::Config;
 use config::address::texts;
 use config::command_line::ETCD_VERSION;
+use futures::FutureExt;
 use node::{Bootstrap, Handle, StoreOpener, WeakHandle};
 use peer::{Connector, Identity};
 use prometheus::Registry;
@@ -397,9 +398,18 @@ impl Running {
         if has_yielded {
             self.node.halt().await;
         }
-        if let Some((stop, gateway)) = self.gateway {
+        if let Some((stop, mut gateway)) = self.gateway {
             drop(stop);
-            match gateway.await {
+            // A removed member can complete no request. Its port refuses clients until something else can take it over.
+            let is_removed = self.node.is_removed() || self.peers.removed().now_or_never().is_some();
+            let drained = tokio::select! {
+                drained = &mut gateway => drained,
+                () = tokio::time::sleep(SHUTDOWN_TIMEOUT), if is_removed => {
+                    gateway.abort();
+                    Ok(Ok(()))
+                }
+            };
+            match drained {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => warn!(error = error.to_string(), "client gateway failed during shutdown"),
                 Err(error) => warn!(
