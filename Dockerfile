@@ -46,6 +46,8 @@ LABEL org.opencontainers.image.title="Quorate" \
     org.opencontainers.image.licenses="Apache-2.0"
 # A user who changes only the image cannot add a flag that keeps the way back to etcd 3.5 or 3.6 open.
 ENV QUORATE_KEEP_ETCD_VERSION=true
+# Finds a volume on /NAME.etcd, and warns before an empty start beside other data.
+ENV QUORATE_FIND_DATA=true
 EXPOSE 2379 2380
 
 # As etcd's own image: root, and neither a volume nor an entry point.
@@ -86,6 +88,7 @@ USER 10001:10001
 # Without --data-dir, etcd and Quorate write to NAME.etcd below the working directory.
 WORKDIR /var/lib/etcd
 VOLUME /var/lib/etcd
+ENV QUORATE_FIND_DATA=true
 EXPOSE 2379 2380
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 CMD ["quorate-health"]
 # Runs any command, so that one can begin with `etcd` as with etcd's image. The image sets no ETCD_* variables: one that is

@@ -12,6 +12,7 @@
 # There is no password, so the ports are open to this machine only. QUORATE_BIND=0.0.0.0 opens them to others.
 # QUORATE_PROFILE=quick compiles faster, for a slower server. `docker compose up node1 node2 node3` leaves monitoring out.
 # `docker compose --profile replica up -d --wait` adds a replica at localhost:42379. `down` then needs the profile too.
+# QUORATE_STORAGE_BACKEND=fjall changes the storage engine, and keeps the data.
 
 x-member: &member
   image: ${QUORATE_IMAGE:-quorate:local}
@@ -23,6 +24,9 @@ x-environment: &environment
   ETCD_INITIAL_CLUSTER_TOKEN: quorate-compose
   ETCD_AUTO_COMPACTION_RETENTION: 1h
   ETCD_LOG_FORMAT: console
+  # rocksdb, the default, or fjall. After a change, each member converts its store when it starts.
+  ETCD_STORAGE_BACKEND: ${QUORATE_STORAGE_BACKEND:-}
+  QUORATE_CONVERT_STORE: "true"
   # One for the replica, and one for the replacement of a voter.
   ETCD_MAX_LEARNERS: "2"
 

@@ -4,16 +4,15 @@
 # The server's `target-voters` cannot do that here. During the switch, the leader may run etcd. When the chart grows, the
 # leader has the old number until the new pods are ready. And it does not work with fewer than three members.
 
-PEER_URLS=${ETCD_INITIAL_ADVERTISE_PEER_URLS:-http://localhost:2380}
-# Exists from the addition to the promotion. A learner that an operator has added stays one.
-JOINING=$ETCD_DATA_DIR/joining
+# shellcheck source=config/image/bitnami/settings.sh
+. "$(dirname "${BASH_SOURCE[0]}")/settings.sh"
 
-has_data() { [ -e "$ETCD_DATA_DIR/member" ]; }
+has_data() { [ -e "$setting_data_dir/member" ]; }
 
 other_peer_urls() {
     local entry
-    for entry in $(initial_members); do
-        [ "${entry%%=*}" = "${ETCD_NAME:-default}" ] || echo "${entry#*=}"
+    for entry in ${setting_initial_cluster//,/ }; do
+        [ "${entry%%=*}" = "$setting_name" ] || echo "${entry#*=}"
     done
 }
 
@@ -30,7 +29,7 @@ find_cluster() {
         # On a shared host, that port can belong to another cluster.
         [[ $members == *[\|,]"$peer"[\|,]* ]] || continue
         while IFS='|' read -r own_id own_status _ own_urls _ own_is_learner; do
-            [[ ,$own_urls, != *,"${PEER_URLS%%,*}",* ]] || break
+            [[ ,$own_urls, != *,"${setting_peer_urls%%,*}",* ]] || break
         done <<<"$members"
         return 0
     done
@@ -45,9 +44,9 @@ enroll() {
         log "the data directory is empty; replacing member $own_id, which must not vote again without its data"
         ctl_at "$endpoint" member remove "$own_id" >&2 || return 1
     fi
-    touch "$JOINING" && sync "$ETCD_DATA_DIR" || exit 1
+    touch "$JOINING" && sync "$setting_data_dir" || exit 1
     log "joining the cluster at $endpoint as a learner"
-    ctl_at "$endpoint" member add "${ETCD_NAME:-default}" --learner --peer-urls="$PEER_URLS" >/dev/null
+    ctl_at "$endpoint" member add "$setting_name" --learner --peer-urls="$setting_peer_urls" >/dev/null
 }
 
 promote() {
@@ -58,9 +57,9 @@ promote() {
 
 # Makes room for a new member, and keeps the data of the removed one.
 set_data_aside() {
-    local aside record=${ETCD_DATA_DIR%/*}/member_removal.log
-    aside=$ETCD_DATA_DIR.removed-$(date -u +%Y%m%dT%H%M%S)
-    mv -T "$ETCD_DATA_DIR" "$aside"
+    local aside record=${setting_data_dir%/*}/member_removal.log
+    aside=$setting_data_dir.removed-$(date -u +%Y%m%dT%H%M%S)
+    mv -T "$setting_data_dir" "$aside"
     # Bitnami's image would delete the new data if it found its record of this removal.
     [ ! -e "$record" ] || mv "$record" "$aside/"
     log "the cluster has removed the member of this volume; its data is in $aside until you delete it"

@@ -2,6 +2,9 @@
 
 #[cfg(feature = "jemalloc")]
 mod allocator;
+mod container;
+#[cfg(feature = "jemalloc")]
+mod memory_pressure;
 
 use config::command_line::{self, Request};
 use member::{run, signal};
@@ -38,6 +41,7 @@ fn run_command() -> ExitCode {
     umask(inherited | Mode::from_raw_mode(0o077));
     match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         Some(("check", args)) => return member::check::run(args),
+        Some(("container", args)) => return container::run(args),
         #[cfg(feature = "proxies")]
         Some(("gateway", args)) => return gateway_command::run(args.iter().cloned()),
         #[cfg(feature = "proxies")]
@@ -49,7 +53,7 @@ fn run_command() -> ExitCode {
     }
     let parsed = command_line::environment(std::env::vars_os())
         .and_then(|environment| command_line::parse(args, environment));
-    let config = match parsed {
+    let mut config = match parsed {
         Ok(Request::Run(config)) => *config,
         Ok(Request::Print(text)) => return command_line::print(&text),
         Err(error) => return error.report(),
@@ -66,11 +70,13 @@ fn run_command() -> ExitCode {
     if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
         warn!(%error, "cannot disable transparent huge pages; memory use may be higher");
     }
-    match run::run(config) {
+    #[cfg(feature = "jemalloc")]
+    memory_pressure::start();
+    let prepared = container::prepare(&mut config);
+    match prepared.and_then(|()| run::run(config).map_err(|error| format!("{error:#}"))) {
         Ok(Some(signal)) => signal::reraise(signal),
         Ok(None) => ExitCode::SUCCESS,
         Err(error) => {
-            let error = format!("{error:#}");
             error!(error, "the member stopped");
             command_line::print_to_terminal(&error);
             ExitCode::FAILURE

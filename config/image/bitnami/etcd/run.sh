@@ -26,30 +26,26 @@ check_variables() {
         fail "set ETCD_ROOT_PASSWORD, or ALLOW_NONE_AUTHENTICATION=yes to let every client read and write all data"
 }
 
-# Replaces the shell by the server, which would warn about the variables of these scripts.
-exec_server() {
-    unset ETCD_{ROOT_PASSWORD,ON_K8S,CLUSTER_DOMAIN,DISASTER_RECOVERY,EXTRA_AUTH_FLAGS,PREUPGRADE_START_DELAY} \
-        ETCD_{,INIT_}SNAPSHOTS_DIR ETCD_{START_FROM_SNAPSHOT,INIT_SNAPSHOT_FILENAME,SNAPSHOT_HISTORY_LIMIT}
-    exec etcd "${arguments[@]}"
-}
+exec_server() { exec_etcd "${arguments[@]}"; }
 
 # A configuration file overrides the variables. A replica, or a member with target-voters, joins by itself.
 manages_membership() {
-    [ -n "$(other_peer_urls)" ] && [ -z "${ETCD_CONFIG_FILE:-}" ] && [ "${ETCD_TARGET_VOTERS:-0}" = 0 ] && ! is_on ETCD_REPLICA
+    [ -n "$(other_peer_urls)" ] && [ -z "$setting_config_file" ] && [ "$setting_joins_by_itself" = false ]
 }
 
 restore_snapshot() {
-    local file=${ETCD_INIT_SNAPSHOTS_DIR:-/init-snapshot}/${ETCD_INIT_SNAPSHOT_FILENAME:-} name=${ETCD_NAME:-default}
+    local file=${ETCD_INIT_SNAPSHOTS_DIR:-/init-snapshot}/${ETCD_INIT_SNAPSHOT_FILENAME:-}
     [ -f "$file" ] || fail "ETCD_START_FROM_SNAPSHOT is set, but $file is not a file; check ETCD_INIT_SNAPSHOT_FILENAME"
-    quorateutl snapshot restore "$file" --data-dir="$ETCD_DATA_DIR" --name="$name" \
-        --initial-advertise-peer-urls="$PEER_URLS" --initial-cluster="${ETCD_INITIAL_CLUSTER:-$name=$PEER_URLS}" \
-        --initial-cluster-token="${ETCD_INITIAL_CLUSTER_TOKEN:-etcd-cluster}" ${ETCD_WAL_DIR:+"--wal-dir=$ETCD_WAL_DIR"} \
-        ${ETCD_STORAGE_BACKEND:+"--storage-backend=$ETCD_STORAGE_BACKEND"}
+    [ -n "$setting_peer_urls" ] || fail "cannot restore the snapshot, because $setting_config_file is not a regular file"
+    quorateutl snapshot restore "$file" --data-dir="$setting_data_dir" --name="$setting_name" \
+        --initial-advertise-peer-urls="$setting_peer_urls" --initial-cluster="$setting_initial_cluster" \
+        --initial-cluster-token="$setting_initial_cluster_token" --storage-backend="$setting_storage_backend" \
+        ${setting_wal_dir:+"--wal-dir=$setting_wal_dir"}
 }
 
 # A running cluster has newer data than any snapshot.
 prepare_empty_member() {
-    [ -n "${ETCD_CONFIG_FILE:-}" ] || (umask 077 && mkdir -p "$ETCD_DATA_DIR")
+    [ -n "$setting_config_file" ] || (umask 077 && mkdir -p "$setting_data_dir")
     if manages_membership && { find_cluster || [ -e "$JOINING" ]; }; then
         until find_cluster && enroll; do
             log "cannot join the cluster yet; if it is gone for good, delete $JOINING and start again"
@@ -63,7 +59,7 @@ prepare_empty_member() {
 
 exec_private_server() {
     local size
-    size=$(initial_members | wc -w)
+    size=$(wc -w <<<"${setting_initial_cluster//,/ }")
     # A new cluster then needs all pods. Otherwise two that have lost their volumes could start empty beside the third.
     if is_on ETCD_ON_K8S && manages_membership && ! has_data && ((size >= 3)) && [ "${ETCD_INITIAL_CLUSTER_STATE:-new}" = new ]; then
         export ETCD_TARGET_VOTERS=$size
@@ -110,13 +106,13 @@ advance() {
 
 # A pod that has served was removed for a scale-down, or on purpose. It would leave a voter behind if it joined again.
 handle_removal() {
-    if ! is_on ETCD_ON_K8S || ! manages_membership || [ -n "${ETCD_WAL_DIR:-}" ]; then
+    if ! is_on ETCD_ON_K8S || ! manages_membership || [ -n "$setting_wal_dir" ]; then
         fail "the cluster has removed this member; to add it again, move its data away"
     fi
     [ ! -e "$SERVED" ] || fail "the cluster has removed this member; to add it again, delete the pod"
     find_cluster || fail "the cluster has removed this member, and does not respond; keeping the data"
     set_data_aside
-    mkdir -m 700 "$ETCD_DATA_DIR"
+    mkdir -m 700 "$setting_data_dir"
     touch "$JOINING"
 }
 
@@ -137,16 +133,17 @@ run_private_server() {
     touch "$SERVED"
 }
 
+[ ! -f "$CONFIG_FILE" ] || export ETCD_CONFIG_FILE=$CONFIG_FILE
+check_variables
+load_settings "$@"
 # Bitnami's image gives up root, and must be able to use the files after the way back.
-if [ "$EUID" = 0 ] && has_data && [ ! -O "$ETCD_DATA_DIR/member" ]; then
-    owner=$(stat -L -c %u:%g "$ETCD_DATA_DIR/member")
+if [ "$EUID" = 0 ] && has_data && [ ! -O "$setting_data_dir/member" ]; then
+    owner=$(stat -L -c %u:%g "$setting_data_dir/member")
     exec setpriv --reuid="${owner%:*}" --regid="${owner#*:}" --keep-groups "$0" "$@"
 fi
 # As process 1, the shell would ignore these signals.
 trap 'exit 0' INT TERM
 trap stop_private_server EXIT
-[ ! -f "$CONFIG_FILE" ] || export ETCD_CONFIG_FILE=$CONFIG_FILE
-check_variables
 has_data || prepare_empty_member
 if [ -n "${ETCD_ROOT_PASSWORD:-}" ] || manages_membership; then run_private_server; fi
 exec_server

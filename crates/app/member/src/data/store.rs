@@ -8,6 +8,9 @@ use std::sync::Arc;
 /// Default memory limit of the engines that always take all of it.
 const FIXED_MEMORY_BYTES: u64 = 96 << 20;
 
+/// What even the smallest member can need for its clients, its log and itself.
+const OTHER_MEMORY_BYTES: u64 = 192 << 20;
+
 /// Returns an opener for the configured engine, which keeps at most `open_files_max` files open. Fails early if this
 /// build does not contain the engine.
 pub fn opener(storage: Storage, open_files_max: u16) -> anyhow::Result<StoreOpener> {
@@ -22,7 +25,7 @@ pub fn opener(storage: Storage, open_files_max: u16) -> anyhow::Result<StoreOpen
 }
 
 /// Returns the name of an engine as `--storage-backend` spells it.
-pub(crate) fn name(engine: Engine) -> &'static str {
+pub fn name(engine: Engine) -> &'static str {
     match engine {
         Engine::RocksDb => "rocksdb",
         Engine::Fjall => "fjall",
@@ -30,13 +33,24 @@ pub(crate) fn name(engine: Engine) -> &'static str {
     }
 }
 
+/// Returns the engine of the store and the configured one, if they differ.
+fn mismatch(config: &Config) -> Option<(&'static str, &'static str)> {
+    // The start reports a directory that cannot be read.
+    let store = startup::data_dir::current_store(&config.data_dir).ok()??;
+    let found = startup::engines::detect(&store)?;
+    let wanted = name(config.storage.engine);
+    (found != wanted).then_some((found, wanted))
+}
+
+/// Returns the engine of the store and the configured one, if a conversion would let this build start.
+pub fn pending_conversion(config: &Config) -> Option<(&'static str, &'static str)> {
+    mismatch(config)
+        .filter(|&(found, wanted)| ![found, wanted].contains(&"memory") && opener(config.storage, 1).is_ok())
+}
+
 /// Rejects a data directory whose store has another engine than the configured one.
 pub fn check_engine(config: &Config) -> anyhow::Result<()> {
-    // The start reports a directory that cannot be read.
-    let store = startup::data_dir::current_store(&config.data_dir).ok().flatten();
-    let wanted = name(config.storage.engine);
-    let found = store.and_then(|store| startup::engines::detect(&store));
-    let Some(found) = found.filter(|found| *found != wanted) else {
+    let Some((found, wanted)) = mismatch(config) else {
         return Ok(());
     };
     let dir = config.data_dir.display();
@@ -70,9 +84,13 @@ pub fn row_cache_bytes(storage: Storage) -> usize {
 
 /// Returns the configured limit, or its default. Only RocksDB takes less than its limit while the store is small.
 fn memory_bytes(storage: Storage) -> u64 {
+    let available = system_memory::available() as u64;
+    let share = (available / 4)
+        .min(available.saturating_sub(OTHER_MEMORY_BYTES) / 2)
+        .max(32 << 20);
     match (storage.memory_bytes, storage.engine) {
-        (0, Engine::RocksDb) => (system_memory::available() as u64 / 4).max(32 << 20),
-        (0, Engine::Fjall | Engine::Memory) => FIXED_MEMORY_BYTES,
+        (0, Engine::RocksDb) => share,
+        (0, Engine::Fjall | Engine::Memory) => FIXED_MEMORY_BYTES.min(share),
         (bytes, _) => bytes,
     }
 }

@@ -1,6 +1,7 @@
 //! The entry point of the image finds the data of every earlier image. scripts/test-image tests the image itself.
 //!
-//! The script runs on a temporary directory in place of /var/lib, with programs that print how they were called.
+//! The script runs on a temporary directory in place of /var/lib, with programs that print how they were called. Only its
+//! question about the settings goes to the real server.
 
 use std::process::Command;
 use tempfile::TempDir;
@@ -51,6 +52,7 @@ impl Container {
             .current_dir(root.join("etcd"))
             .env_clear()
             .env("PATH", format!("{}/bin:/usr/bin:/bin", root.display()))
+            .env("SERVER", crate::Build::current().server.canonicalize().unwrap())
             .envs(variables.iter().copied())
             .output()
             .unwrap();
@@ -121,7 +123,7 @@ fn seeded_bugs_are_found() {
         (r#"[ -z "$found" ] || "#, "true || "),
         (r#"[ -z "$found" ] && mountpoint"#, "mountpoint"),
         ("then found=$OLD_VOLUME", "then :"),
-        ("${name:-${ETCD_NAME:-default}}", "${ETCD_NAME:-default}"),
+        (r#"container settings "$@""#, "container settings"),
     ] {
         let script = script();
         assert!(script.contains(right), "the script does not contain {right}");

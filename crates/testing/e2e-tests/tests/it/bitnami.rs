@@ -77,7 +77,8 @@ impl Release {
         link("etcd", server_binary());
         link("quoratectl", binary("QUORATECTL_BIN", "quoratectl"));
         link("quorateutl", binary("QUORATEUTL_BIN", "quorateutl"));
-        fs::write(release.path("password"), PASSWORD).unwrap();
+        // As Notepad saves it.
+        fs::write(release.path("password"), format!("\u{feff}{PASSWORD}\r\n")).unwrap();
         release
     }
 
@@ -254,6 +255,17 @@ fn a_member_has_its_password_at_once_and_restores_only_without_data() {
     );
     release.delete("volume-0");
     release.assert_complete(0, &mut release.start(0, &restore));
+
+    // The snapshot belongs in the directory that the server uses, not in the one that the variable names.
+    let file = release.path("etcd.json");
+    let settings = serde_json::json!({
+        "data-dir": release.path("elsewhere"),
+        "listen-client-urls": url(0, &release.client_port),
+        "listen-peer-urls": url(0, &release.peer_port),
+    });
+    fs::write(&file, settings.to_string()).unwrap();
+    let variables = [&restore[..], &[("ETCD_CONFIG_FILE", file.to_str().unwrap())]].concat();
+    release.assert_complete(0, &mut release.start(0, &variables));
 }
 
 /// Fault: a pod without its volume starts empty, or never joins a cluster that returns after it.

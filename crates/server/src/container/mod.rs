@@ -1,0 +1,65 @@
+//! Support for the images and the Helm chart.
+//!
+//! Their scripts ask `quorate container` what a setting or a secret means, so that they cannot disagree with the server. The
+//! command is internal, and help does not list it.
+
+mod engine;
+mod secret;
+mod settings;
+mod volumes;
+
+use config::Config;
+use config::command_line;
+use std::io::Read;
+use std::process::ExitCode;
+
+/// Set by the images: look for data on the volumes of the container.
+const FIND_DATA: &str = "QUORATE_FIND_DATA";
+/// Set by the chart and the Compose file: convert a store that has another engine than the configured one.
+const CONVERT_STORE: &str = "QUORATE_CONVERT_STORE";
+
+/// Runs the command; `args` are the arguments after `container`.
+pub(crate) fn run(args: &[String]) -> ExitCode {
+    let result = match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
+        Some(("settings", flags)) => match settings::assignments(flags, is_on(FIND_DATA)) {
+            Ok(text) => Ok(text),
+            Err(error) => return error.report(),
+        },
+        Some(("client-url", [])) => Ok(settings::client_url()),
+        Some(("value", [])) => input().and_then(|bytes| secret::value(&bytes)),
+        Some(("password", [])) => input().and_then(|bytes| secret::password(&bytes)),
+        _ => Err("usage: quorate container settings [FLAGS] | client-url | value | password".into()),
+    };
+    match result {
+        Ok(text) => command_line::print(&text),
+        Err(error) => {
+            eprintln!("{error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Finds and converts the member's data before its start, if the environment asks for that.
+pub(crate) fn prepare(config: &mut Config) -> Result<(), String> {
+    if is_on(FIND_DATA) {
+        volumes::relocate(config);
+        volumes::warn_of_other_data(config);
+    }
+    if is_on(CONVERT_STORE) {
+        engine::convert(config)?;
+    }
+    Ok(())
+}
+
+/// These switches are not settings, because a configuration file would override them, and older images would reject a flag.
+fn is_on(variable: &str) -> bool {
+    std::env::var(variable).is_ok_and(|text| config::value::boolean(&text) == Some(true))
+}
+
+fn input() -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    match std::io::stdin().read_to_end(&mut bytes) {
+        Ok(_) => Ok(bytes),
+        Err(error) => Err(format!("cannot read the value: {error}")),
+    }
+}
