@@ -21,6 +21,8 @@ clusterDomain: cluster.local
 # Flags of `quorate`, without dashes. The chart sets names, addresses, directories and certificates.
 settings:
   auto-compaction-retention: 1h
+  # rocksdb, the default, or fjall. After a change, the pods convert their stores one by one.
+  # storage-backend: fjall
   # quota-backend-bytes: 8589934592
 
 auth:
@@ -89,7 +91,10 @@ topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-terminationGracePeriodSeconds: 60
+# A deleted pod keeps running until the others have a quorum without it, but no longer than this. It usually takes seconds.
+terminationGracePeriodSeconds: 600
+# Pause between the pods of a rollout, during which DNS caches drop the old address.
+minReadySeconds: 30
 
 podAnnotations: {}
 podLabels: {}
@@ -120,6 +125,7 @@ livenessProbe:
   periodSeconds: 10
   timeoutSeconds: 5
   failureThreshold: 6
+  terminationGracePeriodSeconds: 60
 readinessProbe:
   periodSeconds: 5
   timeoutSeconds: 5

@@ -30,24 +30,69 @@ ctl_at() {
     ETCDCTL_ENDPOINTS=$url quoratectl "$@"
 }
 
+resolves() { getent hosts "$1" >/dev/null; }
+
+# Succeeds if the cluster's DNS works, and does not know the name $1.
+is_unknown() { resolves "kubernetes.default.svc.${PEER_DOMAIN#*.*.svc.}" && ! resolves "$1"; }
+
+# A pod reports its state to the others by listening on a port: that its volume is empty, or that it is being deleted.
+declare -A state_ports=([empty]=2382 [terminating]=2383)
+
+# Starts a listener in the background. Any would do; this one is in the image.
+report() {
+    quorate gateway start --listen-addr="0.0.0.0:${state_ports[$1]}" --endpoints=127.0.0.1:1 </dev/null >/dev/null 2>&1 &
+}
+
+# reports POD STATE
+reports() { timeout 2 bash -c "exec 3<>/dev/tcp/$1.$PEER_DOMAIN/${state_ports[$2]}" 2>/dev/null; }
+
+# http_get HOST PATH: prints a response of a member's metrics port, with its status line. The image has no curl.
+http_get() {
+    timeout 3 bash -c "exec 3<>/dev/tcp/$1/2381 && printf 'GET $2 HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3 && cat <&3" 2>/dev/null
+}
+
+# A Secret that was made from a file often ends with a newline, which is not part of the stored password. Fails if there is
+# nothing to remove, or with an image of 0.3.
+trim_password() {
+    local password
+    password=$(printf %s "${ETCDCTL_PASSWORD:-}" | quorate container password 2>/dev/null) || return 1
+    [ "$password" != "$ETCDCTL_PASSWORD" ] || return 1
+    log "the Secret has white space or further lines around the root password; clients must log in without them"
+    export ETCDCTL_PASSWORD=$password
+}
+
+# Sets `members` to the member list at the URL $1, one line each: "ID, status, name, peer URLs, client URLs, is learner". The
+# request is linearizable, so only a member with a quorum responds.
+list_members() {
+    local output
+    if output=$(ctl_at "$1" member list 2>&1); then
+        members=$(grep -E '^[0-9a-f]+, ' <<<"$output")
+        return
+    fi
+    [[ $output == *"authentication failed"* ]] || return 1
+    if ! trim_password; then
+        log_change "the cluster rejects the root password in the Secret"
+        return 1
+    fi
+    list_members "$1"
+}
+
 # Prints the names of all pods but this one: those that the release is to have, and more if the StatefulSet was scaled
 # manually. A Job has no POD_NAME and gets all.
 other_pods() {
     local number=0
-    while ((number < REPLICAS)) || getent hosts "$SET_NAME-$number.$PEER_DOMAIN" >/dev/null; do
+    while ((number < REPLICAS)) || resolves "$SET_NAME-$number.$PEER_DOMAIN"; do
         [ "$SET_NAME-$number" = "${POD_NAME:-}" ] || echo "$SET_NAME-$number"
         number=$((number + 1))
     done
 }
 
-# Finds another member that reaches a quorum. Sets `endpoint` to its URL and `members` to the member list, one line each:
-# "ID, status, name, peer URLs, client URLs, is learner".
+# Finds another member that reaches a quorum. Sets `members`, and `endpoint` to its URL.
 find_cluster() {
     local pod url
     for pod in $(other_pods); do
         url=$(client_url "$pod")
-        # The default consistency of `member list` is linearizable, so only a member with a quorum responds.
-        if members=$(ctl_at "$url" member list 2>/dev/null) && [ -n "$members" ]; then
+        if list_members "$url"; then
             endpoint=$url
             return 0
         fi

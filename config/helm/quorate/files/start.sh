@@ -41,6 +41,9 @@ if [[ -n ${MEMORY_REQUEST:-} && -z ${ETCD_STORAGE_MEMORY_BYTES:-} && " ${setting
     settings+=("--storage-memory-bytes=$((MEMORY_REQUEST / 4 > 96 << 20 ? MEMORY_REQUEST / 4 : 96 << 20))")
 fi
 
+# A change of settings.storage-backend converts the store, and so does its rollback.
+export QUORATE_CONVERT_STORE=${QUORATE_CONVERT_STORE:-true}
+
 is_replica() { ((${VOTERS:-0} > 0 && ${POD_NAME##*-} >= ${VOTERS:-0})); }
 if is_replica; then settings+=(--replica); fi
 
@@ -53,8 +56,6 @@ learner=$VOLUME/learner
 promoting=$VOLUME/promoting
 # Exists once this pod has been a member of the cluster.
 served=$POD_DIR/served
-# A pod with an empty volume listens on this port, and on no other.
-empty_port=2382
 
 host=$POD_NAME.$PEER_DOMAIN
 peer_url=$PEER_SCHEME://$host:2380
@@ -89,15 +90,11 @@ write_file() {
     cat >"$1.new" && sync "$1.new" && mv "$1.new" "$1" && sync "$VOLUME"
 }
 
-reports_empty_volume() {
-    timeout 2 bash -c "exec 3<>/dev/tcp/$1.$PEER_DOMAIN/$empty_port" 2>/dev/null
-}
-
 # Succeeds if every other pod has an empty volume.
 all_volumes_empty() {
     local pod
     for pod in $(other_pods); do
-        if ! reports_empty_volume "$pod"; then
+        if ! reports "$pod" empty; then
             log_change "no member with a quorum answers; waiting for $pod to answer or to report an empty volume"
             return 1
         fi
@@ -126,6 +123,21 @@ join() {
     printf '%s\n' --initial-cluster-state=existing "--initial-cluster=$cluster" | write_file "$first_flags"
 }
 
+# Restores the snapshot at a revision that no client has seen. The arguments are the flags of the first start.
+restore() {
+    local own=("--name=$POD_NAME" "--data-dir=$data.new" "--initial-advertise-peer-urls=$peer_url" "$@") assignments
+    # An image of 0.3 has neither of the two commands below.
+    if [[ $(quorateutl member restore --help 2>&1) != *--alone* ]]; then
+        log "this image cannot choose a safe revision; restart all clients after the restore"
+        quorateutl snapshot restore "$VOLUME/restore.db" "${own[@]}"
+        return
+    fi
+    assignments=$(quorate container settings "${settings[@]}" "${own[@]}" --advertise-client-urls="$(client_url "$POD_NAME")")
+    eval "$assignments"
+    ETCD_NAME=$POD_NAME ETCD_DATA_DIR=$data.new ETCD_INITIAL_ADVERTISE_PEER_URLS=$peer_url \
+        ETCD_STORAGE_BACKEND=${setting_storage_backend:?} quorateutl member restore "$VOLUME/restore.db" --alone
+}
+
 # Founds a cluster of one member, from a snapshot if one is to be restored.
 found() {
     local flags token
@@ -139,8 +151,7 @@ found() {
             pause 2
         done
         log "restoring $VOLUME/restore.db"
-        quorateutl snapshot restore "$VOLUME/restore.db" --name "$POD_NAME" --data-dir "$data.new" \
-            --initial-advertise-peer-urls "$peer_url" "${flags[@]}" >&2
+        restore "${flags[@]}" >&2
     fi
     [ "$AUTH" != true ] || enable_auth "${flags[@]}"
     [ ! -e "$data.new" ] || mv "$data.new" "$data"
@@ -152,7 +163,12 @@ found() {
 # Sets the root password and turns authentication on while the member listens on the loopback interface only, so that
 # the cluster is never reachable without a password.
 enable_auth() {
-    local url=http://127.0.0.1:2379 ctl
+    local url=http://127.0.0.1:2379 ctl output action=add
+    trim_password || true
+    if [[ $(printf %s "${ETCDCTL_PASSWORD:-}" | quorate container password 2>&1 >/dev/null) == *"is blank"* ]]; then
+        log "not founding the cluster: the root password in the Secret is blank"
+        exit 1
+    fi
     quorate "${settings[@]}" --name="$POD_NAME" --data-dir="$data.new" --initial-advertise-peer-urls="$peer_url" "$@" \
         --listen-client-urls="$url" --advertise-client-urls="$url" --listen-peer-urls=http://127.0.0.1:2380 \
         --listen-metrics-urls=http://127.0.0.1:2381 &
@@ -160,15 +176,15 @@ enable_auth() {
     # Without the variables for TLS and for the password, which do not apply yet.
     ctl=(env -u ETCDCTL_USER -u ETCDCTL_PASSWORD -u ETCDCTL_CACERT -u ETCDCTL_CERT -u ETCDCTL_KEY
         "ETCDCTL_ENDPOINTS=$url" quoratectl)
-    until "${ctl[@]}" endpoint health >/dev/null 2>&1; do
+    until output=$("${ctl[@]}" user list 2>&1) || [[ $output == *"user name is empty"* ]]; do
         kill -0 "$server" || exit 1
         pause 0.2
     done
-    if "${ctl[@]}" auth status | grep -q 'Status: true'; then
+    if [[ $output == *"user name is empty"* ]]; then
         log "the snapshot has authentication turned on; its root password must be the one in the Secret"
     else
-        "${ctl[@]}" user list | grep -qx root ||
-            "${ctl[@]}" user add root --interactive=false <<<"$ETCDCTL_PASSWORD" >&2
+        if grep -qx root <<<"$output"; then action="passwd"; fi
+        "${ctl[@]}" user "$action" root --interactive=false <<<"$ETCDCTL_PASSWORD" >&2
         "${ctl[@]}" auth enable >&2
     fi
     kill -TERM "$server"
@@ -178,8 +194,7 @@ enable_auth() {
 
 # Joins or founds the cluster.
 enter_cluster() {
-    # Any listener would do; this one is in the image.
-    quorate gateway start --listen-addr="0.0.0.0:$empty_port" --endpoints=127.0.0.1:1 >/dev/null 2>&1 &
+    report empty
     helpers+=($!)
     log "the volume is empty; looking for the cluster"
     until has_member; do
@@ -216,19 +231,25 @@ promote() {
 # gives that reason only after it was confirmed.
 is_confirmed() {
     local response
-    exec 3<>/dev/tcp/127.0.0.1/2381
-    printf 'GET /readyz/linearizable_read HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n' >&3
-    response=$(timeout 5 cat <&3)
-    [[ $response == "HTTP/1.1 200"* || $response == *"not supported for learner"* ]]
+    response=$(http_get 127.0.0.1 /readyz/linearizable_read)
+    [[ $response == HTTP/1.?\ 200* || $response == *"not supported for learner"* ]]
 }
+
+serves_without_login() (
+    unset ETCDCTL_USER ETCDCTL_PASSWORD
+    ctl_at "$(client_url "$POD_NAME")" auth status 2>/dev/null | grep -q 'Status: false'
+)
 
 # Runs beside the server.
 finish_joining() {
-    until (is_confirmed) 2>/dev/null; do sleep 1; done
+    until is_confirmed; do sleep 1; done
     touch "$served"
     [ ! -e "$learner" ] || mv "$learner" "$promoting"
     sync "$VOLUME"
     [ ! -e "$promoting" ] || is_replica || promote
+    if [ "$AUTH" = true ] && serves_without_login; then
+        log "WARNING: auth.enabled is set, but clients need no password. It takes effect only in a new cluster; see the README"
+    fi
 }
 
 # Runs the server until it ends, and sets `status`.
@@ -244,6 +265,18 @@ run_server() {
     wait "$server" || status=$?
     server=
     stop_helpers
+}
+
+# The Service sends clients to a removed member until its probe has failed, so pass them on for a minute. A scale-down removes
+# the highest number first, and using only lower ones rules out a loop.
+forward_clients() {
+    local number targets=
+    for ((number = 0; number < ${POD_NAME##*-}; number++)); do
+        if resolves "$SET_NAME-$number.$PEER_DOMAIN"; then targets+=,$SET_NAME-$number.$PEER_DOMAIN:2379; fi
+    done
+    [ -n "$targets" ] || return 0
+    timeout 60 quorate gateway start --listen-addr=0.0.0.0:2379 --endpoints="${targets#,}" &
+    helpers+=($!)
 }
 
 while true; do
@@ -264,6 +297,7 @@ while true; do
     fi
     exit "$status"
 done
+forward_clients
 # Do not join again: the pod is about to be deleted by a scale-down, or somebody removed the member on purpose.
 log "this member was removed from the cluster; delete the pod to let it join again as a new member"
 while true; do pause 3600; done

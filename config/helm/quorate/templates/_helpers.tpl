@@ -170,7 +170,7 @@ tolerations: {{ toYaml . | nindent 2 }}
 
 {{/* Numbers of values.yaml are floats to Helm: 8589934592 must not become 8.589934592e+09. */}}
 {{- define "quorate.flag" -}}
-{{- if kindIs "float64" . }}{{ int64 . }}{{ else }}{{ . }}{{ end }}
+{{- if and (kindIs "float64" .) (eq (float64 .) (floor .)) }}{{ int64 . }}{{ else }}{{ . }}{{ end }}
 {{- end }}
 
 {{- define "quorate.validate" -}}

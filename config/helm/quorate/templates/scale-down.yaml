@@ -4,7 +4,7 @@
 {{- $context := dict "isHook" true "Values" .Values "Release" .Release "Chart" .Chart }}
 {{- range $hook := list "pre-upgrade" "pre-rollback" }}
 {{- /* An upgrade that does not scale down must not depend on the cluster's health: it may be the repair. What a later
-       rollback will change is not known now. */}}
+       rollback will change is not known now, so the Job finds that out. */}}
 {{- if or $shrinks (eq $hook "pre-rollback") }}
 ---
 apiVersion: batch/v1
@@ -40,8 +40,6 @@ spec:
           env:
             - name: REPLICAS
               value: {{ $.Values.replicaCount | quote }}
-            - name: CLUSTER_DOMAIN
-              value: {{ $.Values.clusterDomain }}
             {{- include "quorate.clientEnv" $context | nindent 12 }}
           volumeMounts:
             - name: tmp

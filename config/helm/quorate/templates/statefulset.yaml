@@ -9,6 +9,8 @@ spec:
   serviceName: {{ include "quorate.headless" . }}
   # Pod 0 founds the cluster only when the others report empty volumes, so all must start together.
   podManagementPolicy: Parallel
+  {{- /* An upgrade from 0.3 with --reuse-values lacks the value. */}}
+  minReadySeconds: {{ hasKey .Values "minReadySeconds" | ternary .Values.minReadySeconds 30 }}
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: {{ .Values.persistence.whenDeleted }}
     whenScaled: {{ .Values.persistence.whenScaled }}
@@ -130,6 +132,23 @@ spec:
             - {name: peer, containerPort: 2380}
             - {name: metrics, containerPort: 2381}
             - {name: empty-volume, containerPort: 2382}
+            - {name: terminating, containerPort: 2383}
+          {{- /* The server gets the last 15 seconds for its shutdown. */}}
+          {{- $patience := sub (int .Values.terminationGracePeriodSeconds) 15 }}
+          {{- if gt $patience 0 }}
+          lifecycle:
+            preStop:
+              exec:
+                # Not in the ConfigMap, which a rollback replaces before it stops the pods.
+                command:
+                  - timeout
+                  - {{ $patience | quote }}
+                  - bash
+                  - -c
+                  - |
+                    [ ! -w /proc/1/fd/2 ] || exec 2>>/proc/1/fd/2
+                    {{- printf "%s\n%s" (.Files.Get "files/common.sh") (.Files.Get "files/pre-stop.sh") | nindent 20 }}
+          {{- end }}
           startupProbe:
             httpGet: {path: /livez, port: metrics}
             {{- toYaml .Values.startupProbe | nindent 12 }}

@@ -23,8 +23,14 @@ spec:
         - bash
         - -ec
         - |
+          {{- .Files.Get "files/common.sh" | nindent 10 }}
+          list_members "$ETCDCTL_ENDPOINTS" || log "cannot list the members"
           key=quorate-helm-test/$HOSTNAME
-          quoratectl endpoint health --cluster
+          # After a rollout, a DNS cache can still have the old address of the last pod.
+          until quoratectl endpoint health --cluster; do
+            ((SECONDS < 45)) || exit 1
+            sleep 3
+          done
           quoratectl put "$key" works
           [ "$(quoratectl get "$key" --print-value-only)" = works ]
           quoratectl del "$key"
