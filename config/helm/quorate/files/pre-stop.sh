@@ -65,7 +65,7 @@ wait_for_others() {
             # One or two voters can never spare a member. Without the Service, the release was uninstalled.
             if ((voters < 3)) || others_suffice || is_unknown "$PEER_DOMAIN"; then return; fi
             log_change "delaying the stop, because the others have no quorum without this member;" \
-                "to stop it now, delete the pod with --grace-period=1"
+                "to stop it now, run: kubectl exec $POD_NAME -- sh -c 'kill 1'"
         else
             ((++leaderless))
         fi
