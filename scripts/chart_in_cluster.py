@@ -272,6 +272,9 @@ def test(release: Release, steps: list[str]) -> None:
     for name in steps:
         STEPS[name](release)
     check(not release.disruptive_steps, f"these steps have disrupted the client: {release.disruptive_steps}")
+    # Kubernetes lets a namespace linger for minutes if its pods have a long grace period.
+    release.helm("uninstall", "kv")
+    release.kubectl("delete", "pvc", "--selector", MEMBERS, "--timeout=90s")
     release.kubectl("delete", "namespace", release.namespace, "--timeout=120s")
 
 
