@@ -227,7 +227,7 @@ storage:
   # rocksdb, fjall (written in Rust), or memory, which loses all data when the process ends.
   backend: rocksdb
   # Limit in bytes of the memory for caches and unflushed writes together. RocksDB takes only what the data needs.
-  # 0: a quarter of the memory of the machine or container, and at least 32 MiB. For fjall, 96 MiB.
+  # 0: a quarter of the memory of the machine or container, or less if that is below 384 MiB. For fjall, at most 96 MiB.
   memory-bytes: 0
 # Directory for the Raft log. Put it on a disk of its own if other writes slow it down. Empty: <data-dir>/member/wal
 wal-dir: ""

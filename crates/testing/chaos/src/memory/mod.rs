@@ -25,7 +25,7 @@ pub(crate) struct MemoryOptions {
     #[arg(long, default_value = "0", value_parser = crate::seeds::parse)]
     seeds: Range<u64>,
     /// Memory limit of each member
-    #[arg(long, default_value = "512")]
+    #[arg(long, default_value = "256")]
     limit_mib: usize,
     /// Size of the keys and values at the start
     #[arg(long, default_value = "400")]

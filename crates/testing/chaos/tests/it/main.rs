@@ -129,7 +129,7 @@ fn server_that_forgets_its_data_is_worse_than_etcd() {
 #[needs(mounts, exclusive_machine)]
 #[test]
 fn heavy_requests_stay_within_a_memory_limit() {
-    let arguments = "memory --seeds=1 --limit-mib=512 --store-mib=150 --seconds=25";
+    let arguments = "memory --seeds=1 --limit-mib=256 --store-mib=150 --seconds=25";
     let (has_passed, report) = finish(start(
         &e2e_tests::server_binary(),
         &std::env::temp_dir(),
