@@ -17,6 +17,8 @@ use std::time::Duration;
 pub(super) struct Evidence {
     /// The highest revision that a cluster has reached.
     pub reached: i64,
+    /// Whether the data with which the member has last run was readable.
+    has_data: bool,
     /// The plan of the present data, if that comes from a restore and has never been in a cluster with a leader.
     pub unused: Option<Plan>,
     /// The voters in the most recent readable data.
@@ -57,8 +59,9 @@ pub(super) fn collect(machine: &Machine, backup: Option<&str>) -> Evidence {
         .chain(dirs.previous().unwrap_or_default())
         .filter(has_data)
     {
-        if let Err(failure) = evidence.read(&data, &dirs.staged().data) {
-            warn(&data.to_string(), failure);
+        match evidence.read(&data, &dirs.staged().data) {
+            Ok(()) => evidence.has_data |= data.data == dirs.data || evidence.unused.is_some(),
+            Err(failure) => warn(&data.to_string(), failure),
         }
     }
     if let Some(backup) = backup {
@@ -72,7 +75,7 @@ pub(super) fn collect(machine: &Machine, backup: Option<&str>) -> Evidence {
 
 impl Evidence {
     /// Returns the revision that a new plan must exceed. Other machines may have served with the unused one.
-    pub fn highest(&self) -> i64 {
+    fn highest(&self) -> i64 {
         self.reached.max(self.unused.map_or(0, |plan| plan.revision))
     }
 
@@ -122,8 +125,9 @@ fn highest_in(destination: &str, timeout: Duration) -> Result<i64> {
     result.unwrap_or_else(|_| Err(Failure::error("no response within --timeout")))
 }
 
-/// Returns a revision above `highest`, by the clock of this machine.
-pub(super) fn choose_now(highest: i64, min_revision: Option<i64>) -> i64 {
+/// Returns a revision above the evidence and the `restored` one, by the clock of this machine.
+pub(super) fn choose_now(evidence: &Evidence, restored: i64, min_revision: Option<i64>) -> i64 {
+    let highest = evidence.highest().max(restored);
     let now_ms = source::now_ms();
     if !plan::PLAUSIBLE_MS.contains(&now_ms) {
         log(
@@ -139,5 +143,5 @@ pub(super) fn choose_now(highest: i64, min_revision: Option<i64>) -> i64 {
             &[],
         );
     }
-    plan::choose(highest, now_ms).max(min_revision.unwrap_or(0))
+    plan::choose(highest, evidence.has_data, now_ms).max(min_revision.unwrap_or(0))
 }

@@ -54,8 +54,8 @@ fn force(flags: &cli::Force, machine: &Machine) -> Result {
         )));
     }
     let session = machine.lock()?;
-    let highest = evidence::collect(machine, machine.config.backup_destination.as_deref()).highest();
-    let revision = evidence::choose_now(highest, flags.floor.min_revision);
+    let evidence = evidence::collect(machine, machine.config.backup_destination.as_deref());
+    let revision = evidence::choose_now(&evidence, 0, flags.floor.min_revision);
     let request = handoff::request_force(&dirs.data, model::Revision(revision)).map_err(Failure::error)?;
     session.keep_owner(&dirs.member())?;
     let text = format!(

@@ -16,6 +16,10 @@ pub(super) const PLAUSIBLE_MS: Range<u64> = 1_735_689_600_000..7_258_118_400_000
 /// Revisions to skip if the clock is of no use. At 10,000 writes a second, this covers a day.
 const MARGIN: i64 = 1_000_000_000;
 
+/// A forced recovery, a promotion or a high write rate puts a cluster ahead of the clock. A machine that has lost its data
+/// cannot know by how much, so it follows a clock with this lead, and so do the restores after it.
+const LEAD: i64 = 1000 * MARGIN;
+
 seeded_bugs::declare! {
     /// Bugs that the model of this module must find.
     pub enum RevisionBug {
@@ -27,6 +31,8 @@ seeded_bugs::declare! {
         TrustsAbsurdClock,
         /// The margin is added although the clock suffices, and a later restore without data falls behind.
         OutrunsClock,
+        /// A machine without data assumes that the cluster was not ahead of the clock.
+        NoLead,
     }
 }
 
@@ -36,8 +42,12 @@ seeded_bugs::declare! {
 #[seeded_bug(RevisionBug::IgnoresData, by_clock > highest => true)]
 #[seeded_bug(RevisionBug::TrustsAbsurdClock, PLAUSIBLE_MS.contains(..) => true)]
 #[seeded_bug(RevisionBug::OutrunsClock, if highest > MARGIN { return highest + MARGIN; })]
-pub(super) fn choose(highest: i64, now_ms: u64) -> i64 {
-    let by_clock = now_ms.saturating_mul(REVISIONS_PER_MS) as i64;
+#[seeded_bug(RevisionBug::NoLead, has_data => true)]
+pub(super) fn choose(highest: i64, has_data: bool, now_ms: u64) -> i64 {
+    let mut by_clock = now_ms.saturating_mul(REVISIONS_PER_MS) as i64;
+    if !has_data || highest.saturating_sub(by_clock) > LEAD / 2 {
+        by_clock = by_clock.saturating_add(LEAD);
+    }
     if PLAUSIBLE_MS.contains(&now_ms) && by_clock > highest {
         return by_clock;
     }
@@ -99,17 +109,24 @@ mod tests {
         let mut below = |limit: u64| draws.next().unwrap() % limit;
         let has_right_clocks = seed.is_multiple_of(2);
         let (mut now_ms, mut seen, mut snapshots) = (1_800_000_000_000, 1, vec![1]);
+        let mut has_lost_disks = false;
         (0..6).any(|_| {
             let seconds = 1 + below(600);
             now_ms += seconds * 1000;
             seen += (seconds * below(if has_right_clocks { 9_000 } else { 500_000 })) as i64;
+            // A promotion or a forced recovery. Between two losses of all disks, it would need --min-revision.
+            if !has_lost_disks && below(3) == 0 {
+                seen += 1_000_000_000;
+            }
             snapshots.push(seen);
             let restored = snapshots[below(snapshots.len() as u64) as usize];
             let wrong_clocks = [0, now_ms - 3_600_000, now_ms + 3_600_000, now_ms * 1000];
             let revision = if has_right_clocks {
-                choose([restored, seen][below(2) as usize], now_ms)
+                let has_data = below(2) == 0;
+                has_lost_disks |= !has_data;
+                choose(if has_data { seen } else { restored }, has_data, now_ms)
             } else {
-                choose(seen, wrong_clocks[below(4) as usize])
+                choose(seen, true, wrong_clocks[below(4) as usize])
             };
             revision <= std::mem::replace(&mut seen, revision) || revision >= 1 << 53
         })

@@ -45,7 +45,7 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
     let state = State::read(&origin, flags, machine)?;
     let (revision, state_digest) = state.identify()?;
     let plan = flags.plan.unwrap_or_else(|| Plan {
-        revision: evidence::choose_now(evidence.highest().max(revision), flags.floor.min_revision),
+        revision: evidence::choose_now(&evidence, revision, flags.floor.min_revision),
         state: state_digest,
         voters: voters_digest,
     });
@@ -166,6 +166,18 @@ fn warn_of_other_voters(voters: &InitialCluster, evidence: &Evidence) {
     }
 }
 
+/// etcd's message suggests turning the check off, which is rarely the remedy.
+fn explain_missing_hash(path: &Path, failure: Failure) -> Failure {
+    match &failure.message {
+        Some(message) if message.contains("missing hash") => Failure::error(format!(
+            "{} does not end with a hash, so it is truncated or not a snapshot. Only a file copied from etcd's data \
+             directory needs --skip-hash-check",
+            path.display()
+        )),
+        _ => failure,
+    }
+}
+
 fn check_plan(plan: Plan, evidence: &Evidence, voters_digest: u16) -> Result {
     if plan.voters != voters_digest {
         return Err(Failure::error(
@@ -174,8 +186,9 @@ fn check_plan(plan: Plan, evidence: &Evidence, voters_digest: u16) -> Result {
     }
     if plan.revision <= evidence.reached {
         return Err(Failure::error(format!(
-            "the cluster has already reached revision {}, so this plan would repeat revisions. Begin again on this machine, \
-             without --plan. To join voters that are already running instead, run `member set-aside`, and start this member",
+            "the cluster has already reached revision {}, so this plan would repeat revisions. If the restored voters are \
+             already running, run `member set-aside` here, and start this member. Otherwise, repeat the restore on all \
+             voters, beginning with this one",
             evidence.reached
         )));
     }
@@ -191,11 +204,10 @@ impl State {
                     "checking the snapshot",
                     &[("path", &path.display().to_string())],
                 );
-                State::Snapshot(Box::new(crate::command::open_snapshot(
-                    path,
-                    flags.skip_hash_check,
-                    machine.timeout,
-                )?))
+                let opened = crate::command::open_snapshot(path, flags.skip_hash_check, machine.timeout);
+                State::Snapshot(Box::new(
+                    opened.map_err(|failure| explain_missing_hash(path, failure))?,
+                ))
             }
             Origin::Backup(source, request) => State::Backup(Box::new(source::replay_with(
                 source,

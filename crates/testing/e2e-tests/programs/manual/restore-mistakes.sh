@@ -27,7 +27,7 @@ refused() {
 refused 'is in use' node1 late.db
 end TERM node1 node2 node3
 head -c 9000 late.db >short.db
-refused Error node1 short.db
+refused 'truncated or not a snapshot' node1 short.db
 refused 'no backup destination' node1 --latest
 
 # A repeated command keeps one copy of the old data, and the owner. This revision is far ahead of all clocks.
