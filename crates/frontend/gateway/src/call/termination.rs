@@ -14,9 +14,10 @@ use tonic::Status;
 /// Resolves to the status with which the server ends the stream.
 pub(crate) type Termination = Pin<Box<dyn Future<Output = Status> + Send>>;
 
-/// The more clients move at once, the longer they take to log in elsewhere. So a draining server lets a keep-alive stream
-/// wait for its next renewal, after which its client has a whole TTL to move. A server with few clients stops at once.
-const RENEWAL_WAIT_PER_CONNECTION: Duration = Duration::from_millis(2);
+/// The more clients move at once, the longer they take to log in elsewhere. So a draining server keeps its streams for a
+/// while. A keep-alive stream ends itself after its next renewal, when its client has a whole TTL to move and no watches
+/// compete with it. A server with few clients stops at once.
+const GRACE_PER_CONNECTION: Duration = Duration::from_millis(2);
 
 /// Ends a stream at its deadline, when the leader is lost, and when the server drains.
 /// Clients of long-lived streams reconnect to another member, so draining ends those early. Other streams can finish
@@ -32,7 +33,7 @@ pub(crate) fn stream_termination(
     let mut leaderless = shared.leaderless.clone();
     let is_moved = method.kind().is_long_lived() && quorum_loss::needs_quorum(method);
     let (mobility, causes) = (Arc::clone(&connection.mobility), shared.quorum_loss.subscribe());
-    let renewing = (method == Method::LeaseKeepAlive).then(|| Arc::clone(shared));
+    let shared = Arc::clone(shared);
     Box::pin(async move {
         let last_phase = if method.kind().is_long_lived() {
             Phase::Draining
@@ -44,8 +45,8 @@ pub(crate) fn stream_termination(
             let _ = phase
                 .wait_for(|phase| *phase == last_phase || *phase == Phase::Closed)
                 .await;
-            if let Some(shared) = renewing {
-                let wait = RENEWAL_WAIT_PER_CONNECTION * shared.memory.connections() as u32;
+            if is_moved {
+                let wait = GRACE_PER_CONNECTION * shared.memory.connections() as u32;
                 Box::pin(tokio::time::sleep(wait.min(shared.options.drain_timeout / 4 * 3))).await;
             }
             crate::status::rejected(Rejection::Stopped)

@@ -169,9 +169,12 @@ async fn a_crowded_member_renews_a_lease_once_more_before_it_stops() {
     for _ in 0..900 {
         crowd.push(cluster.client().await.lease_keep_alive(lease).await.unwrap());
     }
-    let mut watch = cluster.client().await.watch("k", None).await.unwrap();
+    let port = cluster.members[0].client_port;
     let renew = async {
-        while watch.message().await.is_ok() {}
+        while TcpStream::connect(("127.0.0.1", port)).await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
         let (keeper, responses) = &mut crowd[0];
         keeper.keep_alive().await.unwrap();
         assert_eq!(responses.message().await.unwrap().unwrap().ttl(), 60);
