@@ -4,7 +4,7 @@ use clap::Args;
 
 /// The state to restore.
 #[derive(Args, Debug)]
-pub struct Point {
+pub(crate) struct Point {
     /// Restore everything in the backup
     #[arg(long)]
     pub latest: bool,

@@ -7,7 +7,7 @@ use ctl::manual::Page;
 use std::path::PathBuf;
 
 #[derive(Subcommand, Debug)]
-pub enum Member {
+pub(crate) enum Member {
     /// Restore a snapshot or the continuous backup at a revision that no client has seen
     Restore(Box<Restore>),
     /// Continue as the only member at the next start, at a revision that no client has seen
@@ -19,21 +19,21 @@ pub enum Member {
 }
 
 #[derive(Args, Debug)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// Configuration file of the member [default: its ETCD_ variables]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub config_file: Option<String>,
 }
 
 #[derive(Args, Debug)]
-pub struct Floor {
+pub(crate) struct Floor {
     /// Continue at this revision or a higher one
     #[arg(long, value_name = "REVISION", value_parser = value_parser!(i64).range(1..REVISION_LIMIT))]
     pub min_revision: Option<i64>,
 }
 
 #[derive(Args, Debug)]
-pub struct Restore {
+pub(crate) struct Restore {
     pub args: Vec<PathBuf>,
     #[command(flatten)]
     pub settings: Settings,
@@ -65,7 +65,7 @@ pub struct Restore {
 }
 
 #[derive(Args, Debug)]
-pub struct Force {
+pub(crate) struct Force {
     #[command(flatten)]
     pub settings: Settings,
     #[command(flatten)]
@@ -73,7 +73,7 @@ pub struct Force {
 }
 
 #[derive(Args, Debug)]
-pub struct Export {
+pub(crate) struct Export {
     pub args: Vec<PathBuf>,
     #[command(flatten)]
     pub settings: Settings,

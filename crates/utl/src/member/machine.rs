@@ -27,7 +27,7 @@ pub(super) fn at(path: &Path) -> impl Fn(io::Error) -> Failure {
 }
 
 impl Machine {
-    pub fn load(flags: &cli::Settings, timeout: Duration) -> Result<Machine> {
+    pub(crate) fn load(flags: &cli::Settings, timeout: Duration) -> Result<Machine> {
         let config = settings::read(flags.config_file.as_deref())?;
         let data = resolve(&config.data_dir)?;
         let wal = match config.wal_dir.strip_prefix(config.data_dir.join("member")) {
@@ -42,7 +42,7 @@ impl Machine {
     }
 
     /// Keeps servers away from `dirs`. Quorate locks `member`, and etcd its database.
-    pub fn lock_out_servers(&self, dirs: &Dirs) -> Result<Vec<File>> {
+    pub(crate) fn lock_out_servers(&self, dirs: &Dirs) -> Result<Vec<File>> {
         let paths = [dirs.member(), dirs.member().join("snap/db")];
         let existing = paths.iter().filter(|path| path.exists());
         existing
@@ -51,7 +51,7 @@ impl Machine {
     }
 
     /// Locks the directories, and completes or removes the work of an interrupted command.
-    pub fn lock(&self) -> Result<Session<'_>> {
+    pub(crate) fn lock(&self) -> Result<Session<'_>> {
         let (dirs, work) = (&self.dirs, self.dirs.staged().data);
         // After a kill, `member` may be missing, or only just created by root.
         let previous = dirs.previous().map_err(at(&dirs.data))?;
@@ -133,7 +133,7 @@ pub(super) struct Session<'a> {
 
 impl Session<'_> {
     /// Replaces the data by what is staged, or by nothing. Returns where the old data is.
-    pub fn swap(&self, old: Old) -> Result<Option<Dirs>> {
+    pub(crate) fn swap(&self, old: Old) -> Result<Option<Dirs>> {
         check_movable(self.dirs)?;
         // Another member may be running on this log.
         let _log = self
@@ -145,14 +145,14 @@ impl Session<'_> {
         self.with_swap(|swap| swap.run(old))
     }
 
-    pub fn keep_owner(&self, dir: &Path) -> Result {
+    pub(crate) fn keep_owner(&self, dir: &Path) -> Result {
         self.owner
             .as_ref()
             .map_or(Ok(()), |owner| owner.at(dir).restore())
     }
 
     /// Returns whether new files belong to root.
-    pub fn is_roots(&self) -> bool {
+    pub(crate) fn is_roots(&self) -> bool {
         self.owner.is_none() && rustix::process::geteuid().is_root()
     }
 

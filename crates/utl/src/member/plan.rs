@@ -56,7 +56,7 @@ pub(super) fn choose(highest: i64, has_data: bool, now_ms: u64) -> i64 {
 
 /// Everything that the machines of one restore must have in common.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     pub(super) revision: i64,
     /// Digest of the restored state.
     pub(super) state: u32,

@@ -36,7 +36,7 @@ pub(super) fn read_log(dirs: &Dirs) -> Result<wal::Recovered> {
 
 impl Stopped {
     /// Opens the store, or imports etcd's database, with temporary files in `work`.
-    pub fn open(dirs: &Dirs, work: &Path) -> Result<Stopped> {
+    pub(crate) fn open(dirs: &Dirs, work: &Path) -> Result<Stopped> {
         let dir = tempfile::tempdir_in(work).map_err(at(work))?;
         let backend = if let Some(path) = backup::etcd_database(&dirs.data).map_err(at(&dirs.data))? {
             let backend = Engine::DEFAULT.open(dir.path()).map_err(Failure::error)?;
@@ -67,7 +67,7 @@ impl Stopped {
     }
 
     /// Applies the entries that the store lacks.
-    pub fn catch_up(&mut self, log: &wal::Recovered) -> Result {
+    pub(crate) fn catch_up(&mut self, log: &wal::Recovered) -> Result {
         let (applied, term) = (self.state.applied().index.0, self.state.applied().term.0);
         if log.marker.index > applied {
             return Err(Failure::error(format!(

@@ -66,27 +66,27 @@ pub(crate) fn aside_number(name: &str) -> Option<u32> {
 }
 
 impl Dirs {
-    pub fn member(&self) -> PathBuf {
+    pub(crate) fn member(&self) -> PathBuf {
         self.data.join("member")
     }
 
-    pub fn separate_wal(&self) -> Option<&Path> {
+    pub(crate) fn separate_wal(&self) -> Option<&Path> {
         Some(&*self.wal).filter(|wal| !wal.starts_with(self.member()))
     }
 
     /// Returns where new data and temporary files are prepared.
-    pub fn staged(&self) -> Dirs {
+    pub(crate) fn staged(&self) -> Dirs {
         let mut data = self.journal();
         data.pop();
         self.moved(data.clone(), data.join("wal"))
     }
 
-    pub fn journal(&self) -> PathBuf {
+    pub(crate) fn journal(&self) -> PathBuf {
         data_dir::handoff::swap_journal(&self.data)
     }
 
     /// Returns the data that was set aside, most recent first.
-    pub fn previous(&self) -> io::Result<Vec<Dirs>> {
+    pub(crate) fn previous(&self) -> io::Result<Vec<Dirs>> {
         let mut names = names(&self.data)?;
         names.retain(|name| aside_number(name).is_some());
         names.sort_by_key(|name| aside_number(name));
@@ -125,7 +125,7 @@ pub(super) struct Swap<'a> {
 impl Swap<'_> {
     /// Replaces the data by what is staged, which must be durable, or by nothing. Returns where the old data is.
     #[seeded_bug(SwapBug::NameReused, last.saturating_add(1) => last.max(1))]
-    pub fn run(&self, old: Old) -> io::Result<Option<Dirs>> {
+    pub(crate) fn run(&self, old: Old) -> io::Result<Option<Dirs>> {
         let dirs = self.dirs;
         let is_empty = names(&dirs.member())?.is_empty() && dirs.log_files()?.is_empty();
         let taken = [names(&dirs.data)?, names(&dirs.wal)?].concat();
@@ -143,7 +143,7 @@ impl Swap<'_> {
 
     /// Completes the swap in the journal, if there is one, and empties the staging directory.
     #[seeded_bug(SwapBug::StepNotRecorded, self.record(INSTALL)? => ())]
-    pub fn resume(&self) -> io::Result<()> {
+    pub(crate) fn resume(&self) -> io::Result<()> {
         let (journal, staged) = (self.dirs.journal(), self.dirs.staged());
         if journal.try_exists()? {
             let step = fs::read_to_string(&journal)?;

@@ -32,7 +32,7 @@ pub(super) struct Dashboard<'a> {
 }
 
 impl<'a> Dashboard<'a> {
-    pub fn open(prometheus: &'a Prometheus, job: &'a str) -> Self {
+    pub(crate) fn open(prometheus: &'a Prometheus, job: &'a str) -> Self {
         let file = std::fs::read(config_file("grafana/dashboards/quorate.json")).unwrap();
         let model = serde_json::from_slice(&file).unwrap();
         Dashboard {
@@ -43,7 +43,7 @@ impl<'a> Dashboard<'a> {
     }
 
     /// Returns the choices of the cluster selector.
-    pub async fn clusters(&self) -> Vec<String> {
+    pub(crate) async fn clusters(&self) -> Vec<String> {
         let variables = self.model["templating"]["list"].as_array().unwrap();
         let selector = variables
             .iter()
@@ -58,7 +58,7 @@ impl<'a> Dashboard<'a> {
     }
 
     /// Waits until all expectations hold.
-    pub async fn expect(&self, expectations: &[Expect<'_>]) {
+    pub(crate) async fn expect(&self, expectations: &[Expect<'_>]) {
         eventually(Duration::from_secs(90), async || {
             // Nothing changes between scrapes, so faster polling would only waste CPU time.
             tokio::time::sleep(Duration::from_millis(300)).await;
@@ -110,7 +110,7 @@ impl<'a> Dashboard<'a> {
     }
 
     /// Returns the rows of a table, or the current values of any other panel's first query.
-    pub async fn read(&self, title: &str) -> anyhow::Result<Vec<String>> {
+    pub(crate) async fn read(&self, title: &str) -> anyhow::Result<Vec<String>> {
         let panel = self.panels().find(|panel| panel["title"] == title).expect(title);
         let target = &panel["targets"][0];
         assert!(

@@ -28,7 +28,7 @@ pub(super) struct Prometheus {
 }
 
 impl Prometheus {
-    pub fn start(targets: &[Value]) -> Prometheus {
+    pub(crate) fn start(targets: &[Value]) -> Prometheus {
         let dir = TempDir::new().unwrap();
         let config = json!({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
@@ -51,21 +51,21 @@ impl Prometheus {
         prometheus
     }
 
-    pub fn set_targets(&self, targets: &[Value]) {
+    pub(crate) fn set_targets(&self, targets: &[Value]) {
         let draft = self.dir.path().join("draft");
         std::fs::write(&draft, json!(targets).to_string()).unwrap();
         std::fs::rename(draft, self.dir.path().join("targets.json")).unwrap();
     }
 
     /// Returns the series of an instant query.
-    pub async fn query(&self, query: &str) -> anyhow::Result<Vec<Value>> {
+    pub(crate) async fn query(&self, query: &str) -> anyhow::Result<Vec<Value>> {
         let encoded = Vec::from_iter(query.bytes().map(|byte| format!("%{byte:02x}"))).concat();
         let data = self.get(&format!("query?query={encoded}")).await?;
         Ok(data["result"].as_array().context("a result")?.clone())
     }
 
     /// Returns the names of a job's pending and firing alerts. Fails if any rule cannot be evaluated.
-    pub async fn alerts(&self, job: &str) -> anyhow::Result<Vec<String>> {
+    pub(crate) async fn alerts(&self, job: &str) -> anyhow::Result<Vec<String>> {
         let data = self.get("rules").await?;
         let mut names = Vec::new();
         for group in data["groups"].as_array().context("groups")? {
