@@ -33,6 +33,8 @@ fn render(text: &str, names: &[String]) -> String {
     let (mut events, mut keeps_link) = (Vec::new(), true);
     for (mut event, range) in Parser::new_ext(text, Options::ENABLE_TABLES).into_offset_iter() {
         match &mut event {
+            // A renamed heading keeps its old anchor in an empty element.
+            Event::InlineHtml(tag) if tag.starts_with("<a id=\"") || &**tag == "</a>" => {}
             Event::Html(_)
             | Event::InlineHtml(_)
             | Event::Start(Tag::Image { .. })

@@ -140,12 +140,14 @@ mod tests {
                 .1
                 .split_once('#')
                 .expect(&name);
+            let text = read(file);
             assert!(
-                read(file)
-                    .to_lowercase()
-                    .replace(',', "")
-                    .replace(' ', "-")
-                    .contains(&format!("#-{anchor}\n")),
+                text.contains(&format!("<a id=\"{anchor}\"></a>"))
+                    || text
+                        .to_lowercase()
+                        .replace(',', "")
+                        .replace(' ', "-")
+                        .contains(&format!("#-{anchor}\n")),
                 "{advice}"
             );
         }

@@ -110,10 +110,13 @@ fn outages_name_existing_sections_of_the_manual() {
         assert!(!references.is_empty(), "{problem:?}");
         for reference in references {
             let (page, rest) = reference.split_once('#').unwrap();
-            let title = format!("## {}\n", rest.split('.').next().unwrap().replace('-', " "));
+            let anchor = rest.split('.').next().unwrap();
+            let title = format!("## {}\n", anchor.replace('-', " "));
             let page =
                 std::fs::read_to_string(format!("{}/../../../docs/{page}", env!("CARGO_MANIFEST_DIR")));
-            assert!(page.unwrap().to_lowercase().contains(&title), "{reference}");
+            let page = page.unwrap().to_lowercase();
+            let old_anchor = format!("<a id=\"{anchor}\"></a>");
+            assert!(page.contains(&title) || page.contains(&old_anchor), "{reference}");
         }
     }
 }

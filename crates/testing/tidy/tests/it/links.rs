@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 struct Page {
     /// Targets of its links, with their line numbers.
     links: Vec<(usize, String)>,
-    /// Anchors of its headings.
+    /// Anchors of its headings, including the old ones of renamed headings.
     anchors: BTreeSet<String>,
 }
 
@@ -108,6 +108,10 @@ fn parse(text: &str) -> Page {
             let title = line.trim_start_matches('#');
             if title.len() < line.len() && title.starts_with(' ') {
                 page.add_heading(title.trim());
+            }
+            if let Some(rest) = line.strip_prefix("<a id=\"") {
+                page.anchors
+                    .extend(rest.strip_suffix("\"></a>").map(str::to_owned));
             }
             let prose: String = line.split('`').step_by(2).collect();
             let links = prose
