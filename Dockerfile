@@ -2,8 +2,8 @@
 # says how to run it.
 #
 #   docker build -t quorate:local .
-#   docker build -t quorate/etcd:local --target etcd .                    with the user of etcd's image, for installers
-#   docker build -t quorate/etcd-bitnami:local --target etcd-bitnami .    in place of Bitnami's image
+#   docker build -t quorate-etcd:local --target etcd .                    with the user of etcd's image, for installers
+#   docker build -t quorate-etcd-bitnami:local --target etcd-bitnami .    in place of Bitnami's image
 #
 # The first build compiles everything, RocksDB too. Later ones compile only what changed, thanks to the cache mount. That
 # needs BuildKit: Docker 23 or newer, or DOCKER_BUILDKIT=1 with an older one.
@@ -42,7 +42,6 @@ COPY --from=build /out/usr/share /usr/share
 COPY --from=build /out/etc/ssl /etc/ssl
 RUN for suffix in '' ctl utl; do ln -s "quorate$suffix" "/usr/local/bin/etcd$suffix"; done
 LABEL org.opencontainers.image.title="Quorate" \
-    org.opencontainers.image.source="https://github.com/quorate/quorate" \
     org.opencontainers.image.licenses="Apache-2.0"
 # A user who changes only the image cannot add a flag that keeps the way back to etcd 3.5 or 3.6 open.
 ENV QUORATE_KEEP_ETCD_VERSION=true
@@ -81,7 +80,6 @@ COPY --from=build /out /
 RUN chmod 4755 /usr/local/bin/quorate-chown
 LABEL org.opencontainers.image.title="Quorate" \
     org.opencontainers.image.description="Strongly consistent key-value store, a drop-in replacement for etcd" \
-    org.opencontainers.image.source="https://github.com/quorate/quorate" \
     org.opencontainers.image.licenses="Apache-2.0"
 # By number, so that Kubernetes can tell that it is not root.
 USER 10001:10001

@@ -85,16 +85,16 @@ jobs:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
           persist-credentials: false
-      - run: scripts/image
+      - run: scripts/image --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - run: scripts/test-image
       - name: Build and test the images that replace etcd's and Bitnami's
         run: |
           for target in etcd etcd-bitnami; do
-            scripts/image --target "$target"
-            docker run --rm "quorate/$target:local" etcd --version | grep -Fx "etcd Version: $COMPATIBLE_VERSION"
+            scripts/image --target "$target" --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+            docker run --rm "quorate-$target:local" etcd --version | grep -Fx "etcd Version: $COMPATIBLE_VERSION"
             scripts/test-image --target "$target"
           done
-      - run: docker save --output image-${{ matrix.arch }}.tar quorate:local quorate/etcd:local quorate/etcd-bitnami:local
+      - run: docker save --output image-${{ matrix.arch }}.tar quorate:local quorate-etcd:local quorate-etcd-bitnami:local
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
           name: image-${{ matrix.arch }}
@@ -203,8 +203,8 @@ jobs:
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           declare -A published=(
             [quorate]="$IMAGE:$VERSION"
-            [quorate/etcd]="$IMAGE/$VERSION/etcd:v$COMPATIBLE_VERSION"
-            [quorate/etcd-bitnami]="$IMAGE/$VERSION/etcd-bitnami:$COMPATIBLE_VERSION"
+            [quorate-etcd]="$IMAGE/$VERSION/etcd:v$COMPATIBLE_VERSION"
+            [quorate-etcd-bitnami]="$IMAGE/$VERSION/etcd-bitnami:$COMPATIBLE_VERSION"
           )
           for arch in amd64 arm64; do
             docker load --input "images/image-$arch.tar"

@@ -9,7 +9,6 @@ section: database
 priority: optional
 maintainer: Quorate maintainers <maintainers@users.noreply.github.com>
 vendor: Quorate
-homepage: https://github.com/quorate/quorate
 license: Apache-2.0
 description: |
   Distributed key-value store with etcd's API

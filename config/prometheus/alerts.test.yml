@@ -24,7 +24,7 @@ tests:
           - exp_labels: &year {severity: warning, instance: m1, file: year.pem, subject: CN=year}
             exp_annotations:
               summary: certificate CN=year in year.pem on m1 expires in 20d 0h 0m 0s
-              runbook_url: &runbook https://github.com/quorate/quorate/blob/main/docs/monitoring.md#certificateexpiressoon
+              runbook_url: &runbook http://localhost:2379/console/docs/monitoring.md#certificateexpiressoon
       # The short one was not renewed, and has expired.
       - eval_time: 3d1h
         alertname: CertificateExpiresSoon
@@ -52,7 +52,7 @@ tests:
           - exp_labels: {severity: warning, kind: prefix, name: /a/}
             exp_annotations:
               summary: prefix /a/ uses 95% of its quota
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#quotanearlimit
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#quotanearlimit
   - interval: 1m
     input_series:
       - series: quorate_leader_handovers_total{instance="m1",reason="stalled_store"}
@@ -70,7 +70,7 @@ tests:
           - exp_labels: {severity: warning, instance: m1, reason: stalled_store}
             exp_annotations:
               summary: "m1 has given up its leadership: stalled_store"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#leaderhandedover
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#leaderhandedover
       - eval_time: 25m
         alertname: LeaderHandedOver
       - eval_time: 10m
@@ -79,7 +79,7 @@ tests:
           - exp_labels: {severity: warning, instance: m1}
             exp_annotations:
               summary: m1 is far behind the leader, or its log hangs
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberlags
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#memberlags
       - eval_time: 15m
         alertname: MemberLags
   - interval: 1m
@@ -105,28 +105,28 @@ tests:
           - exp_labels: {severity: critical, instance: m1, part: store}
             exp_annotations:
               summary: "the store of m1 is corrupt, and the member has not repaired it"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#corruptfiles
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#corruptfiles
       - eval_time: 10m
         alertname: MemberRepaired
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1}
             exp_annotations:
               summary: "m1 had corrupt files and has repaired them: check its disk"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#memberrepaired
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#memberrepaired
       - eval_time: 10m
         alertname: StoreWritesStalled
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1}
             exp_annotations:
               summary: "the storage engine of m1 delays writes"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#storewritesstalled
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#storewritesstalled
       - eval_time: 6h
         alertname: FilesNotVerified
         exp_alerts:
           - exp_labels: {severity: warning, instance: m1, part: store}
             exp_annotations:
               summary: "the store of m1 has not been verified in time"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#filesnotverified
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#filesnotverified
   - interval: 15s
     input_series:
       - series: quorate_replica_lag_seconds{instance="r1"}
@@ -140,7 +140,7 @@ tests:
           - exp_labels: {severity: warning, instance: r1}
             exp_annotations:
               summary: "the replica r1 lags by 5s"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#replicalags
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#replicalags
   - interval: 1m
     input_series:
       - series: quorate_diverged_peers{instance="m1"}
@@ -158,14 +158,14 @@ tests:
           - exp_labels: {severity: critical, instance: m1}
             exp_annotations:
               summary: "m1 and a diverged member both take writes"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#splitbrain
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#splitbrain
       - eval_time: 6m
         alertname: DivergedPeer
         exp_alerts:
           - exp_labels: {severity: warning, instance: m2}
             exp_annotations:
               summary: "m2 meets a diverged member"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#divergedpeer
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#divergedpeer
   - interval: 1m
     input_series:
       - series: quorate_problem{instance="m1", kind="store_full"}
@@ -182,7 +182,7 @@ tests:
           - exp_labels: {severity: critical, instance: m1, kind: store_full}
             exp_annotations:
               summary: "m1 rejects writes, because the alarm NOSPACE is active"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#storefull
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#storefull
   - name: a cluster that never started has no quorum, whatever another cluster does
     interval: 1m
     input_series:
@@ -199,7 +199,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate/a}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate/a"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
   - name: a pod may change its address, but must not disappear
     interval: 1m
     input_series:
@@ -218,7 +218,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
   - name: learners of etcd neither vote nor prove that there is a leader
     interval: 1m
     input_series:
@@ -243,7 +243,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
   - name: a dead replica is no lost quorum
     interval: 1m
     input_series:
@@ -260,7 +260,7 @@ tests:
           - exp_labels: {severity: warning, job: quorate}
             exp_annotations:
               summary: "1 members are down, or the others cannot reach them"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdmembersdown
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdmembersdown
   - name: a promoted replica votes, and may move to the other job
     interval: 1m
     input_series:
@@ -277,14 +277,14 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
       - eval_time: 30m
         alertname: etcdInsufficientMembers
         exp_alerts:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Prometheus finds neither a leader nor a majority of the voters of quorate"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdinsufficientmembers
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdinsufficientmembers
   - name: a replica that keeps losing its leader is no election
     interval: 1m
     input_series:
@@ -303,7 +303,7 @@ tests:
           - exp_labels: {severity: warning, job: b}
             exp_annotations:
               summary: "15 leader changes in 15 minutes: check disks and network"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdhighnumberofleaderchanges
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdhighnumberofleaderchanges
   - name: failed calls count only on members
     interval: 1m
     input_series:
@@ -320,7 +320,7 @@ tests:
           - exp_labels: {severity: critical, job: quorate, instance: m1, grpc_method: Put}
             exp_annotations:
               summary: "100% of the calls of Put on m1 fail"
-              runbook_url: https://github.com/quorate/quorate/blob/main/docs/monitoring.md#etcdhighnumberoffailedgrpcrequests
+              runbook_url: http://localhost:2379/console/docs/monitoring.md#etcdhighnumberoffailedgrpcrequests
   - name: a dead member does not stall
     interval: 1m
     input_series:

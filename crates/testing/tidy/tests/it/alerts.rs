@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Address of the runbook, without the anchor.
-const RUNBOOK: &str = "https://github.com/quorate/quorate/blob/main/docs/monitoring.md#";
+const RUNBOOK: &str = "http://localhost:2379/console/docs/monitoring.md#";
 
 fn read(path: &str) -> String {
     crate::read(Path::new(path)).expect("the file exists")
