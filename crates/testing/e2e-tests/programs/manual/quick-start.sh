@@ -5,8 +5,8 @@ unset QUORATE_CACHE CARGO_TARGET_DIR
 mkdir -p .cache/quorate/target/quick
 ln -s "$PWD"/bin/* .cache/quorate/target/quick
 
-git() {
-    mkdir quorate
-    cp -r "$REPOSITORY"/{scripts,config} quorate
-    echo 'prepare_build() { :; }; run_cargo() { :; }' >>quorate/scripts/prepare
-}
+# The reader's clone.
+mkdir quorate
+cp -r "$REPOSITORY"/{scripts,config} quorate
+echo 'prepare_build() { :; }; run_cargo() { :; }' >>quorate/scripts/prepare
+cd quorate || exit

@@ -162,7 +162,12 @@ fn the_quick_start_works() {
     follow(
         "quick-start",
         &[],
-        &[("2e2ba28507dac209", "$(cut -d ' ' -f 2 lease)")],
+        &[
+            ("2e2ba28507dac209", "$(cut -d ' ' -f 2 lease)"),
+            // The test needs no time to copy the lease's ID.
+            ("grant 30", "grant 10"),
+            ("sleep 31", "sleep 11"),
+        ],
         &[
             ("quoratectl watch", "{} --rev 1 >$HOME/watched &"),
             ("PUT", ":"),
@@ -173,7 +178,7 @@ fn the_quick_start_works() {
             ("quoratectl lease grant", "{} | tee lease"),
             // Elections and expiry take longer on a busy machine.
             (
-                "sleep 11",
+                "sleep 31",
                 "gone() { [ -z \"$(quoratectl get services/web-1)\" ]; }; eventually gone >/dev/null; {}",
             ),
             (
@@ -181,6 +186,60 @@ fn the_quick_start_works() {
                 "eventually quoratectl put ready yes >/dev/null; {}",
             ),
             ("quoratectl endpoint health", "fails {}"),
+        ],
+    );
+}
+
+#[prerequisites::needs(namespaces)]
+#[test]
+fn the_page_on_the_data_model_works() {
+    follow(
+        "data-model",
+        &[],
+        &[],
+        &[
+            (
+                "quoratectl txn",
+                "swap() { {} }; swap | grep -x SUCCESS; swap | grep -x FAILURE",
+            ),
+            (
+                "quoratectl watch",
+                "({}) >watched & eventually grep -x red watched; grep -x green watched",
+            ),
+        ],
+    );
+}
+
+#[prerequisites::needs(namespaces, "curl", "jq")]
+#[test]
+fn the_page_on_the_json_api_works() {
+    follow(
+        "json-api",
+        &[],
+        &[],
+        &[
+            ("curl -sN", "({}) >watched & eventually grep Ynll watched"),
+            (
+                "token=",
+                "quoratectl auth enable; ({}) | jq -e .header; quoratectl --user root:secret auth disable",
+            ),
+        ],
+    );
+}
+
+#[prerequisites::needs(namespaces)]
+#[test]
+fn the_backup_tutorial_works() {
+    // A reader is slower than the process is to die.
+    follow(
+        "tutorials/backup",
+        &[],
+        &[("rm -r data", "wait $server || true; rm -r data")],
+        &[
+            ("quorate --config-file", "{}eventually quoratectl endpoint health"),
+            ("quorateutl backup verify", "backed_up {}"),
+            ("quoratectl rollback config/shop/ --to", "echo y | {}"),
+            ("quoratectl rollback", "{} | grep -e '--to-revision 3$'…"),
         ],
     );
 }

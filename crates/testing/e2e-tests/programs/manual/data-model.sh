@@ -1,0 +1,3 @@
+# shellcheck shell=bash
+quorate >member.log 2>&1 &
+eventually quoratectl endpoint health
