@@ -11,10 +11,10 @@ use std::time::Duration;
 /// A continuous backup.
 #[derive(Args, Debug)]
 pub struct Source {
-    /// Destination of the backup: a directory, or an s3://, gs:// or az:// URL
+    /// Backup location: a directory, or an s3://, gs:// or az:// URL
     #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
     pub from: String,
-    /// Key of an encrypted backup. Repeat it if the key was changed
+    /// Backup encryption key. Repeat the flag if the key was rotated
     #[arg(long = "encryption-key-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub encryption_key_files: Vec<PathBuf>,
     /// Use only this timeline, as printed by backup list
@@ -28,7 +28,7 @@ pub struct PointInTime {
     pub source: Source,
     #[command(flatten)]
     pub point: Point,
-    /// Create this snapshot file instead of a data directory. etcd can restore it, too
+    /// Write an etcd-compatible snapshot file instead of a data directory
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub output: Option<PathBuf>,
     #[command(flatten)]
@@ -39,33 +39,33 @@ pub struct PointInTime {
 pub enum Backup {
     /// Show what can be restored
     List(Source),
-    /// Read every object, replay the log, and compare hashes with those of the cluster
+    /// Read every object, replay the log, and compare the result with the cluster's hashes
     Verify(Verify),
-    /// Restore the keys of one prefix into a running cluster
+    /// Restore the keys under a prefix into a running cluster
     RestorePrefix(Box<RestorePrefix>),
-    /// Delete old objects of one timeline, or a whole timeline
+    /// Delete old objects from a timeline, or an entire timeline
     Prune(Prune),
     /// Allow a new cluster with restore-on-start to start empty
     Init(Init),
     /// Make the cluster upload a base snapshot now, and wait for it
     Snapshot(RequestSnapshot),
-    /// Name the timeline that restores use if two could be meant
+    /// Choose which timeline to restore from when there is more than one
     Choose(Choose),
 }
 
 #[derive(Args, Debug)]
 pub struct Choose {
-    /// Destination of the backup: a directory, or an s3://, gs:// or az:// URL
+    /// Backup location: a directory, or an s3://, gs:// or az:// URL
     #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
     pub from: String,
-    /// History of the cluster in use, as printed by backup list
+    /// Timeline of the cluster that you want to keep, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
     pub timeline: archive::Timeline,
 }
 
 #[derive(Args, Debug)]
 pub struct Init {
-    /// Destination of the backup: a directory, or an s3://, gs:// or az:// URL
+    /// Backup location: a directory, or an s3://, gs:// or az:// URL
     #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
     pub destination: String,
 }
@@ -74,7 +74,7 @@ pub struct Init {
 pub struct RequestSnapshot {
     #[command(flatten)]
     pub source: Source,
-    /// Fail if there is no new base snapshot after this time
+    /// How long to wait for the new base snapshot
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = go::parse_duration)]
     pub wait: Duration,
 }
@@ -83,16 +83,16 @@ pub struct RequestSnapshot {
 pub struct Prune {
     #[command(flatten)]
     pub source: Source,
-    /// Keep every point of this time before the newest write restorable, such as 48h
+    /// Period to keep, counting back from the latest write, such as 48h
     #[arg(long, value_name = "DURATION", value_parser = go::parse_duration)]
     pub retention: Option<Duration>,
-    /// Select all objects of --timeline, which a later timeline must have replaced
+    /// Prune the entire --timeline, which must have been superseded by a newer one
     #[arg(long)]
     pub all: bool,
-    /// With --all, select them even if the newest timeline lacks their writes
+    /// With --all, prune the timeline even if it has writes that the latest one doesn't
     #[arg(long)]
     pub accept_loss: bool,
-    /// Delete the objects. Without it, only show them
+    /// Delete the objects instead of showing a preview
     #[arg(long)]
     pub apply: bool,
 }
@@ -101,13 +101,13 @@ pub struct Prune {
 pub struct Verify {
     #[command(flatten)]
     pub source: Source,
-    /// Only check in a listing that the log has no gap. Downloads nothing
+    /// Only check the object listing for gaps, without downloading anything
     #[arg(long)]
     pub quick: bool,
-    /// Do not fail because of gaps that a later base snapshot has closed
+    /// Ignore gaps that are followed by a newer base snapshot
     #[arg(long)]
     pub accept_old_gaps: bool,
-    /// Directory for temporary files [default: that of the system]
+    /// Directory for temporary files [default: the system's temporary directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub temp_dir: Option<PathBuf>,
 }
@@ -119,19 +119,19 @@ pub struct RestorePrefix {
     pub source: Source,
     #[command(flatten)]
     pub point: Point,
-    /// Write to the cluster. Without it, only show the changes
+    /// Write the changes to the cluster instead of showing a preview
     #[arg(long)]
     pub apply: bool,
     /// Also replace keys that differ from the backup
     #[arg(long)]
     pub overwrite: bool,
-    /// Also delete keys that the backup does not have
+    /// Also delete keys that are not in the backup
     #[arg(long)]
     pub delete_extra: bool,
     /// Also restore keys whose lease has expired, without a lease
     #[arg(long)]
     pub include_expired: bool,
-    /// Directory for temporary files [default: that of the system]
+    /// Directory for temporary files [default: the system's temporary directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub temp_dir: Option<PathBuf>,
     #[command(flatten)]
@@ -141,7 +141,7 @@ pub struct RestorePrefix {
 /// A running cluster. Flags and variables are those of quoratectl.
 #[derive(Args, Debug)]
 pub struct Connection {
-    /// Addresses of the cluster's members, separated by commas
+    /// Comma-separated list of cluster endpoints
     #[arg(
         long,
         env = "ETCDCTL_ENDPOINTS",
@@ -156,7 +156,7 @@ pub struct Connection {
     /// Client certificate (PEM file)
     #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub cert: Option<PathBuf>,
-    /// Private key of the client certificate (PEM file)
+    /// Private key for the client certificate (PEM file)
     #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub key: Option<PathBuf>,
     /// User name
@@ -167,7 +167,7 @@ pub struct Connection {
         value_name = "USER[:PASSWORD]"
     )]
     pub user: Option<String>,
-    /// Password of the user
+    /// Password for --user
     #[arg(long, env = "ETCDCTL_PASSWORD", hide_env_values = true)]
     pub password: Option<String>,
     /// Timeout for each request

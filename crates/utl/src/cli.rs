@@ -11,7 +11,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Tools for snapshots and data directories of Quorate and etcd
+/// Manage Quorate and etcd snapshots, backups and data directories
 #[derive(Parser, Debug)]
 #[command(
     infer_subcommands = true,
@@ -28,7 +28,7 @@ pub struct Cli {
 /// Flags of all commands.
 #[derive(Args, Clone, Debug)]
 pub struct Global {
-    /// Time to wait for a file that another process has locked, 0 to wait forever
+    /// How long to wait for a file that is locked by another process (0 waits forever)
     #[arg(value_name = "DURATION", long, global = true, default_value = "10s", value_parser = go::parse_duration)]
     pub timeout: Duration,
     /// Output format: simple, table, json or fields
@@ -39,39 +39,40 @@ pub struct Global {
 /// The commands.
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Defragment the data directory of a stopped server and release free disk space
+    /// Defragment a stopped member's data directory to reclaim disk space
     Defrag(Defrag),
     /// Print a hash of all keys and their history
     Hashkv(HashKv),
     /// Check and restore snapshots
-    #[command(subcommand, infer_subcommands = true)]
+    // This abbreviation is older than `split-brain`.
+    #[command(subcommand, infer_subcommands = true, alias = "s")]
     Snapshot(Snapshot),
     /// Restore a continuous backup to any point in time
     Restore(PointInTime),
     /// List, verify and maintain continuous backups
     #[command(subcommand, infer_subcommands = true)]
     Backup(Backup),
-    /// Recover a stopped member, with the settings of its configuration file
+    /// Recover a stopped member using its configuration file
     #[command(subcommand, infer_subcommands = true)]
     Member(crate::member::cli::Member),
-    /// Convert a data directory for another version of etcd
+    /// Convert a data directory for use with a different etcd version
     // This abbreviation is older than `member`.
     #[command(alias = "m")]
     Migrate(Migrate),
-    /// Convert the data directory of a stopped member back for etcd
+    /// Convert a stopped member's data directory back to etcd's format
     Revert(Revert),
-    /// Convert the data directory of a stopped member for an earlier Quorate
+    /// Convert a stopped member's data directory for an older Quorate version
     Downgrade(Downgrade),
-    /// Convert the data directory of a stopped member to another storage engine
+    /// Convert a stopped member's data directory to a different storage engine
     Convert(Convert),
-    /// Set a new password for root at the next start of a member
+    /// Reset the root password the next time the member starts
     Passwd(Passwd),
-    /// Compare the sides of a split brain, and keep one
-    #[command(subcommand, infer_subcommands = true)]
-    History(crate::command::history::History),
+    /// Compare the sides of a split brain and choose which to keep (alias: history)
+    #[command(subcommand, infer_subcommands = true, alias = "history")]
+    SplitBrain(crate::command::split_brain::SplitBrain),
     /// Print the version
     Version,
-    /// Print a completion script for a shell
+    /// Print a shell completion script
     // These abbreviations are older than `convert`.
     #[command(aliases = ["c", "co"])]
     Completion(Completion),
@@ -79,24 +80,24 @@ pub enum Command {
 
 #[derive(Args, Debug)]
 pub struct Defrag {
-    /// Data directory of Quorate or etcd
+    /// Path to a Quorate or etcd data directory
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: PathBuf,
 }
 
 #[derive(Args, Debug)]
 pub struct Passwd {
-    /// Data directory of one voting member
+    /// Path to the data directory of any voting member
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: PathBuf,
 }
 
 #[derive(Args, Debug)]
 pub struct Downgrade {
-    /// Data directory of Quorate
+    /// Path to the Quorate data directory
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: PathBuf,
-    /// Directory of the Raft log [default: inside the data directory]
+    /// Path to the WAL directory [default: inside the data directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub wal_dir: Option<PathBuf>,
 }
@@ -104,14 +105,14 @@ pub struct Downgrade {
 #[derive(Args, Debug)]
 pub struct HashKv {
     pub args: Vec<PathBuf>,
-    /// Newest revision to include, 0 for all
+    /// Highest revision to include (0 for the latest)
     #[arg(value_name = "REVISION", long, default_value = "0", value_parser = grammar::parse_int)]
     pub rev: i64,
 }
 
 #[derive(Subcommand, Debug)]
 pub enum Snapshot {
-    /// Create the data directory of a member from a snapshot
+    /// Create a member's data directory from a snapshot
     Restore(Restore),
     /// Check a snapshot and print its size and revision
     Status(Status),
@@ -127,7 +128,7 @@ pub struct Restore {
     pub args: Vec<PathBuf>,
     #[command(flatten)]
     pub member: NewMember,
-    /// Do not check the hash of the snapshot. A database file copied from a data directory has none
+    /// Skip the snapshot's integrity check. Required for a database file copied from etcd's data directory
     #[arg(long)]
     pub skip_hash_check: bool,
     /// Accepted for compatibility with etcdutl. Has no effect
@@ -146,7 +147,7 @@ pub struct NewMember {
     /// Data directory to create [default: NAME.etcd]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: Option<PathBuf>,
-    /// Directory for the Raft log [default: inside the data directory]
+    /// WAL directory to create [default: inside the data directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub wal_dir: Option<PathBuf>,
     /// Members of the new cluster and their peer URLs
@@ -156,10 +157,10 @@ pub struct NewMember {
         default_value = DEFAULT_CLUSTER
     )]
     pub initial_cluster: String,
-    /// Token that distinguishes clusters with equal names and URLs
+    /// Token that distinguishes clusters with the same member names and URLs
     #[arg(value_name = "TOKEN", long, default_value = DEFAULT_TOKEN)]
     pub initial_cluster_token: String,
-    /// URLs at which other members reach this one
+    /// Peer URLs that other members use to reach this member
     #[arg(
         value_name = "URLS",
         long,
@@ -176,7 +177,7 @@ pub struct NewMember {
     /// Mark all earlier revisions as compacted. Required by --bump-revision
     #[arg(long)]
     pub mark_compacted: bool,
-    /// Storage engine of the data directory. Must match the server's configuration
+    /// Storage engine for the new data directory. Must match the server's configuration
     #[arg(value_name = "ENGINE", long, value_enum, default_value = "rocksdb")]
     pub storage_backend: Engine,
 }
@@ -209,7 +210,7 @@ impl NewMember {
 
 #[derive(Args, Debug)]
 pub struct Migrate {
-    /// Data directory of Quorate or etcd
+    /// Path to a Quorate or etcd data directory
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: PathBuf,
     /// Target version, 3.5 or newer
@@ -222,10 +223,10 @@ pub struct Migrate {
 
 #[derive(Args, Debug)]
 pub struct Revert {
-    /// Data directory of Quorate
+    /// Path to the Quorate data directory
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub data_dir: PathBuf,
-    /// Directory of the Raft log [default: inside the data directory]
+    /// Path to the WAL directory [default: inside the data directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub wal_dir: Option<PathBuf>,
 }
@@ -247,7 +248,7 @@ pub struct Completion {
 const GROUPS: &[Group] = &[
     ("Backups:", &["snapshot", "restore", "backup"]),
     (
-        "Data directories of stopped servers:",
+        "Offline maintenance:",
         &[
             "defrag",
             "hashkv",
@@ -258,8 +259,7 @@ const GROUPS: &[Group] = &[
             "passwd",
         ],
     ),
-    ("Disaster recovery:", &["member"]),
-    ("Split brain:", &["history"]),
+    ("Disaster recovery:", &["member", "split-brain"]),
     ("Tools:", &["completion", "version"]),
 ];
 
@@ -273,7 +273,7 @@ const PAGES: &[Page] = &[
         path: "convert",
         args: &[],
         examples: &[(
-            "Let a member continue on fjall",
+            "Switch a member to the fjall storage engine",
             "quorateutl convert --data-dir=/var/lib/quorate --storage-backend=fjall",
         )],
     },
@@ -281,7 +281,7 @@ const PAGES: &[Page] = &[
         path: "defrag",
         args: &[],
         examples: &[(
-            "Release free disk space while the server is stopped",
+            "Reclaim disk space while the member is stopped",
             "quorateutl defrag --data-dir=/var/lib/quorate",
         )],
     },
@@ -289,7 +289,7 @@ const PAGES: &[Page] = &[
         path: "passwd",
         args: &[],
         examples: &[(
-            "Replace a lost password of root",
+            "Reset a lost root password",
             "quorateutl passwd --data-dir=/var/lib/quorate",
         )],
     },
@@ -297,13 +297,13 @@ const PAGES: &[Page] = &[
         path: "downgrade",
         args: &[],
         examples: &[(
-            "Prepare the rollback of an upgrade",
+            "Prepare to roll back an upgrade",
             "quorateutl downgrade --data-dir=/var/lib/quorate",
         )],
     },
     Page {
         path: "hashkv",
-        args: &[("FILE", "Snapshot, database file of etcd, or data directory")],
+        args: &[("FILE", "Snapshot, etcd database file or data directory")],
         examples: &[(
             "Compare two snapshots",
             "quorateutl hashkv monday.db\nquorateutl hashkv tuesday.db",
@@ -314,7 +314,7 @@ const PAGES: &[Page] = &[
         args: &[("FILE", "Snapshot to restore")],
         examples: &[
             (
-                "Restore a cluster with one member",
+                "Restore a single-member cluster",
                 "quorateutl snapshot restore backup.db --data-dir=/var/lib/quorate",
             ),
             (
@@ -335,11 +335,11 @@ const PAGES: &[Page] = &[
         args: &[],
         examples: &[
             (
-                "Restore everything to a snapshot file, for quorateutl snapshot restore or etcdutl",
+                "Write the latest state to a snapshot file, for use with quorateutl snapshot restore or etcdutl",
                 "quorateutl restore --from=/mnt/backup --latest --output=latest.db",
             ),
             (
-                "Restore the state before a mistake to a cluster with one member",
+                "Restore a single-member cluster to the time just before a mistake",
                 "quorateutl restore --from=s3://bucket/path --to-time=2026-12-18T16:45:00Z --data-dir=/var/lib/quorate",
             ),
         ],
@@ -348,7 +348,7 @@ const PAGES: &[Page] = &[
         path: "backup list",
         args: &[],
         examples: &[(
-            "Show the restorable times",
+            "Show the time ranges that can be restored",
             "quorateutl backup list --from=/mnt/backup",
         )],
     },
@@ -356,9 +356,12 @@ const PAGES: &[Page] = &[
         path: "backup verify",
         args: &[],
         examples: &[
-            ("Test every object", "quorateutl backup verify --from=/mnt/backup"),
             (
-                "Look for gaps",
+                "Verify every object",
+                "quorateutl backup verify --from=/mnt/backup",
+            ),
+            (
+                "Check only for gaps",
                 "quorateutl backup verify --from=/mnt/backup --quick",
             ),
         ],
@@ -368,7 +371,7 @@ const PAGES: &[Page] = &[
         args: &[],
         examples: &[
             (
-                "Show what is older than two days",
+                "Preview deleting everything older than two days",
                 "quorateutl backup prune --from=/mnt/backup --retention=48h",
             ),
             (
@@ -381,7 +384,7 @@ const PAGES: &[Page] = &[
         path: "backup choose",
         args: &[],
         examples: &[(
-            "Keep the timeline of the cluster that has returned to its old data",
+            "Choose the production timeline after a test cluster wrote to the same destination",
             "quorateutl backup choose --from=/mnt/backup --timeline=cdf818194e3a8c32-1797611000123-8e9e",
         )],
     },
@@ -389,15 +392,15 @@ const PAGES: &[Page] = &[
         path: "backup init",
         args: &[],
         examples: &[(
-            "Prepare the first start of a cluster",
+            "Initialize the destination for a new cluster",
             "quorateutl backup init --destination=/mnt/backup",
         )],
     },
     Page {
         path: "backup restore-prefix",
-        args: &[("PREFIX", "Beginning of the keys to restore")],
+        args: &[("PREFIX", "Key prefix to restore")],
         examples: &[(
-            "Show the keys that were deleted by mistake, and bring them back",
+            "Preview the accidentally deleted keys, then restore them",
             "quorateutl backup restore-prefix /app/ --from=/mnt/backup --to-revision=1234\n\
              quorateutl backup restore-prefix /app/ --from=/mnt/backup --to-revision=1234 --apply",
         )],
@@ -406,7 +409,7 @@ const PAGES: &[Page] = &[
         path: "migrate",
         args: &[],
         examples: &[(
-            "Prepare a data directory of etcd 3.6 for etcd 3.5",
+            "Downgrade an etcd 3.6 data directory to 3.5",
             "quorateutl migrate --data-dir=/var/lib/etcd --target-version=3.5",
         )],
     },
@@ -414,7 +417,7 @@ const PAGES: &[Page] = &[
         path: "revert",
         args: &[],
         examples: &[(
-            "Let etcd continue as this member",
+            "Roll a member back to etcd",
             "quorateutl revert --data-dir=/var/lib/etcd",
         )],
     },
@@ -429,7 +432,7 @@ const PAGES: &[Page] = &[
 pub fn pages() -> Vec<Page> {
     [
         PAGES,
-        crate::command::history::PAGES,
+        crate::command::split_brain::PAGES,
         crate::member::cli::PAGES,
         ctl::COMPLETION_PAGES,
     ]

@@ -5,16 +5,16 @@ use clap::Args;
 /// The state to restore.
 #[derive(Args, Debug)]
 pub(crate) struct Point {
-    /// Restore everything in the backup
+    /// Restore the latest state in the backup
     #[arg(long)]
     pub latest: bool,
-    /// Restore the state at this time, such as 2026-12-18T16:45:00Z. Without a zone, it is local time
+    /// Restore the state at this time, such as 2026-12-18T16:45:00Z. The time zone defaults to local time
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub to_time: Option<u64>,
-    /// Restore the state after this revision
+    /// Restore the state as of this revision
     #[arg(long, value_name = "REVISION")]
     pub to_revision: Option<i64>,
-    /// If the backup lacks that state, restore the newest one before it instead of failing
+    /// If the requested point is not in the backup, restore the closest earlier one instead of failing
     #[arg(long)]
     pub accept_loss: bool,
 }

@@ -14,3 +14,26 @@ fn the_program_starts() {
         "{output:?}"
     );
 }
+
+/// Fault: a renamed command loses its released name, or makes a released abbreviation ambiguous.
+#[test]
+fn released_command_names_keep_working() {
+    let help = |command: &str| {
+        let output = Command::new(env!("CARGO_BIN_EXE_quorateutl"))
+            .args([command, "--help"])
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    for (released, name) in [
+        ("history", "split-brain"),
+        ("hi", "split-brain"),
+        ("s", "snapshot"),
+    ] {
+        assert!(
+            help(released).contains(&format!("quorateutl {name}")),
+            "{released}"
+        );
+    }
+}

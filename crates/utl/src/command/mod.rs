@@ -6,7 +6,6 @@ mod convert;
 mod defrag;
 mod downgrade;
 mod hash_kv;
-pub(crate) mod history;
 mod init;
 mod migrate;
 mod passwd;
@@ -16,6 +15,7 @@ mod request_snapshot;
 mod restore;
 mod restore_prefix;
 mod revert;
+pub(crate) mod split_brain;
 mod status;
 
 pub(crate) use restore::open as open_snapshot;
@@ -56,7 +56,7 @@ fn dispatch(cli: &Cli) -> Result {
         Command::Revert(flags) => revert::run(flags, timeout),
         Command::Convert(flags) => convert::run(flags, timeout),
         Command::Passwd(flags) => passwd::run(flags),
-        Command::History(command) => history::run(command, format()?),
+        Command::SplitBrain(command) => split_brain::run(command, format()?),
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
             let name = crate::cli::program_name();

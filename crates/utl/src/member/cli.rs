@@ -10,24 +10,24 @@ use std::path::PathBuf;
 pub(crate) enum Member {
     /// Restore a snapshot or the continuous backup at a revision that no client has seen
     Restore(Box<Restore>),
-    /// Continue as the only member at the next start, at a revision that no client has seen
+    /// Force a new single-member cluster at the next start, at a revision that no client has seen
     Force(Force),
-    /// Save the data of a stopped member as a snapshot
+    /// Save a stopped member's data as a snapshot
     Export(Export),
-    /// Move the data aside on its volume, so that the member starts empty
+    /// Move the data to a set-aside directory on the same volume, so that the member starts empty
     SetAside(Settings),
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Settings {
-    /// Configuration file of the member [default: its ETCD_ variables]
+    /// Path to the member's configuration file [default: use the ETCD_ environment variables]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub config_file: Option<String>,
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct Floor {
-    /// Continue at this revision or a higher one
+    /// Lowest revision at which the cluster may resume
     #[arg(long, value_name = "REVISION", value_parser = value_parser!(i64).range(1..REVISION_LIMIT))]
     pub min_revision: Option<i64>,
 }
@@ -39,7 +39,7 @@ pub(crate) struct Restore {
     pub settings: Settings,
     #[command(flatten)]
     pub point: Point,
-    /// Restore the same as the first machine, which has printed this value
+    /// Plan printed by the restore on the first voter. Ensures that all voters restore the same state
     #[arg(long, value_name = "PLAN")]
     pub plan: Option<Plan>,
     #[command(flatten)]
@@ -50,16 +50,16 @@ pub(crate) struct Restore {
     /// Make this member the only voter
     #[arg(long)]
     pub alone: bool,
-    /// Destination of the continuous backup [default: the member's]
+    /// Location of the continuous backup [default: from the member's configuration]
     #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
     pub from: Option<String>,
-    /// Key of an encrypted backup. Repeat it if the key was changed [default: the member's]
+    /// Backup encryption key. Repeat the flag if the key was rotated [default: from the member's configuration]
     #[arg(long = "encryption-key-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub encryption_key_files: Vec<PathBuf>,
     /// Use only this timeline, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
     pub timeline: Option<archive::Timeline>,
-    /// Do not check the hash of the snapshot. A database file copied from etcd's data directory has none
+    /// Skip the snapshot's integrity check. Required for a database file copied from etcd's data directory
     #[arg(long)]
     pub skip_hash_check: bool,
 }
@@ -77,7 +77,7 @@ pub(crate) struct Export {
     pub args: Vec<PathBuf>,
     #[command(flatten)]
     pub settings: Settings,
-    /// Save data that was set aside instead: 1 for the most recent, 2 for the data before that
+    /// Export set-aside data instead: 1 for the most recent, 2 for the one before, and so on
     #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u32).range(1..))]
     pub previous: Option<u32>,
 }
@@ -88,7 +88,7 @@ pub(crate) const PAGES: &[Page] = &[
         args: &[("[FILE]", "Snapshot to restore instead of the continuous backup")],
         examples: &[
             (
-                "Return to a point in time. This prints the command for the other voters",
+                "Restore to a point in time. This prints the command to run on the other voters",
                 "quorateutl member restore --config-file=/etc/quorate/quorate.yaml --to-time=2026-12-18T16:45:00Z",
             ),
             (
@@ -101,7 +101,7 @@ pub(crate) const PAGES: &[Page] = &[
         path: "member force",
         args: &[],
         examples: &[(
-            "Continue from the last surviving member",
+            "Recover from the last surviving member",
             "quorateutl member force --config-file=/etc/quorate/quorate.yaml",
         )],
     },

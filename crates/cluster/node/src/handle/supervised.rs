@@ -13,7 +13,7 @@ use std::task::{Context, Waker};
 use storage::ColumnFamily;
 
 impl Handle {
-    /// Sets the source of the number of client connections that `quorateutl history show` prints.
+    /// Sets the source of the number of client connections that `quorateutl split-brain show` prints.
     pub fn count_clients_with(&self, count: impl Fn() -> usize + Send + Sync + 'static) {
         let _ = self.node.divergence.count_clients.set(Box::new(count));
     }

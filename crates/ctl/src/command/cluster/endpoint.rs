@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 /// Beginning of the error in the status of a member that takes writes beside another history.
 const SPLIT_BRAIN: &str = "split brain: ";
-const COMPARE_HISTORIES: &str = "Compare both sides with `quorateutl history show --data-dir DIR` on the member's machine.\n\
+const COMPARE_HISTORIES: &str = "Compare both sides with `quorateutl split-brain show --data-dir DIR` on the member's machine.\n\
     See docs/emergency.md#two-histories-have-met";
 
 /// Documentation of the command.

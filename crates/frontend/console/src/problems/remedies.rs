@@ -99,7 +99,7 @@ pub(super) fn advice(kind: Kind) -> String {
             "emergency.md#replace-one-member",
         ),
         Kind::SplitBrain | Kind::DivergedPeer => (
-            "Keep all data directories. `quorateutl history show --data-dir DIR` on its machine compares both sides.",
+            "Keep all data directories. `quorateutl split-brain show --data-dir DIR` on its machine compares both sides.",
             "emergency.md#two-histories-have-met",
         ),
         Kind::Settings => (

@@ -40,7 +40,7 @@ type Rule = fn(&Evidence<'_>) -> Option<Conflict>;
 #[rustfmt::skip]
 const RULES: [Rule; 8] = [
     // An operator has decided.
-    dropped,     // `quorateutl history keep` has named this history, and the kept one works.
+    dropped,     // `quorateutl split-brain keep` has named this history, and the kept one works.
     promoted,    // A replica of this cluster was promoted, and continues its log.
     // Its own cluster has decided.
     removed,     // A member with the same history has applied the removal.

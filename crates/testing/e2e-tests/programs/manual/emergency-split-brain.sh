@@ -13,8 +13,8 @@ ETCDCTL_ENDPOINTS=$(urls node2 node3) put greeting right
 STATUS=1 poll 'quoratectl endpoint health'
 
 # Choose a side
-poll 'quorateutl history show' node2
-run 'quorateutl history keep' node2
+poll 'quorateutl split-brain show' node2
+run 'quorateutl split-brain keep' node2
 await has_stopped node1
 has_logged node1 'an operator has kept another history'
 cp node1/settings "$(settings node1)"

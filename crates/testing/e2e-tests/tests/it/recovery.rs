@@ -68,9 +68,9 @@ async fn the_first_member_of_a_grown_cluster_is_replaced_with_its_old_flags() {
     assert_ne!(cluster.member_id(0).await, old);
 }
 
-fn history(command: &str, member: &Member) -> String {
+fn split_brain(command: &str, member: &Member) -> String {
     ok(&[
-        "history",
+        "split-brain",
         command,
         "--data-dir",
         member.data_dir().to_str().unwrap(),
@@ -94,7 +94,7 @@ async fn both_sides_report_a_split_brain_until_one_is_kept() {
             let health = std::process::Command::new(e2e_tests::binary("QUORATECTL_BIN", "quoratectl"))
                 .args(["--endpoints", &member.endpoint(), "endpoint", "health"])
                 .output()?;
-            let (said, shown) = (String::from_utf8(health.stderr)?, history("show", member));
+            let (said, shown) = (String::from_utf8(health.stderr)?, split_brain("show", member));
             let has_all = cluster
                 .members
                 .iter()
@@ -108,7 +108,7 @@ async fn both_sides_report_a_split_brain_until_one_is_kept() {
     }
     assert!(has(&cluster, 1, "real").await && !has(&cluster, 1, "empty").await);
 
-    history("keep", &cluster.members[1]);
+    split_brain("keep", &cluster.members[1]);
     assert!(!cluster.members[0].wait(TIMEOUT).await.success());
     assert!(
         cluster.members[0]
@@ -117,7 +117,7 @@ async fn both_sides_report_a_split_brain_until_one_is_kept() {
     );
     crate::repair::wait_for_metric(&cluster.members[2], "quorate_diverged_peers 0").await;
 
-    history("keep", &cluster.members[0]);
+    split_brain("keep", &cluster.members[0]);
     cluster.members[0].start();
     for member in &mut cluster.members[1..] {
         assert!(!member.wait(TIMEOUT).await.success());

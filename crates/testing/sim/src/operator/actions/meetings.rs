@@ -164,7 +164,7 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// Runs `quorateutl history keep`.
+    /// Runs `quorateutl split-brain keep`.
     pub(in crate::operator) fn keep_history(&mut self, host: usize) -> Result<(), Violation> {
         let (dir, now) = (
             &self.sim.hosts[host].volume.dir,

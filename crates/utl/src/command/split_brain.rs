@@ -1,4 +1,4 @@
-//! `history show` and `history keep`: the two sides of a split brain, as one member has recorded them.
+//! `split-brain show` and `split-brain keep`: the two sides of a split brain, as one member has recorded them.
 
 use clap::{Args, Subcommand, ValueHint};
 use ctl::manual::Page;
@@ -14,52 +14,52 @@ const OLD_MS: u64 = 10_000;
 
 pub const PAGES: &[Page] = &[
     Page {
-        path: "history show",
+        path: "split-brain show",
         args: &[],
         examples: &[(
             "Compare the sides of a split brain",
-            "quorateutl history show --data-dir=/var/lib/quorate",
+            "quorateutl split-brain show --data-dir=/var/lib/quorate",
         )],
     },
     Page {
-        path: "history keep",
+        path: "split-brain keep",
         args: &[],
         examples: &[(
-            "Keep the side of this member, and stop the other",
-            "quorateutl history keep --data-dir=/var/lib/quorate",
+            "Keep this member's side and shut down the other",
+            "quorateutl split-brain keep --data-dir=/var/lib/quorate",
         )],
     },
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum History {
-    /// Compare a running or stopped member with the diverged sides that it has met
+pub enum SplitBrain {
+    /// Compare this member's side with the diverged sides it has seen. The member can be running or stopped
     Show(Member),
-    /// Keep the side of this member. The diverged members stop, and keep their data
+    /// Keep this member's side. Members on the other side shut down with their data intact
     Keep(Member),
 }
 
 #[derive(Args, Debug)]
 pub struct Member {
-    /// Data directory of Quorate
+    /// Path to the Quorate data directory
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     data_dir: PathBuf,
 }
 
-pub fn run(command: &History, format: Format) -> Result<(), Failure> {
+pub fn run(command: &SplitBrain, format: Format) -> Result<(), Failure> {
     if !matches!(format, Format::Simple | Format::Table) {
         return Err(Failure::arguments("history prints only a table"));
     }
     let now_ms = Timestamp::now().as_millisecond().unsigned_abs();
     let text = match command {
-        History::Show(member) => match Rivals::load(&member.data_dir).map_err(Failure::error)? {
+        SplitBrain::Show(member) => match Rivals::load(&member.data_dir).map_err(Failure::error)? {
             Some(rivals) => {
                 describe(&rivals, now_ms)
-                    + "Run `quorateutl history keep` at a member of the side that you want to keep.\n"
+                    + "Run `quorateutl split-brain keep` on a member of the side that you want to keep.\n"
             }
             None => "This member has met no diverged member.\n".to_owned(),
         },
-        History::Keep(member) => {
+        SplitBrain::Keep(member) => {
             let kept = startup::keep_history(&member.data_dir, now_ms).map_err(Failure::error)?;
             let rivals = kept.ok_or_else(|| Failure::error(
                 "this member has met no diverged member, so nothing was changed; use a member that reports one, or has stopped for one",
