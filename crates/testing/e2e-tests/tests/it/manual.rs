@@ -374,10 +374,7 @@ fn parts(name: &str, headings: &[&str]) -> Vec<String> {
 }
 
 fn emergency_page() -> Vec<String> {
-    parts(
-        "emergency",
-        &["Continue from one member", "Two histories have met"],
-    )
+    parts("emergency", &["Continue from one member", "Split brain"])
 }
 
 fn backup_page() -> Vec<String> {
