@@ -10,6 +10,7 @@ const FILES: &[&str] = &[
     "v3election.proto",
     "console.proto",
     "sites.proto",
+    "attribution.proto",
     "peer.proto",
 ];
 
@@ -24,8 +25,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     // A method that clients can call must have a row in the table of methods. Otherwise this crate does not compile.
     let mut declared = String::new();
-    // The gateway checks each method of sites.proto with the row of another one.
-    let has_rows = |name: &str| !["peer.proto", "sites.proto"].contains(&name);
+    // The gateway checks each method of sites.proto and attribution.proto with the row of another one.
+    let has_rows = |name: &str| !["peer.proto", "sites.proto", "attribution.proto"].contains(&name);
     for file in set.file.iter().filter(|file| has_rows(file.name())) {
         for service in &file.service {
             let service_name = format!("{}.{}", file.package(), service.name());
@@ -60,6 +61,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     generator = generator.extern_path(".quorate.console.v1", "::model::pb::quorate::console::v1");
     generator = generator.extern_path(".quorate.sites.v1", "::model::pb::quorate::sites::v1");
+    generator = generator.extern_path(".quorate.attribution.v1", "::model::pb::quorate::attribution::v1");
+    generator = generator.server_mod_attribute("quorate.attribution.v1", "#[doc(hidden)]");
+    generator = generator.client_mod_attribute("quorate.attribution.v1", "#[doc(hidden)]");
     generator.compile_fds(set)?;
     Ok(())
 }

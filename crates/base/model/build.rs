@@ -40,6 +40,7 @@ const FILES: &[&str] = &[
     "v3election.proto",
     "console.proto",
     "sites.proto",
+    "attribution.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -63,6 +64,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .message_attribute("ReplicaStatus", "#[non_exhaustive]")
         .message_attribute(".quorate.sites.v1", "#[non_exhaustive]")
         .enum_attribute(".quorate.sites.v1", "#[non_exhaustive]")
+        .type_attribute(".quorate.attribution.v1", "#[doc(hidden)]")
         .include_file("pb.rs")
         .compile_fds(set)?;
     Ok(())

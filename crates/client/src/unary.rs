@@ -6,11 +6,13 @@ use api::etcdserverpb::cluster_client::ClusterClient;
 use api::etcdserverpb::kv_client::KvClient;
 use api::etcdserverpb::lease_client::LeaseClient;
 use api::etcdserverpb::maintenance_client::MaintenanceClient;
+use api::quorate::attribution::v1::attribution_client::AttributionClient;
 use api::quorate::console::v1::console_client::ConsoleClient;
 use api::quorate::sites::v1::sites_client::SitesClient;
 use api::v3electionpb::election_client::ElectionClient;
 use api::v3lockpb::lock_client::LockClient;
 use model::pb::etcdserverpb::*;
+use model::pb::quorate::attribution::v1 as attribution;
 use model::pb::quorate::console::v1 as console;
 use model::pb::quorate::sites::v1 as sites;
 use model::pb::{v3electionpb, v3lockpb};
@@ -137,6 +139,23 @@ calls! {
         Idempotent locks(console::LocksRequest) -> console::LocksResponse;
         /// Returns the latest slow requests to the endpoint.
         Idempotent slow_requests(console::SlowRequestsRequest) -> console::SlowRequestsResponse;
+    }
+    AttributionClient {
+        /// Returns the users and times of changes.
+        #[doc(hidden)]
+        Idempotent authors(attribution::AuthorsRequest) -> attribution::AuthorsResponse;
+        /// Returns the owners of leases and leased keys.
+        #[doc(hidden)]
+        Idempotent owners(attribution::OwnersRequest) -> attribution::OwnersResponse;
+        /// Returns the leased keys under a prefix.
+        #[doc(hidden)]
+        Idempotent leased_keys(attribution::LeasedKeysRequest) -> attribution::LeasedKeysResponse;
+        /// Returns the users and prefixes that cause the most load.
+        #[doc(hidden)]
+        Idempotent load(attribution::LoadRequest) -> attribution::LoadResponse;
+        /// Returns the largest children of a prefix, including their history.
+        #[doc(hidden)]
+        Idempotent sizes(attribution::SizesRequest) -> attribution::SizesResponse;
     }
     SitesClient {
         /// Takes the next step of a switch to other voters. The endpoint must be the leader.

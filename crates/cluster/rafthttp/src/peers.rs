@@ -10,6 +10,7 @@ use distributed_tracing::TracedRequest;
 use futures::stream::BoxStream;
 use model::MemberId;
 use model::pb::etcdserverpb as pb;
+use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use parking_lot::RwLock;
 use peer::{Error, Inbox, IncomingConnection, Requests, Versions};
@@ -236,6 +237,15 @@ impl Peers {
     /// Queries a member for its problems. Neither etcd nor earlier versions report any.
     pub async fn health(&self, id: MemberId) -> Option<MemberHealth> {
         self.quorate.health(id).await.ok()
+    }
+
+    /// Asks a member what it has seen of its clients. Neither etcd nor earlier versions answer.
+    #[doc(hidden)]
+    pub async fn observations(&self, id: MemberId, request: ObservationsRequest) -> Option<Observations> {
+        if self.is_etcd(id) {
+            return None;
+        }
+        self.quorate.observations(id, request).await.ok()
     }
 
     /// Returns whether a member is known to run etcd.

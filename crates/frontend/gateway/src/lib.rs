@@ -100,8 +100,8 @@ pub use error::Error;
 pub use http::content_encoding::encode_page;
 pub use json::requests as json_requests;
 pub use options::{
-    Backup, ConsoleOptions, HealthSource, MoreOptions, Options, SnapshotWriter, StatusExchange, StatusSource,
-    WriteBackup,
+    Backup, ConsoleOptions, HealthSource, MoreOptions, ObservationSource, Options, SnapshotWriter,
+    StatusExchange, StatusSource, WriteBackup,
 };
 pub use serve::{serve, serve_with};
 pub use serve_service::serve_service;

@@ -1,6 +1,7 @@
 //! Configuration of a gateway.
 
 use admission::client_limits;
+use attribution::pb::{Observations, ObservationsRequest};
 use console::pb::MemberHealth;
 use console::pb::MemberStatus;
 use distributed_tracing::Tracer;
@@ -119,6 +120,11 @@ pub type StatusSource = Box<dyn Fn() -> Option<MemberStatus> + Send + Sync>;
 /// Returns the current problems of a member; `None` after it has stopped.
 pub type HealthSource = Box<dyn Fn() -> Option<MemberHealth> + Send + Sync>;
 
+/// Returns what a member has seen of its clients; `None` if it has stopped or is behind.
+#[doc(hidden)]
+pub type ObservationSource =
+    Box<dyn Fn(ObservationsRequest) -> node::BoxFuture<Option<Observations>> + Send + Sync>;
+
 /// Exchanges the status of members, so that each can show the whole cluster.
 pub trait StatusExchange: Send + Sync {
     /// Returns the status of another member, or why there is none.
@@ -134,6 +140,20 @@ pub trait StatusExchange: Send + Sync {
 
     /// Sets the source of this member's problems.
     fn serve_health(&self, _source: HealthSource) {}
+
+    /// Returns what another member has seen of its clients, if it reports that.
+    #[doc(hidden)]
+    fn fetch_observations(
+        &self,
+        _member: MemberId,
+        _request: ObservationsRequest,
+    ) -> node::BoxFuture<Option<Observations>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    /// Sets the source of this member's observations.
+    #[doc(hidden)]
+    fn serve_observations(&self, _source: ObservationSource) {}
 
     /// Returns whether another member runs etcd.
     fn runs_etcd(&self, _member: MemberId) -> bool {

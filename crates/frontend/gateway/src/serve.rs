@@ -4,7 +4,7 @@ use crate::error::Error;
 use crate::http::discovery::waiters::Waiters;
 use crate::options::{MoreOptions, Options};
 use crate::route::Router;
-use crate::services::{Recording, SNAPSHOTS_MAX, member_status};
+use crate::services::{Recording, SNAPSHOTS_MAX, member_status, observations_for_peer};
 use crate::shared::Shared;
 use crate::shared::accounting::Accounting;
 use crate::shared::health::ProblemCollector;
@@ -76,6 +76,7 @@ pub async fn serve_with(
         #[cfg(feature = "console")]
         queries: Default::default(),
         recorder: Default::default(),
+        load: Default::default(),
         slow_requests: SlowRequests::default(),
         started: Instant::now(),
         options,
@@ -94,6 +95,11 @@ pub async fn serve_with(
     if let Some(exchange) = &shared.options.console.exchange {
         let weak = Arc::downgrade(&shared);
         exchange.serve_health(Box::new(move || Some(weak.upgrade()?.member_health())));
+        let weak = Arc::downgrade(&shared);
+        exchange.serve_observations(Box::new(move |request| {
+            let shared = weak.upgrade();
+            Box::pin(async move { observations_for_peer(&*shared?, request).await })
+        }));
         let shared = Arc::downgrade(&shared);
         exchange.serve(Box::new(move || Some(member_status(&*shared.upgrade()?))));
     }

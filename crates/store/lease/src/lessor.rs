@@ -61,6 +61,7 @@ pub struct Lessor {
     pub(crate) reign: Option<Reign>,
     /// Handover from before the restart, until the next promotion.
     pub(crate) saved: Option<Handover>,
+    keys_changed: bool,
 }
 
 impl Lessor {
@@ -75,6 +76,7 @@ impl Lessor {
             checkpoints: TimerQueue::default(),
             reign: None,
             saved: None,
+            keys_changed: false,
         }
     }
 
@@ -135,6 +137,7 @@ impl Lessor {
         let keys = state.keys.map(|keys| *keys).unwrap_or_default();
         let mut keys: Vec<Bytes> = keys.into_iter().map(Bytes::from).collect();
         keys.sort_unstable();
+        self.keys_changed |= !keys.is_empty();
         self.compact_timers();
         Ok(keys)
     }
@@ -143,6 +146,7 @@ impl Lessor {
     pub fn attach(&mut self, id: LeaseId, key: &[u8]) -> Result<(), Rejection> {
         let state = self.leases.get_mut(&id).ok_or(Rejection::LeaseNotFound)?;
         state.attach(key);
+        self.keys_changed = true;
         Ok(())
     }
 
@@ -158,7 +162,14 @@ impl Lessor {
         if set.is_empty() {
             *keys = None;
         }
+        self.keys_changed |= attached;
         attached
+    }
+
+    /// Returns whether a lease has gained or lost a key since the last call.
+    #[doc(hidden)]
+    pub fn take_keys_changed(&mut self) -> bool {
+        std::mem::take(&mut self.keys_changed)
     }
 
     /// Sets the replicated remaining TTL of a lease; 0 clears it. Returns the data to store, or `None` for an unknown

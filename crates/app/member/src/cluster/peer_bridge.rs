@@ -3,8 +3,9 @@
 use crate::cluster::replacement::JoinHandler;
 use config::command_line::{ETCD_VERSION, VERSION};
 use distributed_tracing::TracedRequest;
-use gateway::{HealthSource, MemberStatus, StatusExchange, StatusSource};
+use gateway::{HealthSource, MemberStatus, ObservationSource, StatusExchange, StatusSource};
 use model::pb::etcdserverpb as pb;
+use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::MemberHealth;
 use model::{ClusterId, LeaseId, MemberId, Rejection, Revision};
 use node::{BoxFuture, Handle, WeakHandle};
@@ -173,6 +174,7 @@ pub struct StatusBridge {
     /// State of this member. Set once it serves clients.
     source: OnceLock<StatusSource>,
     health: OnceLock<HealthSource>,
+    observations: OnceLock<ObservationSource>,
 }
 
 impl StatusBridge {
@@ -182,6 +184,7 @@ impl StatusBridge {
             peers,
             source: OnceLock::new(),
             health: OnceLock::new(),
+            observations: OnceLock::new(),
         })
     }
 }
@@ -199,6 +202,19 @@ impl StatusExchange for StatusBridge {
 
     fn runs_etcd(&self, member: MemberId) -> bool {
         self.peers.is_etcd(member)
+    }
+
+    fn fetch_observations(
+        &self,
+        member: MemberId,
+        request: ObservationsRequest,
+    ) -> BoxFuture<Option<Observations>> {
+        let peers = self.peers.clone();
+        Box::pin(async move { peers.observations(member, request).await })
+    }
+
+    fn serve_observations(&self, source: ObservationSource) {
+        let _ = self.observations.set(source);
     }
 
     fn serve_health(&self, source: HealthSource) {
@@ -351,6 +367,11 @@ impl peer::Requests for PeerRequestHandler {
             .get()
             .and_then(|source| source())
             .ok_or(Rejection::Stopped)
+    }
+
+    async fn observations(&self, request: ObservationsRequest) -> Result<Observations, Rejection> {
+        let source = self.status.observations.get().ok_or(Rejection::Stopped)?;
+        source(request).await.ok_or(Rejection::Stopped)
     }
 
     fn add_announced_traces(&self, requests: Vec<TracedRequest>) {

@@ -142,6 +142,7 @@ impl EffectRunner {
         if let Some(members) = members {
             self.announce(members);
         }
+        self.note_leased_keys(&changes, large_revision.as_ref());
         node.hub.publish(changes);
         if let Some(revision) = large_revision {
             node.hub.publish_large(revision);
@@ -197,6 +198,18 @@ impl EffectRunner {
             entries,
             responses,
             ..Effects::default()
+        }
+    }
+
+    /// Shows the ledger a batch, unless it is one of the many that leave all leases alone.
+    fn note_leased_keys(&self, changes: &[Arc<RevisionChanges>], large: Option<&LargeRevision>) {
+        if !self.node.state.lessor.lock().take_keys_changed() {
+            return;
+        }
+        let mut ledger = self.node.ledger.lock();
+        ledger.committed(changes);
+        if let Some(large) = large {
+            ledger.missed_revision(|range| large.may_change(range));
         }
     }
 

@@ -125,7 +125,12 @@ impl NodeStateMachine {
             Some(caller) => Client::Waits(caller.memory.as_deref()),
             None => Client::None,
         };
+        let before = self.machine.revision();
         let mut applied = self.machine.apply(index, term, &command, client)?;
+        if applied.result.is_ok() {
+            let created = Some(self.machine.revision()).filter(|revision| *revision > before);
+            self.node.ledger.lock().applied(&command, created);
+        }
         applied.over_quota = applied.over_quota && !is_replayed && self.node.enforces_quota();
         if matches!(applied.result, Err(Rejection::NoSpace)) {
             // The API server may use a replica, which cannot compact for it.
@@ -439,6 +444,7 @@ impl StateMachine for NodeStateMachine {
         failpoint::point!("applyBeforeRestore");
         self.machine.restore(self.node.store.held.wrap(backend.clone()))?;
         failpoint::point!("applyAfterRestore");
+        self.node.ledger.lock().snapshot_installed();
         self.node.store.replace(backend, old);
         self.node.store.set_durable(snapshot.index);
         self.node

@@ -1,5 +1,6 @@
 //! The interface of a node that the gateway uses.
 
+mod attribution;
 mod authentication;
 mod early_commits;
 mod findings;

@@ -20,6 +20,7 @@ use crate::space::store_quota::StoreQuota;
 use crate::store::ActiveStore;
 use crate::{Error, Options, Result};
 use apply::AppliedState;
+use attribution::{Ledger, Limits};
 use model::pb::etcdserverpb::AlarmType;
 use model::{ClusterId, MemberId, Rejection};
 use std::sync::atomic::{AtomicBool, AtomicI64};
@@ -42,6 +43,7 @@ pub(crate) struct Shared {
     pub hub: ::watch::Hub,
     pub requests: PendingRequests,
     pub apply_times: Box<ApplyTimes>,
+    pub(crate) ledger: parking_lot::Mutex<Ledger>,
     /// `None` if tracing is off.
     pub entry_traces: Option<Arc<EntryTraces>>,
     pub applied_index: AppliedIndexWaiters,
@@ -107,6 +109,7 @@ impl Shared {
             replica: ReplicaState::default(),
             requests: PendingRequests::new(member, clock.time_of_day()),
             apply_times: ApplyTimes::new(),
+            ledger: Ledger::new(Limits::for_memory(options.environment.memory_bytes())).into(),
             entry_traces: options
                 .tracer
                 .clone()

@@ -6,11 +6,13 @@ use crate::connection::chain;
 use crate::{Connector, Error, Peers, StoreEngine, Versions, http};
 use api::quorate::peer::diagnosis_client::DiagnosisClient;
 use api::quorate::peer::lease_handover_client::LeaseHandoverClient;
+use api::quorate::peer::observer_client::ObserverClient;
 use api::quorate::peer::peer_client::PeerClient;
 use api::quorate::peer::{HandOverRequest, LeaseKeepAlivesRequest, MemberStatusRequest, RemainingTime};
 use distributed_tracing::TracedRequest;
 use futures::stream::{FuturesOrdered, StreamExt};
 use model::pb::etcdserverpb as pb;
+use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::{LeaseId, MemberId, Rejection};
 use std::time::Duration;
@@ -116,6 +118,23 @@ impl Peers {
     pub async fn health(&self, id: MemberId) -> Result<MemberHealth, Error> {
         self.call(id, MemberStatusRequest {}, async |channel, request| {
             DiagnosisClient::new(channel).health(request).await
+        })
+        .await
+    }
+
+    /// Asks a member what it has seen of its clients. Fails for earlier versions.
+    #[doc(hidden)]
+    pub async fn observations(
+        &self,
+        id: MemberId,
+        request: ObservationsRequest,
+    ) -> Result<Observations, Error> {
+        let limit = self.shared.message_bytes_max;
+        self.call(id, request, async |channel, request| {
+            ObserverClient::new(channel)
+                .max_decoding_message_size(limit)
+                .observations(request)
+                .await
         })
         .await
     }

@@ -2,6 +2,7 @@
 
 use distributed_tracing::TracedRequest;
 use model::pb::etcdserverpb as pb;
+use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::{MemberId, Rejection};
 use raft_engine::Checkpoint;
@@ -78,6 +79,12 @@ pub trait Requests: Send + Sync + 'static {
 
     /// Returns the problems of this member.
     fn health(&self) -> Result<MemberHealth, Rejection> {
+        Err(Rejection::Stopped)
+    }
+
+    /// Returns what this member has seen of its clients.
+    #[doc(hidden)]
+    async fn observations(&self, _request: ObservationsRequest) -> Result<Observations, Rejection> {
         Err(Rejection::Stopped)
     }
 

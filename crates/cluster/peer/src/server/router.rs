@@ -11,6 +11,7 @@ use ::http::header::{CONTENT_TYPE, ORIGIN};
 use ::http::{Method, Request, Response, StatusCode, Version};
 use api::quorate::peer::diagnosis_server::DiagnosisServer;
 use api::quorate::peer::lease_handover_server::LeaseHandoverServer;
+use api::quorate::peer::observer_server::ObserverServer;
 use api::quorate::peer::peer_server::PeerServer;
 use hyper::body::Incoming;
 use tonic::body::Body;
@@ -19,6 +20,7 @@ use tower::Service as _;
 /// Beginning of the paths of the gRPC service `LeaseHandover`.
 const LEASE_HANDOVER_PATH: &str = "/quorate.peer.LeaseHandover/";
 const DIAGNOSIS_PATH: &str = "/quorate.peer.Diagnosis/";
+const OBSERVER_PATH: &str = "/quorate.peer.Observer/";
 
 #[derive(Clone)]
 pub(super) struct Router {
@@ -57,6 +59,9 @@ impl Router {
                 }
                 path if path.starts_with(LEASE_HANDOVER_PATH) => {
                     LeaseHandoverServer::new(self.service).call(request).await
+                }
+                path if path.starts_with(OBSERVER_PATH) => {
+                    ObserverServer::new(self.service).call(request).await
                 }
                 _ => self.grpc.call(request).await,
             };

@@ -10,6 +10,7 @@ use crate::shared::Shared;
 use crate::snapshot::receive::receive;
 use api::quorate::peer::diagnosis_server::Diagnosis;
 use api::quorate::peer::lease_handover_server::LeaseHandover;
+use api::quorate::peer::observer_server::Observer;
 use api::quorate::peer::peer_server::Peer;
 use api::quorate::peer::{
     HandOverRequest, HandOverResponse, LeaseKeepAlivesRequest, LeaseKeepAlivesResponse, MemberStatusRequest,
@@ -18,6 +19,7 @@ use api::quorate::peer::{
 };
 use futures::stream::BoxStream;
 use model::pb::etcdserverpb as pb;
+use model::pb::quorate::attribution::v1::{Observations, ObservationsRequest};
 use model::pb::quorate::console::v1::{MemberHealth, MemberStatus};
 use model::{LeaseId, Rejection};
 use std::sync::Arc;
@@ -64,6 +66,17 @@ impl Diagnosis for Service {
     async fn health(&self, request: Request<MemberStatusRequest>) -> Result<Response<MemberHealth>, Status> {
         self.authenticate(&request)?;
         into_response(self.requests.health())
+    }
+}
+
+#[tonic::async_trait]
+impl Observer for Service {
+    async fn observations(
+        &self,
+        request: Request<ObservationsRequest>,
+    ) -> Result<Response<Observations>, Status> {
+        self.authenticate(&request)?;
+        into_response(self.requests.observations(request.into_inner()).await)
     }
 }
 

@@ -4,6 +4,7 @@ use crate::util::{self, CLUSTER, Node, TIMEOUT, message};
 use api::quorate::peer::RaftBatch;
 use api::quorate::peer::diagnosis_client::DiagnosisClient;
 use api::quorate::peer::lease_handover_client::LeaseHandoverClient;
+use api::quorate::peer::observer_client::ObserverClient;
 use api::quorate::peer::peer_client::PeerClient;
 use futures::StreamExt;
 use model::{ClusterId, MemberId};
@@ -203,6 +204,7 @@ async fn calls_without_an_identity_are_rejected() {
     let a = Node::start(1).await;
     let mut peer = PeerClient::connect(a.url.clone()).await.expect("connect");
     let mut diagnosis = DiagnosisClient::connect(a.url.clone()).await.expect("connect");
+    let mut observer = ObserverClient::connect(a.url.clone()).await.expect("connect");
     let mut leases = LeaseHandoverClient::connect(a.url.clone())
         .await
         .expect("connect");
@@ -211,10 +213,11 @@ async fn calls_without_an_identity_are_rejected() {
         peer.member_status(empty()).await.err(),
         peer.announce_traces(empty()).await.err(),
         diagnosis.health(empty()).await.err(),
+        observer.observations(empty()).await.err(),
         leases.hand_over(empty()).await.err(),
     ];
     assert_eq!(
         errors.map(|error| error.map(|status| status.code())),
-        [Some(Code::InvalidArgument); 5]
+        [Some(Code::InvalidArgument); 6]
     );
 }

@@ -4,6 +4,7 @@ use super::guard::RpcMetricsGuard;
 use super::kv_calls::{KvCalls, OpenCall, OpenRead};
 use crate::messages::unary;
 use crate::services::unexpected_response;
+use crate::shared::attribution::read_usage;
 use crate::shared::refused_calls::CallSignature;
 use crate::status::status;
 use crate::transport::http2::direct_calls::Responses;
@@ -78,6 +79,14 @@ impl KvCalls {
         let code = end(call.stream, sent, call.metrics.reported_outcome(), responses);
         call.metrics.charge(response_bytes as u64);
         let stats = call.stats.take();
+        if let Some(stats) = &stats {
+            shared.load.count_call(
+                &self.connection.client.identity,
+                stats,
+                call.metrics.outcome,
+                response_bytes,
+            );
+        }
         call.metrics
             .end_with(code, Some(&self.connection.client.memory), || stats);
         call.metrics.set_response_bytes(|| response_bytes);
@@ -93,6 +102,7 @@ impl KvCalls {
         let node = &self.connection.rpc_thread.shared.node;
         for (read, permit) in reads.extract_if(.., |(read, _)| !reads_newest_version(&read.request)) {
             let response = node.range_now(&permit, &read.request, &read.caller);
+            self.count_read(&read, response.as_ref().map_or(0, Message::encoded_len));
             self.respond(
                 read.call,
                 response.map(Response::Range).map_err(status),
@@ -148,6 +158,7 @@ impl KvCalls {
                 self.waiting.push(read, permit, response_bytes);
                 continue;
             };
+            self.count_read(&read, response_bytes);
             let OpenRead {
                 mut call,
                 request,
@@ -159,6 +170,17 @@ impl KvCalls {
                 .end_with(code, Some(&self.connection.client.memory), stats);
             call.metrics.set_response_bytes(|| response_bytes);
         }
+    }
+
+    #[inline]
+    fn count_read(&self, read: &OpenRead, response_bytes: usize) {
+        let load = &self.connection.rpc_thread.shared.load;
+        load.count(
+            &self.connection.client.identity,
+            &read.caller.username,
+            &read.request.key,
+            read_usage(response_bytes),
+        );
     }
 
     /// Writes the response to a range that has read one key.

@@ -19,6 +19,7 @@ use crate::status::status;
 use crate::transport::body::client_body::ClientBody;
 use crate::transport::body::limited_body::LimitedBody;
 use crate::transport::refusal::is_refusal;
+use api::attribution::AttributionCall;
 use api::methods::{Kind, Method, Permission, Recheck, Service};
 use api::outcome::Outcome;
 use bytes::Bytes;
@@ -36,8 +37,8 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
     let rpc_thread = &connection.rpc_thread;
     let method = match Method::find(request.uri().path()) {
         Ok(method) => method,
-        Err(unknown) => match SiteCall::find(request.uri().path()) {
-            Some(call) => call.checked_as(),
+        Err(unknown) => match find_unlisted(request.uri().path()) {
+            Some((method, _)) => method,
             None => return error_response(Status::unimplemented(unknown.0)),
         },
     };
@@ -67,6 +68,18 @@ pub(crate) async fn call(connection: &Connection, request: Request<RequestSource
         loss.refused.lock().add(signature, Instant::now());
     }
     response
+}
+
+/// The names of a service and one of its methods.
+type Names = (&'static str, &'static str);
+
+/// Finds a method that the table does not list. Returns the method whose rules apply, and its own names.
+fn find_unlisted(path: &str) -> Option<(Method, Names)> {
+    if let Some(call) = SiteCall::find(path) {
+        return Some((call.checked_as(), (SiteCall::SERVICE, call.name())));
+    }
+    let call = AttributionCall::find(path)?;
+    Some((call.checked_as(), (AttributionCall::SERVICE, call.name())))
 }
 
 fn signature(connection: &Connection, method: Method, request: &Request<RequestSource>) -> CallSignature {
@@ -116,14 +129,14 @@ async fn call_method(
     let accounted = match &rpc_thread.shared.accounting {
         Some(accounting) => {
             let credentials = Credentials::from_headers(request.headers(), request.extensions());
-            let site_call = SiteCall::find(request.uri().path());
+            let names = find_unlisted(request.uri().path()).map(|(_, names)| names);
             // Boxed, because the state of all other calls would grow.
             Box::pin(open_account(
                 connection,
                 accounting,
                 &mut call,
                 credentials,
-                site_call,
+                names,
             ))
             .await
         }
@@ -159,6 +172,15 @@ async fn call_method(
     );
     let (response, stats) = RequestStats::collect(response).await;
     let response = if method.kind() == Kind::Unary {
+        if method.rules().permission == Permission::Keys {
+            let load = &rpc_thread.shared.load;
+            load.count_call(
+                &connection.client.identity,
+                &stats,
+                call.outcome,
+                response.body().len(),
+            );
+        }
         RpcBody::response(call, memory, Some(charge), response, None, Some(&stats))
     } else {
         let termination = stream_termination(connection, method, needs_leader, timeout);
@@ -193,7 +215,7 @@ async fn open_account(
     accounting: &Accounting,
     call: &mut RpcMetricsGuard,
     credentials: Credentials,
-    site_call: Option<SiteCall>,
+    names: Option<Names>,
 ) -> Result<(), Status> {
     let (shared, method) = (&connection.rpc_thread.shared, call.method);
     let caller = match method {
@@ -206,8 +228,8 @@ async fn open_account(
     let user = caller.as_ref().map_or("", |caller| &caller.username);
     call.account = accounting.open(&connection.client.identity, method, user, call.started);
     let audited = call.account.as_ref().and_then(|account| account.audited.as_ref());
-    if let (Some(audited), Some(site_call)) = (audited, site_call) {
-        audited.set_names(SiteCall::SERVICE, site_call.name());
+    if let (Some(audited), Some((service, name))) = (audited, names) {
+        audited.set_names(service, name);
     }
     match caller {
         Err(status) if is_refusal(&status) && method.rules().permission != Permission::Anyone => Err(status),
@@ -229,7 +251,14 @@ async fn handle(
     if !delay.is_zero() {
         Box::pin(tokio::time::sleep(delay)).await;
     }
-    let (parts, mut body) = request.into_parts();
+    let (mut parts, mut body) = request.into_parts();
+    // These handlers attribute leases or load to their client. Other calls are spared the allocation.
+    if matches!(
+        method,
+        Method::LeaseGrant | Method::LeaseKeepAlive | Method::Watch | Method::RangeStream
+    ) {
+        parts.extensions.insert(Arc::clone(&connection.client.identity));
+    }
     if body.is_compressed() {
         Box::pin(body.restrict_compressed(&parts)).await;
     }

@@ -90,6 +90,7 @@ impl JsonEncoder {
         let expected = match field.kind {
             FieldKind::String | FieldKind::Bytes | FieldKind::Message(_) => WireType::LengthDelimited,
             FieldKind::Float => WireType::ThirtyTwoBit,
+            FieldKind::Double => WireType::SixtyFourBit,
             _ => WireType::Varint,
         };
         if wire_type == WireType::LengthDelimited && expected == WireType::Varint && field.is_repeated {
@@ -110,6 +111,7 @@ impl JsonEncoder {
         // The value of a number, or the length of anything else.
         let number = match expected {
             WireType::ThirtyTwoBit => self.input.try_get_u32_le().map_err(invalid)?.into(),
+            WireType::SixtyFourBit => self.input.try_get_u64_le().map_err(invalid)?,
             _ => decode_varint(&mut self.input).map_err(invalid)?,
         };
         if number == 0 && !field.is_repeated && !field.has_presence {
@@ -177,6 +179,12 @@ fn write_number(json: &mut String, kind: &FieldKind, number: u64) {
             float if float.is_nan() => write!(json, "\"NaN\""),
             float => write!(json, "{}", serde_json::to_string(&float).unwrap_or_default()),
         },
+        FieldKind::Double => match f64::from_bits(number) {
+            f64::INFINITY => write!(json, "\"Infinity\""),
+            f64::NEG_INFINITY => write!(json, "\"-Infinity\""),
+            float if float.is_nan() => write!(json, "\"NaN\""),
+            float => write!(json, "{}", serde_json::to_string(&float).unwrap_or_default()),
+        },
         FieldKind::Enum(values) => match values.iter().find(|(value, _)| *value == number as i32) {
             Some((_, name)) => write!(json, "\"{name}\""),
             None => write!(json, "{}", number as i32),
@@ -197,6 +205,7 @@ fn corrupt(reason: &str) -> Status {
 mod tests {
     use super::*;
     use crate::json::schema;
+    use api::attribution::AttributionCall;
     use api::methods::Method;
     use bytes::Bytes;
     use prost::Message;
@@ -238,6 +247,7 @@ mod tests {
             Kind::Int64 => Value::I64(number),
             Kind::Uint64 => Value::U64(number as u64),
             Kind::Float => Value::F32([number as f32 / 7.0, f32::INFINITY, f32::NAN][len % 3]),
+            Kind::Double => Value::F64([number as f64 / 7.0, f64::INFINITY, f64::NAN][len % 3]),
             Kind::Enum(_) => Value::EnumNumber(random.random_range(-1..4)),
             Kind::Bytes => Value::Bytes((0..len).map(|_| random.random()).collect()),
             Kind::String => {
@@ -264,13 +274,23 @@ mod tests {
         let pool = DescriptorPool::decode(api::DESCRIPTORS).unwrap();
         let mut random = StdRng::seed_from_u64(22);
         let mut checked = 0;
-        for method in Method::ALL {
-            let Some(service) = pool.get_service_by_name(method.service().name()) else {
+        let listed = Method::ALL
+            .iter()
+            .map(|method| (method.service().name(), method.name(), schema::find(*method)));
+        let unlisted = AttributionCall::ALL.map(|call| {
+            (
+                AttributionCall::SERVICE,
+                call.name(),
+                schema::find_attribution(call),
+            )
+        });
+        for (service, method, schema) in listed.chain(unlisted) {
+            let Some(service) = pool.get_service_by_name(service) else {
                 continue;
             };
-            let descriptor = service.methods().find(|found| found.name() == method.name());
+            let descriptor = service.methods().find(|found| found.name() == method);
             let descriptor = descriptor.unwrap().output();
-            let schema = schema::find(*method).expect("only known field types");
+            let schema = schema.expect("only known field types");
             for _ in 0..50 {
                 let message = random_message(&descriptor, &mut random, 5);
                 let expected = reference(&message);

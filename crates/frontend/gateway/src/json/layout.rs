@@ -30,6 +30,7 @@ pub(super) enum FieldKind {
     Uint64,
     /// Not repeated.
     Float,
+    Double,
     /// Numbers and names of the values.
     Enum(Vec<(i32, String)>),
     String,
@@ -77,6 +78,7 @@ fn field(descriptor: &FieldDescriptor, index: &mut impl FnMut(MessageDescriptor)
         Kind::Int64 => FieldKind::Int64,
         Kind::Uint64 => FieldKind::Uint64,
         Kind::Float if !descriptor.is_list() => FieldKind::Float,
+        Kind::Double if !descriptor.is_list() => FieldKind::Double,
         Kind::Enum(values) => {
             let values = values.values();
             FieldKind::Enum(

@@ -1,12 +1,13 @@
 //! Converts the headers of an HTTP request to the metadata of a gRPC call.
 
-use api::methods::Method;
+use super::schema::Schema;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, header};
 
 /// Headers that are passed on unchanged.
 const FORWARDED: &[(&str, &str)] = &[
     ("authorization", "authorization"),
     ("grpc-timeout", "grpc-timeout"),
+    ("user-agent", "user-agent"),
 ];
 /// Prefix that marks a header as metadata of the call.
 const PREFIX: &str = "grpc-metadata-";
@@ -20,12 +21,9 @@ const RESERVED: &[&str] = &[
 ];
 
 /// Builds the gRPC request for an HTTP request.
-pub(super) fn request<B>(method: Method, headers: &HeaderMap, body: B) -> Request<B> {
+pub(super) fn request<B>(schema: &Schema, headers: &HeaderMap, body: B) -> Request<B> {
     let mut request = Request::new(body);
-    // The paths of all methods are valid URIs.
-    if let Ok(uri) = method.path().parse() {
-        *request.uri_mut() = uri;
-    }
+    *request.uri_mut() = schema.path.clone();
     let metadata = request.headers_mut();
     metadata.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     for (from, to) in FORWARDED {
@@ -61,7 +59,8 @@ mod tests {
         .into_iter()
         .map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)))
         .collect();
-        let call = request(Method::Put, &headers, ());
+        let schema = crate::json::schema::find(api::methods::Method::Put).unwrap();
+        let call = request(schema, &headers, ());
         assert_eq!(call.uri(), "/etcdserverpb.KV/Put");
         let metadata = call.headers();
         assert_eq!(metadata["authorization"], "Bearer abc.1");

@@ -24,6 +24,7 @@ use crate::call::rpc;
 use crate::http::message;
 use crate::messages::request_body::RequestSource;
 use crate::transport::body::client_body::{ClientBody, MESSAGE_TIMEOUT};
+use api::attribution::AttributionCall;
 use api::methods::{Kind, Method};
 use bytes::{Bytes, BytesMut};
 use error::{JSON, malformed};
@@ -40,15 +41,12 @@ use tonic::Status;
 
 /// Handles a request under `/v3/`.
 pub(crate) async fn handle(connection: &Connection, request: Request<ClientBody>) -> Response<ResponseBody> {
-    let Some(method) = Method::find_json(request.uri().path()) else {
+    let Some((method, schema)) = find(request.uri().path()) else {
         return error::unary(&Status::not_found("Not Found"));
     };
     if request.method() != http::Method::POST {
         return error::unary(&Status::unimplemented("Method Not Allowed"));
     }
-    let Some(schema) = schema::find(method) else {
-        return error::unary(&Status::not_found("Not Found"));
-    };
     match method.kind() {
         Kind::Unary => unary(connection, method, schema, request)
             .await
@@ -59,11 +57,19 @@ pub(crate) async fn handle(connection: &Connection, request: Request<ClientBody>
     }
 }
 
+/// Returns the method whose rules apply to a path, and the path's message types.
+fn find(path: &str) -> Option<(Method, &'static Schema)> {
+    if let Some(method) = Method::find_json(path) {
+        return Some((method, schema::find(method)?));
+    }
+    let call = AttributionCall::find_json(path)?;
+    Some((call.checked_as(), schema::find_attribution(call)?))
+}
+
 /// Converts the JSON objects of a body to protobuf requests of the method at `path`. No object may be larger than
 /// `bytes_max`. For tests only: real calls use `handle`.
 pub fn requests(path: &str, body: &[u8], bytes_max: usize) -> Result<Vec<Vec<u8>>, Status> {
-    let schema = Method::find_json(path).and_then(schema::find);
-    let schema = schema.ok_or_else(|| Status::not_found("Not Found"))?;
+    let (_, schema) = find(path).ok_or_else(|| Status::not_found("Not Found"))?;
     let mut splitter = split::JsonObjectSplitter::new(bytes_max);
     splitter.push(body);
     let mut requests = Vec::new();
@@ -117,7 +123,7 @@ async fn streaming(
     let request = match method.kind() {
         Kind::BidiStream => {
             let (parts, body) = request.into_parts();
-            let request = metadata::request(method, &parts.headers, ());
+            let request = metadata::request(schema, &parts.headers, ());
             let limiter = RequestLimiter::new(connection, method, &request);
             let body = stream::requests(body, schema, json_bytes_max(&connection.rpc_thread), limiter);
             request.map(|()| RequestSource::Json(body))
@@ -138,7 +144,7 @@ async fn whole_request(
     request: Request<ClientBody>,
 ) -> Result<Request<RequestSource>, Status> {
     let (parts, body) = request.into_parts();
-    let request = metadata::request(method, &parts.headers, ());
+    let request = metadata::request(schema, &parts.headers, ());
     let mut limiter = RequestLimiter::new(connection, method, &request);
     let body = tokio::time::timeout(MESSAGE_TIMEOUT, collect(body, &mut limiter)).await;
     let body = body.map_err(|_| request::timed_out())??;

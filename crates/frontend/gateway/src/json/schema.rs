@@ -5,6 +5,7 @@ use super::error::malformed;
 use super::layout::Layout;
 use super::message_bytes::MessageBytes;
 use super::spellings;
+use api::attribution::AttributionCall;
 use api::methods::Method;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor};
@@ -13,26 +14,38 @@ use tonic::Status;
 
 /// Message types of a method.
 pub(super) struct Schema {
+    /// The gRPC path of the method.
+    pub(super) path: http::Uri,
     request: MessageDescriptor,
     response: Layout,
 }
 
+/// The schemas of [`Method::ALL`], followed by those of [`AttributionCall::ALL`].
+static SCHEMAS: LazyLock<Vec<Option<Schema>>> = LazyLock::new(|| {
+    // The descriptors are compiled into the program. Without them, every path responds with "Not Found".
+    let pool = DescriptorPool::decode(api::DESCRIPTORS).unwrap_or_default();
+    let listed = Method::ALL
+        .iter()
+        .map(|method| load(&pool, method.service().name(), method.name()));
+    let unlisted = AttributionCall::ALL.map(|call| load(&pool, AttributionCall::SERVICE, call.name()));
+    listed.chain(unlisted).collect()
+});
+
 /// Returns the message types of a method, if the descriptors contain it.
 pub(super) fn find(method: Method) -> Option<&'static Schema> {
-    static SCHEMAS: LazyLock<Vec<Option<Schema>>> = LazyLock::new(|| {
-        // The descriptors are compiled into the program. Without them, every path responds with "Not Found".
-        let pool = DescriptorPool::decode(api::DESCRIPTORS).unwrap_or_default();
-        Method::ALL.iter().map(|method| load(&pool, *method)).collect()
-    });
     SCHEMAS.get(method as usize)?.as_ref()
 }
 
-fn load(pool: &DescriptorPool, method: Method) -> Option<Schema> {
-    let service = pool.get_service_by_name(method.service().name())?;
-    let method = service
-        .methods()
-        .find(|candidate| candidate.name() == method.name())?;
+/// Like [`find`], for the Attribution service.
+pub(super) fn find_attribution(call: AttributionCall) -> Option<&'static Schema> {
+    SCHEMAS.get(Method::ALL.len() + call as usize)?.as_ref()
+}
+
+fn load(pool: &DescriptorPool, service: &str, name: &str) -> Option<Schema> {
+    let service = pool.get_service_by_name(service)?;
+    let method = service.methods().find(|candidate| candidate.name() == name)?;
     Some(Schema {
+        path: format!("/{}/{name}", service.full_name()).parse().ok()?,
         request: method.input(),
         response: Layout::new(&method.output())?,
     })

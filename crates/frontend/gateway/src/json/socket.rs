@@ -154,7 +154,7 @@ impl Call {
         let (sender, mut receiver) = mpsc::channel(BUFFERED_REQUESTS_MAX);
         let frames = stream::poll_fn(move |cx| receiver.poll_recv(cx));
         let body = RequestSource::Json(UnsyncBoxBody::new(StreamBody::new(frames)));
-        let request = metadata::request(self.method, &self.headers, body);
+        let request = metadata::request(self.schema, &self.headers, body);
         let credentials = Credentials::from_headers(request.headers(), request.extensions());
         let (bytes_max, too_large) = self.message_limit(credentials).await;
         let config = WebSocketConfig::default()

@@ -4,10 +4,12 @@
 //! small messages wait, and all watches and leases of the client would be lost with it.
 
 use crate::shared::Shared;
+use crate::shared::attribution::lease_client;
 use crate::shared::caller::Credentials;
 use crate::status::{rejected, status};
 use crate::transport::client::Phase;
 use admission::memory::{Charge, ConnectionMemory};
+use attribution::LeaseClient;
 use futures::Stream;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Rejection};
@@ -32,6 +34,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(400);
 pub(super) struct KeepAlives {
     shared: Arc<Shared>,
     credentials: Credentials,
+    /// The client, with the user of its last renewal.
+    client: Arc<LeaseClient>,
     memory: Option<Arc<ConnectionMemory>>,
     requests: Streaming<pb::LeaseKeepAliveRequest>,
     /// Set once the client has sent all requests: `Err` if the stream broke.
@@ -45,13 +49,15 @@ pub(super) struct KeepAlives {
     responses: VecDeque<pb::LeaseKeepAliveResponse>,
 }
 
-type Renewal = Pin<Box<dyn Future<Output = Result<Vec<pb::LeaseKeepAliveResponse>, Status>> + Send>>;
+type Renewed = (Vec<pb::LeaseKeepAliveResponse>, Arc<LeaseClient>);
+type Renewal = Pin<Box<dyn Future<Output = Result<Renewed, Status>> + Send>>;
 
 impl KeepAlives {
     pub fn new(shared: Arc<Shared>, request: Request<Streaming<pb::LeaseKeepAliveRequest>>) -> KeepAlives {
         KeepAlives {
             shared,
             credentials: Credentials::of(&request),
+            client: lease_client(&request),
             memory: request.extensions().get::<Arc<ConnectionMemory>>().cloned(),
             requests: request.into_inner(),
             end: None,
@@ -102,6 +108,7 @@ impl KeepAlives {
         let ids: Vec<LeaseId> = self.waiting.iter().take(BATCH_MAX).copied().collect();
         let (shared, credentials) = (Arc::clone(&self.shared), self.credentials.clone());
         let can_wait = self.renewed_at.is_some_and(|time| time.elapsed() >= PAUSE_MIN);
+        let client = Arc::clone(&self.client);
         Box::pin(async move {
             let caller = shared.identify(&credentials).await?;
             // Must be read before the renewal. A lease reported as alive must not have been revoked at a revision below
@@ -112,12 +119,15 @@ impl KeepAlives {
                 false => shared.node.keep_alives(&ids, &caller).await,
             };
             let ttls = ttls.map_err(status)?;
+            let client = client.with_user(&caller.username);
+            let alive = ids.iter().zip(&ttls).filter(|(_, ttl)| **ttl > 0);
+            shared.note_owner(&client, alive.map(|(id, _)| *id), true);
             let response = |(id, ttl): (&LeaseId, i64)| pb::LeaseKeepAliveResponse {
                 header: Some(header),
                 id: id.0,
                 ttl,
             };
-            Ok(ids.iter().zip(ttls).map(response).collect())
+            Ok((ids.iter().zip(ttls).map(response).collect(), client))
         })
     }
 }
@@ -137,7 +147,8 @@ impl Stream for KeepAlives {
                 this.renewal = None;
                 this.renewed_at = Some(Instant::now());
                 match renewed {
-                    Ok(responses) => {
+                    Ok((responses, client)) => {
+                        this.client = client;
                         this.waiting.drain(..responses.len());
                         this.responses = responses.into();
                         if *this.shared.phase.borrow() != Phase::Serving {

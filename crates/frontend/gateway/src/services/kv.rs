@@ -7,16 +7,19 @@ use crate::messages::{chunked, unary};
 use crate::shared::Shared;
 use crate::shared::quorum_loss::single_proposal_status;
 use crate::status::rejected;
+use admission::client_identity::ClientIdentity;
 use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_server;
 use api::outcome::Outcome;
 use apply::{txn, validate};
+use attribution::Usage;
 use futures::StreamExt;
 use model::Rejection;
 use model::pb::etcdserverpb as pb;
 use model::pb::etcdserverpb::range_request::SortTarget;
 use mvcc::ReadMemory;
 use node::Caller;
+use prost::Message;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, async_trait};
 
@@ -177,6 +180,31 @@ impl Kv {
     }
 }
 
+/// Returns a function that counts the responses of a range stream as the load of one request.
+fn chunk_counter(
+    shared: &Arc<Shared>,
+    request: &Request<pb::RangeRequest>,
+    caller: &Caller,
+) -> impl FnMut(&Result<pb::RangeStreamResponse, Status>) + use<> {
+    let client = request.extensions().get::<Arc<ClientIdentity>>().cloned();
+    let (shared, user, key) = (
+        Arc::clone(shared),
+        caller.username.clone(),
+        request.get_ref().key.clone(),
+    );
+    let mut requests = 1;
+    move |chunk| {
+        if let (Some(client), Ok(chunk)) = (&client, chunk) {
+            let usage = Usage {
+                requests: std::mem::take(&mut requests),
+                read_bytes: chunk.encoded_len() as u64,
+                ..Usage::default()
+            };
+            shared.load.count(client, &user, &key, usage);
+        }
+    }
+}
+
 fn metered(mut response: http::Response<GrpcBody>) -> http::Response<GrpcBody> {
     if response.body().len() >= admission::memory::SMALL_BYTES {
         response.extensions_mut().insert(Metered);
@@ -274,6 +302,7 @@ impl kv_server::Kv for Kv {
         }
         let mut caller = shared.caller(&request).await?;
         let memory = request.extensions().get::<Arc<ConnectionMemory>>().cloned();
+        let count = chunk_counter(shared, &request, &caller);
         let request = request.into_inner();
         // Unless sorted by key, the whole range must be read before the first response.
         if request.sort_target() != SortTarget::Key && !request.count_only {
@@ -288,18 +317,15 @@ impl kv_server::Kv for Kv {
             let chunks = range_stream::split(shared, response).inspect(move |_| {
                 let _charged = &caller;
             });
-            return Ok(Response::new(Box::pin(chunks)));
+            return Ok(Response::new(Box::pin(chunks.inspect(count))));
         }
         let view = shared
             .node
             .range_view(&request, &caller)
             .await
             .map_err(single_proposal_status)?;
-        Ok(Response::new(range_stream::chunks(
-            Arc::clone(shared),
-            &view,
-            request,
-        )))
+        let chunks = range_stream::chunks(Arc::clone(shared), &view, request);
+        Ok(Response::new(Box::pin(chunks.inspect(count))))
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {

@@ -6,6 +6,7 @@ use crate::messages::request_body::RequestBody;
 use crate::messages::responses::Responses;
 use crate::messages::small_codec::SmallCodec;
 use crate::shared::Shared;
+use crate::shared::attribution::lease_client;
 use crate::shared::quorum_loss::single_proposal_status;
 use crate::status::status;
 use api::etcdserverpb::lease_server;
@@ -37,12 +38,14 @@ impl lease_server::Lease for Lease {
         request: Request<pb::LeaseGrantRequest>,
     ) -> Result<Response<pb::LeaseGrantResponse>, Status> {
         let caller = self.0.caller(&request).await?;
+        let client = lease_client(&request).with_user(&caller.username);
         let mut response = self
             .0
             .node
             .lease_grant(request.into_inner(), &caller)
             .await
             .map_err(single_proposal_status)?;
+        self.0.note_owner(&client, [LeaseId(response.id)], false);
         self.0.fill(&mut response.header);
         Ok(Response::new(response))
     }

@@ -20,7 +20,7 @@ mod watch_permissions;
 
 #[cfg(feature = "console")]
 pub(crate) use self::console::QueryThread;
-pub(crate) use self::console::{Recording, member_status};
+pub(crate) use self::console::{Recording, member_status, observations_for_peer};
 pub(crate) use cluster::SiteCall;
 pub(crate) use kv::{reads_one_key, returns_many_values, returns_values, unexpected_response};
 pub(crate) use snapshot::SNAPSHOTS_MAX;
@@ -29,12 +29,14 @@ use crate::messages::grpc_body::GrpcBody;
 use crate::messages::request_body::RequestBody;
 use crate::messages::unary;
 use crate::shared::Shared;
+use api::attribution::AttributionCall;
 use api::etcdserverpb::auth_server::Auth as _;
 use api::etcdserverpb::cluster_server::Cluster as _;
 use api::etcdserverpb::kv_server::{Kv as _, KvServer};
 use api::etcdserverpb::lease_server::Lease as _;
 use api::etcdserverpb::maintenance_server::{Maintenance as _, MaintenanceServer};
 use api::methods::Method;
+use api::quorate::attribution::v1::attribution_server::Attribution as _;
 use api::quorate::console::v1::console_server::{Console as _, ConsoleServer};
 use api::quorate::sites::v1::sites_server::Sites as _;
 use api::v3electionpb::election_server::{Election as _, ElectionServer};
@@ -142,6 +144,9 @@ impl Services {
             Some(SiteCall::Promote) => return unary!(self.sites, request, promote),
             None => {}
         }
+        if let Some(call) = AttributionCall::find(request.uri().path()) {
+            return self.call_attribution(call, request);
+        }
         match method {
             Method::Range => metered!(self.kv, request, handle_range),
             Method::Put => metered!(self.kv, request, handle_put),
@@ -212,6 +217,16 @@ impl Services {
             Method::HealthWatch => streaming!(self.health, request, HealthServer),
             Method::Reflect => self.reflect(0, request),
             Method::ReflectAlpha => self.reflect(1, request),
+        }
+    }
+
+    fn call_attribution(&self, call: AttributionCall, request: Request<RequestBody>) -> ResponseFuture {
+        match call {
+            AttributionCall::Authors => query!(self.console, request, authors),
+            AttributionCall::Owners => query!(self.console, request, owners),
+            AttributionCall::LeasedKeys => query!(self.console, request, leased_keys),
+            AttributionCall::Load => query!(self.console, request, load),
+            AttributionCall::Sizes => query!(self.console, request, sizes),
         }
     }
 

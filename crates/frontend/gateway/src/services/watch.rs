@@ -15,6 +15,7 @@ use crate::shared::Shared;
 use crate::shared::accounting::CallAccount;
 use crate::shared::caller::Credentials;
 use crate::status::{go_text, rejected, status};
+use admission::client_identity::ClientIdentity;
 use admission::client_limits::OpenWatches;
 use admission::saturation::Limit;
 use bytes::Bytes;
@@ -58,6 +59,7 @@ impl Watch {
         let stream = WatchStream {
             permissions: WatchPermissions::new(&self.0),
             credentials: Credentials::of(&request),
+            client: request.extensions().get().cloned(),
             requests: Some(request.into_inner()),
             check: None,
             control,
@@ -85,6 +87,7 @@ fn compression(headers: &http::HeaderMap) -> Option<&str> {
 struct WatchStream {
     shared: Arc<Shared>,
     credentials: Credentials,
+    client: Option<Arc<ClientIdentity>>,
     /// `None` once the client has half-closed the call. It can still receive responses.
     requests: Option<Streaming<pb::WatchRequest>>,
     /// Pending permission check of a watcher that is to be created.
@@ -180,11 +183,25 @@ impl WatchStream {
                 {
                     self.shared.memory.saturation().reach(Limit::Watchers);
                 }
+                if let Some(client) = &self.client
+                    && response.events() > 0
+                {
+                    self.shared
+                        .load
+                        .count_events(client, self.permissions.user_name(), &response);
+                }
                 Some(Outgoing::Whole(self.complete(response)))
             }
             Delivery::Stored(mut stored) => {
                 self.shared.fill(&mut stored.message.header);
-                Some(Outgoing::Pieces(self.memory.pieces(stored)))
+                let (shared, client) = (Arc::clone(&self.shared), self.client.clone());
+                let user = self.permissions.user_name().to_owned();
+                let count = move |events: pb::WatchResponse| {
+                    if let Some(client) = &client {
+                        shared.load.count_events(client, &user, &events.into());
+                    }
+                };
+                Some(Outgoing::Pieces(self.memory.pieces(stored, count)))
             }
             Delivery::NeedsMemory(bytes) => {
                 self.memory.request(bytes);

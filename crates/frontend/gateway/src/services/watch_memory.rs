@@ -79,10 +79,14 @@ impl WatchMemory {
 
     /// Returns a stored response in wire format. A revision is atomic, so that is a single message unless the client
     /// accepts fragments.
-    pub(super) fn pieces(&self, response: Box<StoredResponse>) -> Responses<Bytes> {
+    pub(super) fn pieces(
+        &self,
+        response: Box<StoredResponse>,
+        count: impl Fn(WatchResponse) + Clone + Send + 'static,
+    ) -> Responses<Bytes> {
         let connection = Arc::clone(&self.connection);
         Box::pin(futures::stream::try_unfold((response, None), move |state| {
-            next_piece(state, Arc::clone(&connection))
+            next_piece(state, Arc::clone(&connection), count.clone())
         }))
     }
 }
@@ -93,6 +97,7 @@ type Progress = (Box<StoredResponse>, Option<StoredSize>);
 async fn next_piece(
     (response, left): Progress,
     memory: Arc<ConnectionMemory>,
+    count: impl Fn(WatchResponse),
 ) -> Result<Option<(Bytes, Progress)>, Status> {
     let is_first = left.is_none();
     let (mut left, mut response) = match left {
@@ -130,6 +135,7 @@ async fn next_piece(
     }
     piece.reserve(len);
     events.encode_raw(&mut piece);
+    count(events);
     left.total -= len;
     Ok(Some((
         memory.transfer(len).attach(piece.freeze()),

@@ -40,6 +40,11 @@ impl WatchPermissions {
         }
     }
 
+    /// Returns the user of the stream; empty without authentication.
+    pub(super) fn user_name(&self) -> &str {
+        self.user.as_deref().unwrap_or_default()
+    }
+
     pub fn set_user(&mut self, user: String) {
         self.user = Some(user);
     }

@@ -1,6 +1,7 @@
 //! State shared by all threads of a gateway.
 
 pub(crate) mod accounting;
+pub(crate) mod attribution;
 pub(crate) mod caller;
 pub(crate) mod health;
 pub(crate) mod metrics;
@@ -55,6 +56,7 @@ pub(crate) struct Shared {
     pub queries: QueryThread,
     /// Keeps the recent past for the console.
     pub recorder: Recorder,
+    pub(crate) load: attribution::LoadMeter,
     pub slow_requests: SlowRequests,
     /// `None` unless clients have limits, or requests are recorded.
     pub accounting: Option<Accounting>,

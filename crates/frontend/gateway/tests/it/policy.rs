@@ -6,6 +6,7 @@ use http::uri::PathAndQuery;
 use model::pb::authpb;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{self as pb, request_op};
+use model::pb::quorate::attribution::v1 as attribution;
 use model::pb::quorate::console::v1 as console;
 use model::pb::{v3electionpb as election, v3lockpb as lock};
 use prost::Message;
@@ -286,6 +287,18 @@ fn table(leases: &Leases) -> Vec<Row> {
         ("/quorate.sites.v1.Sites/State", Users, none()),
         ("/quorate.sites.v1.Sites/Switch", Root, none()),
         ("/quorate.sites.v1.Sites/Promote", Root, none()),
+        // These three leave out what the caller may not read.
+        ("/quorate.attribution.v1.Attribution/Authors", Users, none()),
+        ("/quorate.attribution.v1.Attribution/Owners", Users, none()),
+        ("/quorate.attribution.v1.Attribution/Load", Users, none()),
+        ("/quorate.attribution.v1.Attribution/LeasedKeys", keys(
+            ["a/", "a", ""].map(|prefix| attribution::LeasedKeysRequest { prefix: prefix.into(), ..Default::default() }),
+            ["b", "a0"].map(|prefix| attribution::LeasedKeysRequest { prefix: prefix.into(), ..Default::default() }),
+        ), none()),
+        ("/quorate.attribution.v1.Attribution/Sizes", keys(
+            ["a/", "a", ""].map(|prefix| attribution::SizesRequest { prefix: prefix.into(), ..Default::default() }),
+            ["b", "a0"].map(|prefix| attribution::SizesRequest { prefix: prefix.into(), ..Default::default() }),
+        ), none()),
         ("/quorate.console.v1.Console/Overview", Users, none()),
         ("/quorate.console.v1.Console/SlowRequests", Users, none()),
         // A prefix with some readable keys is accepted, and the response has only these.

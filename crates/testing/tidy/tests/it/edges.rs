@@ -120,6 +120,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         ],
     ),
     ("watch", &["model", "mvcc", "seeded-bugs"]),
+    ("attribution", &["lease", "model", "mvcc", "seeded-bugs"]),
     ("timeline", &["model"]),
     // lease: the keys of locks.
     ("console", &["lease", "model", "mvcc"]),
@@ -127,6 +128,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
         "node",
         &[
             "apply",
+            "attribution",
             "auth",
             "distributed-tracing",
             "failpoint",
@@ -185,6 +187,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "failpoint",
             "admission",
             "api",
+            "attribution",
             "audit",
             "console",
             "model",

@@ -13,6 +13,7 @@ use console::{Descriptors, Host, Leases, Matcher, Query, QueryError, Step};
 use futures::{StreamExt, stream};
 use model::pb::etcdserverpb::ResponseHeader;
 use model::{LeaseId, Rejection};
+use node::Caller;
 use prost::Message;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -81,7 +82,7 @@ impl Call {
 
     /// Runs a query that has one response.
     pub async fn unary<R: Message + 'static>(
-        self,
+        &self,
         query: Result<Query<R>, QueryError>,
     ) -> Result<Response<R>, Status> {
         let (mut query, mut step) = self.begin(query).await?;
@@ -123,6 +124,53 @@ impl Call {
         Ok(Response::new(responses.boxed()))
     }
 
+    /// Looks up each item, in slices like a query. Returns what `find` has found.
+    pub(super) async fn look_up<T: Send + 'static, R: Send + 'static>(
+        &self,
+        items: Vec<T>,
+        find: fn(&Shared, &Caller, T) -> Result<Option<R>, Status>,
+    ) -> Result<Vec<R>, Status> {
+        let (mut items, mut found) = (items.into_iter(), Vec::new());
+        while !items.as_slice().is_empty() {
+            let turn = self.shared.queries.turn(&self.client).await;
+            let caller = self.caller().await?;
+            let shared = Arc::clone(&self.shared);
+            let slice = move || {
+                let _turn = turn;
+                let end = shared.started.elapsed() + SLICE_TIME;
+                for item in items.by_ref() {
+                    found.extend(find(&shared, &caller, item)?);
+                    if shared.started.elapsed() >= end {
+                        break;
+                    }
+                }
+                Ok::<_, Status>((items, found))
+            };
+            (items, found) = self.shared.queries.run(slice).await??;
+        }
+        Ok(found)
+    }
+
+    /// Identifies the caller again, because users and roles can change during a call.
+    pub(super) async fn caller(&self) -> Result<Caller, Status> {
+        let caller = self.shared.identify(&self.credentials).await?;
+        self.shared.node.authorize_user(&caller).map_err(status)?;
+        Ok(caller)
+    }
+
+    /// Charges memory to the caller's connection.
+    pub(super) fn charge(&self, bytes: usize) -> Result<Charge, Status> {
+        self.memory.charge(bytes)
+    }
+
+    /// Waits until all earlier writes are visible here.
+    pub(super) async fn catch_up(&self) -> Result<(), Status> {
+        if !self.shared.node.is_voter_or_replica() {
+            return Err(rejected(Rejection::NotSupportedForLearner));
+        }
+        self.shared.node.read_barrier().await.map_err(status)
+    }
+
     /// Waits until all earlier writes are visible here, and runs the first slice.
     async fn begin<R: Message + 'static>(
         &self,
@@ -130,10 +178,7 @@ impl Call {
     ) -> Result<(Query<R>, Step<R>), Status> {
         let query = query.map_err(failure)?;
         if !query.is_serializable() {
-            if !self.shared.node.is_voter_or_replica() {
-                return Err(rejected(Rejection::NotSupportedForLearner));
-            }
-            self.shared.node.read_barrier().await.map_err(status)?;
+            self.catch_up().await?;
         }
         self.slice(query).await
     }
@@ -143,7 +188,7 @@ impl Call {
         let turn = queries.turn(&self.client).await;
         // Checked before each slice, because permissions can change. A new view each time, because an old one prevents
         // compaction from removing its data.
-        let caller = self.shared.identify(&self.credentials).await?;
+        let caller = self.caller().await?;
         let keys = node.readable(query.range(), &caller).map_err(status)?;
         let view = node.view();
         let slice = move || {

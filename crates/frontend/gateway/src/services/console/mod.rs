@@ -7,8 +7,10 @@ mod faults;
 #[cfg(feature = "console")]
 mod query_thread;
 mod recorder;
+mod revision_times;
 mod status;
 
+pub(crate) use self::attribution::observations_for_peer;
 #[cfg(feature = "console")]
 pub(crate) use query_thread::QueryThread;
 pub(crate) use recorder::Recording;
@@ -45,6 +47,9 @@ macro_rules! with_queries {
         }
     }};
 }
+
+// Declared after the macro, which it uses.
+mod attribution;
 
 pub(crate) struct Console(pub Arc<Shared>);
 

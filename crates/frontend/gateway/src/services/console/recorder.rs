@@ -1,6 +1,6 @@
 //! Feeds the timeline of the console with what this member observes.
 
-use super::status;
+use super::{revision_times, status};
 use crate::shared::Shared;
 use crate::shared::metrics::gather_used;
 use crate::shared::recorded::{EventsFile, Gauges, time_ms};
@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior};
 
 /// Time between looks at this member's own state, which cost microseconds.
-const TICK: Duration = Duration::from_secs(1);
+pub(super) const TICK: Duration = Duration::from_secs(1);
 /// Time between samples, for which all members are asked.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// Time between readings of this member's metrics. Shorter, so that no sample finds the same reading as the one before.
@@ -61,7 +61,12 @@ impl Recording {
             observe_cluster(shared).await;
         };
         // Separate, because a disk that hangs can block the file and the metrics.
-        tokio::join!(cluster, observe_member(shared), keep);
+        tokio::join!(
+            cluster,
+            revision_times::observe(shared),
+            observe_member(shared),
+            keep
+        );
     }
 
     /// Saves the last events, such as the reason for a repair. Call after [`run`](Self::run) has been dropped.
@@ -94,7 +99,7 @@ impl Recording {
 }
 
 /// Returns a timer that counts from the start of the gateway, so that all timers here share their wake-ups.
-fn interval(shared: &Shared, period: Duration) -> tokio::time::Interval {
+pub(super) fn interval(shared: &Shared, period: Duration) -> tokio::time::Interval {
     let mut interval = tokio::time::interval_at(Instant::from_std(shared.started), period);
     interval.set_missed_tick_behavior(MissedTickBehavior::Skip);
     interval
@@ -133,12 +138,8 @@ fn observe(shared: &Shared) -> bool {
         compact_revision: view.compacted().0.max(0),
     };
     let time_ms = time_ms();
-    let is_current = state.leader != 0 && status::is_current(shared);
     let recorded = &mut *shared.recorder.0.lock();
     recorded.take_logged(state.own);
-    if is_current {
-        recorded.revisions.record(time_ms, view.revision().0);
-    }
     recorded.changes.observe(time_ms, state, &mut recorded.events)
 }
 
@@ -147,6 +148,7 @@ async fn observe_member(shared: &Shared) {
     let mut counted = Instant::now();
     loop {
         ticks.tick().await;
+        shared.load.end_window(shared.started.elapsed());
         let seconds = std::mem::replace(&mut counted, Instant::now())
             .elapsed()
             .max(TICK);

@@ -1,0 +1,20 @@
+//! What this member knows by itself about the authors of changes and about leases.
+
+use super::Handle;
+use attribution::Ledger;
+use model::LeaseId;
+use parking_lot::Mutex;
+
+impl Handle {
+    /// Returns the ledger. Hold its lock briefly, because each write needs it, and take it before the lessor's.
+    #[doc(hidden)]
+    pub fn ledger(&self) -> &Mutex<Ledger> {
+        &self.node.ledger
+    }
+
+    /// Returns the TTL of a lease without asking another member. Only a leader knows the remaining time.
+    #[doc(hidden)]
+    pub fn local_time_to_live(&self, id: LeaseId) -> Option<lease::TimeToLive> {
+        self.lessor().lock().time_to_live(id, self.node.clock.now())
+    }
+}

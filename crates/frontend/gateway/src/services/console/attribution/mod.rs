@@ -1,0 +1,64 @@
+//! Attribution service: who holds a lease, who changed a key, and who causes load.
+
+#[cfg(feature = "console")]
+mod authors;
+mod load;
+mod observations;
+#[cfg(feature = "console")]
+mod owners;
+
+pub(crate) use observations::observations_for_peer;
+
+use super::Console;
+use api::quorate::attribution::v1::attribution_server::Attribution;
+use attribution::pb;
+use tonic::{Request, Response, Status, async_trait};
+#[cfg(feature = "console")]
+use {super::call::Call, console::Query};
+
+#[async_trait]
+impl Attribution for Console {
+    async fn authors(
+        &self,
+        request: Request<pb::AuthorsRequest>,
+    ) -> Result<Response<pb::AuthorsResponse>, Status> {
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            authors::authors(&self.0, &call, request).await.map(Response::new)
+        })
+    }
+
+    async fn owners(
+        &self,
+        request: Request<pb::OwnersRequest>,
+    ) -> Result<Response<pb::OwnersResponse>, Status> {
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            owners::owners(&self.0, &call, request).await.map(Response::new)
+        })
+    }
+
+    async fn leased_keys(
+        &self,
+        request: Request<pb::LeasedKeysRequest>,
+    ) -> Result<Response<pb::LeasedKeysResponse>, Status> {
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            owners::leased_keys(&self.0, &call, request)
+                .await
+                .map(Response::new)
+        })
+    }
+
+    async fn load(&self, request: Request<pb::LoadRequest>) -> Result<Response<pb::LoadResponse>, Status> {
+        load::load(&self.0, request).await.map(Response::new)
+    }
+
+    async fn sizes(&self, request: Request<pb::SizesRequest>) -> Result<Response<pb::SizesResponse>, Status> {
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            let query = Query::sizes(request, call.host()?);
+            call.unary(query).await
+        })
+    }
+}

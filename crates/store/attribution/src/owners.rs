@@ -1,0 +1,119 @@
+//! The client that last granted or renewed each lease through this member.
+//!
+//! Renewals reach the leader without their clients, so a query asks all members and takes the latest request. That costs
+//! nothing while nobody asks, and survives an election.
+
+use crate::{LedgerBug, pb, shorten};
+use model::LeaseId;
+use seeded_bugs::seeded_bug;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Memory of an entry and its client apart from the names, in a tree that is half full.
+const ENTRY_BYTES: usize = 192;
+
+/// The sender of a grant or renewal.
+pub struct LeaseClient {
+    user: Box<str>,
+    certificate: Box<str>,
+    address: Box<str>,
+    library: Box<str>,
+}
+
+impl LeaseClient {
+    /// Creates a client. Names that are unknown are empty.
+    pub fn new(user: &str, certificate: &str, address: &str, library: &str) -> Arc<LeaseClient> {
+        let [user, certificate, address, library] =
+            [user, certificate, address, library].map(|name| shorten(name).into());
+        Arc::new(LeaseClient {
+            user,
+            certificate,
+            address,
+            library,
+        })
+    }
+
+    /// Returns the same client, logged in as `user`.
+    pub fn with_user(self: Arc<Self>, user: &str) -> Arc<LeaseClient> {
+        if *self.user == *user {
+            return self;
+        }
+        LeaseClient::new(user, &self.certificate, &self.address, &self.library)
+    }
+
+    fn bytes(&self) -> usize {
+        ENTRY_BYTES + self.user.len() + self.certificate.len() + self.address.len() + self.library.len()
+    }
+}
+
+pub(crate) struct Entry {
+    pub(crate) client: Arc<LeaseClient>,
+    /// `None` for a grant that is known only from the log.
+    pub(crate) time: Option<Duration>,
+    pub(crate) renewed: bool,
+}
+
+/// When it is full, new leases stay unknown until others end. Eviction would only cycle through the leases.
+pub(crate) struct Owners {
+    entries: BTreeMap<LeaseId, Entry>,
+    free_bytes: usize,
+}
+
+impl Owners {
+    pub(crate) fn new(bytes_max: usize) -> Owners {
+        Owners {
+            entries: BTreeMap::new(),
+            free_bytes: bytes_max,
+        }
+    }
+
+    /// Replaces the entry of a lease. Nothing would remove the entry of a lease that no longer `exists`.
+    #[seeded_bug(LedgerBug::StaleOwnerWhenFull, self.remove(id) => if entry.client.bytes() <= self.free_bytes { _ })]
+    pub(crate) fn set(&mut self, id: LeaseId, entry: Entry, exists: impl FnOnce() -> bool) {
+        match self.entries.get_mut(&id) {
+            Some(old) if Arc::ptr_eq(&old.client, &entry.client) => {
+                *old = entry;
+                return;
+            }
+            Some(_) => self.remove(id),
+            None => {}
+        }
+        if let Some(free_bytes) = self.free_bytes.checked_sub(entry.client.bytes())
+            && exists()
+        {
+            self.free_bytes = free_bytes;
+            self.entries.insert(id, entry);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: LeaseId) {
+        if let Some(entry) = self.entries.remove(&id) {
+            self.free_bytes += entry.client.bytes();
+        }
+    }
+
+    pub(crate) fn get(&self, id: LeaseId, member: u64, now: Duration) -> Option<pb::Owner> {
+        let Entry {
+            client,
+            time,
+            renewed,
+        } = self.entries.get(&id)?;
+        Some(pb::Owner {
+            user: client.user.to_string(),
+            certificate: client.certificate.to_string(),
+            address: client.address.to_string(),
+            library: client.library.to_string(),
+            member: time.map_or(0, |_| member),
+            renewed: *renewed,
+            age_ms: time.map_or(-1, |time| now.saturating_sub(time).as_millis() as i64),
+        })
+    }
+}
+
+/// Adds what another member knows about a lease. Compares ages, because the members' clocks can differ.
+pub fn merge_lease(known: &mut pb::LeaseInfo, other: pb::LeaseInfo) {
+    known.remaining_ms = known.remaining_ms.max(other.remaining_ms);
+    let owners = known.owner.take().into_iter().chain(other.owner);
+    known.owner = owners.min_by_key(|owner| (!owner.renewed, owner.age_ms < 0, owner.age_ms));
+}

@@ -1,0 +1,4 @@
+//! Compares the bounded structures with models that remember everything.
+
+mod ledger;
+mod load;
