@@ -59,7 +59,19 @@ impl Keys {
             Pattern::Random => self.random(number) % self.keys,
             Pattern::Sequential => number % self.keys,
             Pattern::Hot => 0,
+            Pattern::Skewed => self.skewed(number, |rank| rank * 10),
+            Pattern::SkewedLast => self.skewed(number, |rank| self.keys - 1 - rank),
         }
+    }
+
+    /// Chooses one of the popular tenth of the keys nine times out of ten. `popular` returns their indexes.
+    fn skewed(&self, number: u64, popular: impl Fn(u64) -> u64) -> u64 {
+        let random = self.random(number);
+        // A ninth goes to any key, so a tenth goes to the unpopular ones.
+        if mix(random).is_multiple_of(9) {
+            return random % self.keys;
+        }
+        popular(random % self.keys.div_ceil(10))
     }
 
     /// Returns a pseudo-random number that depends only on the seed and the operation.
@@ -141,6 +153,23 @@ pub(crate) mod tests {
         assert_eq!(keys.key(5).len(), 16);
         assert!(keys.key(9) < keys.key(10));
         assert!(keys.key(u64::MAX).as_slice() < END);
+    }
+
+    #[test]
+    fn skewed_patterns_send_nine_tenths_to_a_tenth_of_the_keys() {
+        for (pattern, in_first_half) in [("skewed", 10), ("skewed-last", 0)] {
+            let keys = Keys::new(&options(&["--keys", "200", "--pattern", pattern]));
+            let mut counts = [0; 200];
+            (0..100_000).for_each(|number| counts[keys.choose(number) as usize] += 1);
+            assert_eq!(
+                counts[..100].iter().filter(|count| **count > 1000).count(),
+                in_first_half
+            );
+            counts.sort_unstable();
+            let popular: u32 = counts[180..].iter().sum();
+            assert!((89_500..90_500).contains(&popular), "{pattern}: {popular}");
+            assert!(counts[0] > 0 && counts[180] > 4000, "{pattern}: {counts:?}");
+        }
     }
 
     #[test]

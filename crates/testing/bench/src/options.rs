@@ -124,4 +124,8 @@ pub enum Pattern {
     Sequential,
     /// Always the same key.
     Hot,
+    /// 90% of the requests go to every tenth key.
+    Skewed,
+    /// 90% of the requests go to the tenth of the keys that sorts last.
+    SkewedLast,
 }
