@@ -1,7 +1,7 @@
 //! The clock of the generator: nanoseconds since its start, common to all threads.
 
 use std::sync::OnceLock;
-use std::time::Instant;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// Time in nanoseconds, since the start or as a duration.
 pub type Nanos = u64;
@@ -14,6 +14,15 @@ pub const SECOND: Nanos = 1_000_000_000;
 pub fn now() -> Nanos {
     static START: OnceLock<Instant> = OnceLock::new();
     START.get_or_init(Instant::now).elapsed().as_nanos() as Nanos
+}
+
+/// Returns the milliseconds since 1970, for times that another process compares with its own.
+#[expect(clippy::disallowed_methods, reason = "a load generator measures time")]
+pub(crate) fn unix_millis() -> u64 {
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_millis() as u64
 }
 
 /// Converts seconds to nanoseconds.

@@ -8,6 +8,7 @@
 
 mod client;
 mod clock;
+mod control_plane;
 mod error;
 mod keys;
 mod load;
@@ -51,6 +52,9 @@ enum Action {
         #[command(flatten)]
         options: Box<Options>,
     },
+    /// Send the load of a Kubernetes cluster at a fixed rate, and report whether the store sustains it
+    #[command(args_override_self = true)]
+    ControlPlane(control_plane::Options),
     /// Show the workloads
     List,
     /// Compare the results of two servers
@@ -95,6 +99,7 @@ fn main() -> ExitCode {
             Ok(())
         }
         Action::Run { workload, options } => run(&workload, &options),
+        Action::ControlPlane(options) => control_plane::run(&options),
         Action::Report {
             file,
             ours,
@@ -119,11 +124,7 @@ fn run(name: &str, options: &Options) -> Result<()> {
     let outcome = workloads::run(workload.expect("clap knows the names"), options)?;
     print!("{}", outcome.table());
     if let Some(path) = &options.json {
-        let text = serde_json::to_string(&outcome).expect("plain data is JSON");
-        std::fs::write(path, text + "\n").map_err(|source| Error::File {
-            path: path.display().to_string(),
-            source,
-        })?;
+        outcome::write_json(path, &outcome)?;
     }
     Ok(())
 }

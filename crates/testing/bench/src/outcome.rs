@@ -6,6 +6,7 @@ use crate::stats::{Latencies, Tally};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::path::Path;
 
 /// Result of a run.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
@@ -144,7 +145,7 @@ impl Phase {
         if after.processes {
             self.server = Some(CpuCost {
                 cpu_us: round(each(before.cpu, after.cpu) / 1e3),
-                cores: round((after.cpu - before.cpu) as f64 / 1e9 / self.seconds),
+                cores: round(after.cpu.saturating_sub(before.cpu) as f64 / 1e9 / self.seconds),
                 rss_mb: round(after.rss as f64 / 1e6),
                 peak_rss_mb: round(after.peak_rss as f64 / 1e6),
                 anonymous_mb: round(after.anonymous as f64 / 1e6),
@@ -187,7 +188,8 @@ impl Outcome {
             let usage =
                 |of: fn(&CpuCost) -> f64| server.as_ref().map_or("-".into(), |usage| number(of(usage)));
             row.push(usage(|usage| usage.cpu_us));
-            row.push(number(phase.client_cpu_us));
+            let client_cpu = Some(phase.client_cpu_us).filter(|time| *time > 0.0);
+            row.push(client_cpu.map_or("-".into(), number));
             row.push(usage(|usage| usage.rss_mb));
             row.push(usage(|usage| usage.written));
             row.push(usage(|usage| usage.fsyncs));
@@ -214,6 +216,15 @@ impl Outcome {
         let _ = writeln!(out, "hash of the responses: {hash}");
         out
     }
+}
+
+/// Writes a result to a file, as one line of JSON.
+pub(crate) fn write_json(path: &Path, result: &impl Serialize) -> crate::Result<()> {
+    let text = serde_json::to_string(result).expect("plain data is JSON");
+    std::fs::write(path, text + "\n").map_err(|source| crate::Error::File {
+        path: path.display().to_string(),
+        source,
+    })
 }
 
 /// Formats a number with three significant digits, and large ones without decimals.

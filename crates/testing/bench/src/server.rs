@@ -1,9 +1,10 @@
 //! Statistics of the servers, from the operating system and from their own metrics.
 
+use crate::client::resolve;
 use crate::clock::SECOND;
 use crate::options::Options;
 use std::io::{Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::TcpStream;
 use std::time::Duration;
 
 /// Ticks per second in /proc/PID/stat. Linux has this value on all machines on which the generator runs.
@@ -39,9 +40,14 @@ pub struct ServerStats {
 impl Server {
     /// Creates an instance from the options.
     pub fn new(options: &Options) -> Server {
+        Server::of(&options.server_pid, &options.all_endpoints())
+    }
+
+    /// Creates an instance for these processes and endpoints.
+    pub(crate) fn of(pids: &[u32], endpoints: &[String]) -> Server {
         Server {
-            pids: options.server_pid.clone(),
-            endpoints: options.all_endpoints(),
+            pids: pids.to_vec(),
+            endpoints: endpoints.to_vec(),
         }
     }
 
@@ -112,11 +118,7 @@ fn named(pid: &str, file: &str, name: &str) -> Option<u64> {
 
 /// Returns the metrics page of an endpoint.
 fn metrics(endpoint: &str) -> Option<String> {
-    let authority = endpoint
-        .strip_prefix("http://")
-        .unwrap_or(endpoint)
-        .trim_end_matches('/');
-    let address = authority.to_socket_addrs().ok()?.next()?;
+    let (authority, address) = resolve(endpoint).ok()?;
     let mut socket = TcpStream::connect_timeout(&address, Duration::from_secs(2)).ok()?;
     socket.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
     let request = format!("GET /metrics HTTP/1.1\r\nHost: {authority}\r\nConnection: close\r\n\r\n");

@@ -5,7 +5,6 @@ use crate::clock::{self, Nanos};
 use mio::net::TcpStream;
 use mio::{Events, Interest, Poll, Token};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::ToSocketAddrs;
 use std::time::Duration;
 
 const READ_BYTES: usize = 256 * 1024;
@@ -65,16 +64,8 @@ impl EventLoop {
 
     /// Opens another connection and returns its number.
     pub fn add(&mut self, endpoint: &str, windows: Windows) -> io::Result<usize> {
-        let authority = endpoint
-            .strip_prefix("http://")
-            .unwrap_or(endpoint)
-            .trim_end_matches('/');
+        let (authority, address) = super::resolve(endpoint)?;
         let failed = |error: io::Error| io::Error::new(error.kind(), format!("{endpoint}: {error}"));
-        let address = authority
-            .to_socket_addrs()
-            .map_err(failed)?
-            .next()
-            .ok_or_else(|| io::Error::other(format!("{endpoint} has no address")))?;
         let socket =
             std::net::TcpStream::connect_timeout(&address, Duration::from_secs(5)).map_err(failed)?;
         socket.set_nodelay(true)?;

@@ -36,6 +36,20 @@ impl Pace {
 }
 
 impl Schedule {
+    /// Creates a schedule whose first operation is due at `start`.
+    pub(crate) fn new(per_second: f64, start: Nanos) -> Schedule {
+        Schedule {
+            start,
+            per_second,
+            taken: 0,
+        }
+    }
+
+    /// Returns the number of operations taken so far.
+    pub(crate) fn taken(&self) -> u64 {
+        self.taken
+    }
+
     /// Returns the time of the next operation.
     pub fn next(&self) -> Nanos {
         self.start + (self.taken as f64 / self.per_second * SECOND as f64) as Nanos

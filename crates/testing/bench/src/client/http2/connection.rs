@@ -1,7 +1,7 @@
 //! State of an HTTP/2 connection: encodes calls and decodes responses.
 
-use super::Failure;
 use super::headers::{RequestHeaders, ResponseHeaders};
+use super::{Failure, REFUSAL};
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 
@@ -10,6 +10,7 @@ const FRAME_HEADER: usize = 9;
 const LARGEST_FRAME: usize = 16_384;
 const DEFAULT_WINDOW: i64 = 65_535;
 const UNAVAILABLE: u32 = 14;
+const REFUSED_STREAM: u32 = 7;
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -106,6 +107,8 @@ pub struct Connection {
     /// Header block to be continued by CONTINUATION frames: stream, flags, bytes.
     headers: Option<(u32, u8, Vec<u8>)>,
     closing: VecDeque<(u32, Failure)>,
+    has_settings: bool,
+    is_draining: bool,
 }
 
 impl Connection {
@@ -136,7 +139,24 @@ impl Connection {
             data: None,
             headers: None,
             closing: VecDeque::new(),
+            has_settings: false,
+            is_draining: false,
         }
+    }
+
+    /// Returns whether the server accepts calls. A starting member may listen long before it does.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.has_settings && !self.is_draining
+    }
+
+    /// Returns whether the server only finishes the calls that it already has.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.is_draining
+    }
+
+    /// Returns whether no call is in progress.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.streams.is_empty()
     }
 
     /// Begins a call with its first message, which is the only one if `last` is set. Returns the stream.
@@ -324,6 +344,9 @@ impl Connection {
                 let code = self.input[payload]
                     .first_chunk()
                     .map_or(0, |bytes| u32::from_be_bytes(*bytes));
+                if code == REFUSED_STREAM {
+                    return self.end(stream, Err(refusal()));
+                }
                 let failure = Failure {
                     code: UNAVAILABLE,
                     message: format!("the server reset the stream, HTTP/2 error {code}"),
@@ -340,7 +363,7 @@ impl Connection {
                 None
             }
             GOAWAY => {
-                self.lost("the server closes the connection");
+                self.take_go_away(payload);
                 None
             }
             WINDOW_UPDATE => {
@@ -371,7 +394,18 @@ impl Connection {
         payload
     }
 
+    fn take_go_away(&mut self, payload: Range<usize>) {
+        self.is_draining = true;
+        let last = self.input[payload]
+            .first_chunk()
+            .map_or(u32::MAX, |bytes| u32::from_be_bytes(*bytes));
+        let unprocessed = self.streams.keys().filter(|stream| **stream > last);
+        self.closing
+            .extend(unprocessed.map(|stream| (*stream, refusal())));
+    }
+
     fn take_settings(&mut self, payload: Range<usize>) {
+        self.has_settings = true;
         for setting in self.input[payload].chunks_exact(6) {
             let value = u32::from_be_bytes([setting[2], setting[3], setting[4], setting[5]]);
             if setting[..2] == [0, 4] {
@@ -463,6 +497,13 @@ impl Connection {
             stream,
             kind: EventKind::Message(Body::Owned(message)),
         })
+    }
+}
+
+fn refusal() -> Failure {
+    Failure {
+        code: UNAVAILABLE,
+        message: REFUSAL.into(),
     }
 }
 
@@ -566,6 +607,24 @@ mod tests {
         connection.receive(&frames);
         assert_eq!(connection.next_event().map(|event| event.tag), Some(1));
         assert!(connection.output().ends_with(b"next"));
+    }
+
+    /// Fault: a graceful stop counts as failed requests, although the server answers them.
+    #[test]
+    fn goaway_refuses_only_the_calls_that_the_server_has_not_seen() {
+        let mut connection = Connection::new("a", Windows::WIDE);
+        let seen = connection.call("/a", 1, b"", true);
+        connection.call("/a", 2, b"", true);
+        let mut frames = Vec::new();
+        frame(GOAWAY, 0, 0, 8, &mut frames);
+        frames.extend([seen.to_be_bytes(), [0; 4]].concat());
+        frames.extend(data(seen, false, &[0, 0, 0, 0, 1, 9]));
+        connection.receive(&frames);
+        let event = connection.next_event().unwrap();
+        assert_eq!(event.tag, 2);
+        assert!(matches!(event.kind, EventKind::End(Err(failure)) if failure.is_refusal()));
+        assert_eq!(messages(&mut connection), [[9]]);
+        assert!(connection.is_draining());
     }
 
     #[test]

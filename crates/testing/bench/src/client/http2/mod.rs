@@ -18,7 +18,14 @@ pub struct Failure {
     pub message: String,
 }
 
+const REFUSAL: &str = "the server refused the request without processing it";
+
 impl Failure {
+    /// Returns whether the server guarantees that the request had no effect (RFC 9113, section 8.7).
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.message == REFUSAL
+    }
+
     /// Returns whether the request exceeds a limit of the server. Overload has the same code as gRPC's limit, so only
     /// the texts tell.
     pub fn is_too_large(&self) -> bool {
