@@ -1,1 +1,1 @@
-"""The parts of scripts/bench-kubernetes."""
+"""The parts of scripts/bench-kubernetes and scripts/bench-nodes."""

@@ -79,13 +79,13 @@ class Process:
         """Leaves the process a zombie, whose counters can still be read."""
         return os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is not None
 
-    def wait_ready(self, ready: Callable[[], object], pause: float) -> None:
+    def wait_ready(self, ready: Callable[[], object], pause: float, seconds: float = 300) -> None:
         def running_and_ready() -> object:
             if self.has_ended():
                 raise RunError(f"{self.command[0]} has ended, see {self.log}")
             return ready()
 
-        wait(running_and_ready, self.command[0], pause=pause)
+        wait(running_and_ready, self.command[0], seconds, pause)
 
     def memory_mb(self, key: str) -> float:
         """Returns 0 for a process that has ended, because sampling goes on during restarts."""

@@ -13,6 +13,7 @@ import subprocess
 import threading
 import time
 from functools import partial
+from typing import Any
 
 from .processes import Cost, Process, RunError, wait
 
@@ -58,10 +59,14 @@ def require_free(port: int) -> None:
 class Store:
     """A cluster of etcd or Quorate. Its figures are sums over the members."""
 
-    def __init__(self, program: pathlib.Path, work: pathlib.Path, size: int) -> None:
+    def __init__(
+        self, program: pathlib.Path, work: pathlib.Path, size: int, *, kubeadm: bool = True, quota_gib: int = 8
+    ) -> None:
+        """Without `kubeadm`, the members use neither TLS nor the initial corruption check."""
+        scheme = "https" if kubeadm else "http"
         self.work = work
-        self.urls = [f"https://{HOST}:{CLIENT_PORT + 10 * i}" for i in range(size)]
-        peers = [f"https://{HOST}:{PEER_PORT + 10 * i}" for i in range(size)]
+        self.urls = [f"{scheme}://{HOST}:{CLIENT_PORT + 10 * i}" for i in range(size)]
+        peers = [f"{scheme}://{HOST}:{PEER_PORT + 10 * i}" for i in range(size)]
         self.members: list[Process] = []
         for i in range(size):
             for port in (CLIENT_PORT, PEER_PORT, METRICS_PORT):
@@ -75,16 +80,17 @@ class Store:
                 "initial-advertise-peer-urls": peers[i],
                 "listen-metrics-urls": f"http://{HOST}:{METRICS_PORT + 10 * i}",
                 "initial-cluster": ",".join(f"m{n}={peer}" for n, peer in enumerate(peers)),
-                "feature-gates": "InitialCorruptCheck=true",
                 "snapshot-count": "10000",
                 "watch-progress-notify-interval": "5s",
-                "quota-backend-bytes": str(8 << 30),
+                "quota-backend-bytes": str(quota_gib << 30),
             }
-            for side in ("", "peer-"):
-                flags[f"{side}cert-file"] = f"{work}/store.crt"
-                flags[f"{side}key-file"] = f"{work}/store.key"
-                flags[f"{side}trusted-ca-file"] = f"{work}/ca.crt"
-                flags[f"{side}client-cert-auth"] = "true"
+            if kubeadm:
+                flags["feature-gates"] = "InitialCorruptCheck=true"
+                for side in ("", "peer-"):
+                    flags[f"{side}cert-file"] = f"{work}/store.crt"
+                    flags[f"{side}key-file"] = f"{work}/store.key"
+                    flags[f"{side}trusted-ca-file"] = f"{work}/ca.crt"
+                    flags[f"{side}client-cert-auth"] = "true"
             command = [str(program), *(f"--{flag}={value}" for flag, value in flags.items())]
             self.members.append(Process(command, work / f"m{i}.log"))
 
@@ -96,8 +102,20 @@ class Store:
                 raise http.client.HTTPException(f"GET {path}: {response.status}")
             return response.read()
 
+    def status(self, member: int) -> Any:
+        """Works only without TLS."""
+        with contextlib.closing(http.client.HTTPConnection(HOST, CLIENT_PORT + 10 * member, timeout=10)) as connection:
+            connection.request("POST", "/v3/maintenance/status", "{}")
+            response = connection.getresponse()
+            if response.status != 200:
+                raise http.client.HTTPException(f"status of member {member}: {response.status}")
+            return json.load(response)
+
+    def metrics(self, member: int = 0) -> Metrics:
+        return parse_metrics(self.get("/metrics", member))
+
     def metric(self, name: str) -> float:
-        metrics = parse_metrics(self.get("/metrics"))
+        metrics = self.metrics()
         if name not in metrics:
             raise RunError(f"the store lacks the metric {name}")
         return metrics[name]
