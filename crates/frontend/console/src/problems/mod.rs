@@ -1,11 +1,13 @@
 //! Finds problems in the state of a cluster, and says what to do about them.
 
+mod causes;
 mod remedies;
 mod reported;
 mod space;
 #[cfg(test)]
 mod tests;
 
+use causes::Cause;
 use model::pb::etcdserverpb::AlarmType;
 use model::pb::quorate::console::v1::finding::Kind;
 use model::pb::quorate::console::v1::problem::Severity::{self, Critical, Warning};
@@ -23,23 +25,28 @@ const USED_PERCENT: i64 = 85;
 const EXPIRY_MS: i64 = 21 * DAY_MS;
 const DAY_MS: i64 = 86_400_000;
 
-/// Returns the problems in the other fields of the response, most urgent first.
+/// Returns the problems in the other fields of the response, one for each cause, most urgent first.
 pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
     problems_with_health(overview, &[])
 }
 
 /// Like [`problems`], with what the members know about themselves.
 pub fn problems_with_health(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<Problem> {
+    causes::merge(symptoms(overview, health))
+}
+
+/// Returns everything that is wrong, with its cause if other symptoms can share it.
+fn symptoms(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<(Option<Cause>, Problem)> {
     let mut found = Found::default();
     let has_leader =
         overview.leader != 0 || health.iter().any(|health| !reported::has(health, Kind::NoLeader));
     reported::add_outages(overview, health, &mut found);
+    let cut_off = reported::add_links(overview, health, &mut found);
     // Otherwise only the member that was asked lacks the leader.
     if overview.leader != 0 || !has_leader {
-        quorum(overview, &mut found);
+        quorum(overview, &cut_off, &mut found);
     }
     alarms(overview, health, &mut found);
-    let cut_off = reported::add_links(overview, health, &mut found);
     for member in &overview.members {
         let health = health.iter().find(|health| health.member == member.id);
         match &member.status {
@@ -59,11 +66,7 @@ pub fn problems_with_health(overview: &OverviewResponse, health: &[MemberHealth]
     versions(overview, &mut found);
     migration(overview, &mut found);
     unchecked(overview, health, &mut found);
-    // Stable, so that the order above decides among equals.
-    found
-        .problems
-        .sort_by_key(|problem| problem.severity != Critical as i32);
-    found.problems
+    found.symptoms
 }
 
 /// Returns the kinds of the problems that follow from the figures of one member.
@@ -84,32 +87,43 @@ pub fn kinds_in_status(status: MemberStatus, time_ms: i64) -> Vec<Kind> {
 
 #[derive(Default)]
 struct Found {
-    problems: Vec<Problem>,
+    symptoms: Vec<(Option<Cause>, Problem)>,
     kinds: Vec<Kind>,
 }
 
 impl Found {
     /// Adds a problem with the usual severity and advice of its kind.
     fn add_kind(&mut self, kind: Kind, member: u64, description: String) -> &mut Problem {
-        let position = self.problems.len();
+        let position = self.symptoms.len();
         self.add(
+            Some(Cause::of(kind, member)),
             remedies::severity(kind),
             member,
             description,
             &remedies::advice(kind),
         );
         self.kinds.push(kind);
-        &mut self.problems[position]
+        &mut self.symptoms[position].1
     }
 
     /// Adds a problem that no single member can find.
-    fn add(&mut self, severity: Severity, member: u64, description: String, advice: &str) {
-        self.problems.push(Problem {
-            severity: severity as i32,
-            member,
-            description,
-            advice: advice.to_owned(),
-        });
+    fn add(
+        &mut self,
+        cause: Option<Cause>,
+        severity: Severity,
+        member: u64,
+        description: String,
+        advice: &str,
+    ) {
+        self.symptoms.push((
+            cause,
+            Problem {
+                severity: severity as i32,
+                member,
+                description,
+                advice: advice.to_owned(),
+            },
+        ));
     }
 }
 
@@ -136,20 +150,28 @@ fn has_quorum(overview: &OverviewResponse) -> bool {
     overview.leader != 0 && alive > total / 2
 }
 
-fn quorum(overview: &OverviewResponse, found: &mut Found) {
+fn quorum(overview: &OverviewResponse, cut_off: &[u64], found: &mut Found) {
+    let is_down = |member: &MemberOverview| member.status.is_none() && !cut_off.contains(&member.id);
+    let cause = if overview.members.iter().any(is_down) {
+        Cause::MissingMembers
+    } else {
+        Cause::Cluster(Kind::BrokenLink)
+    };
     let (total, alive) = voters(overview);
     let quorum = total / 2 + 1;
     let has_etcd = overview.members.iter().any(|member| member.runs_etcd);
     if overview.leader == 0 && alive >= quorum && !has_etcd {
         found.add(
+            Some(cause),
             Critical,
             0,
             format!("There is no leader, although {alive} of {total} voting members respond."),
             "An election takes a few seconds. If this lasts, look in `quoratectl events` for disks that hang, and check the \
-             network between the other members. Neither force nor restore.\nSee docs/emergency.md#no-quorum",
+             network between the other members. Don't use `--force-new-cluster` or restore a backup.\nSee docs/emergency.md#no-quorum",
         );
     } else if !has_quorum(overview) {
         found.add(
+            Some(cause),
             Critical,
             0,
             match (overview.leader, has_etcd) {
@@ -164,6 +186,7 @@ fn quorum(overview: &OverviewResponse, found: &mut Found) {
         );
     } else if total > 1 && alive <= quorum && alive < total {
         found.add(
+            Some(cause),
             Critical,
             0,
             format!(
@@ -173,6 +196,7 @@ fn quorum(overview: &OverviewResponse, found: &mut Found) {
         );
     } else if total == 2 {
         found.add(
+            None,
             Warning,
             0,
             "The cluster stops if it loses one of its 2 voting members.".to_owned(),
@@ -195,6 +219,7 @@ fn missing(member: &MemberOverview, has_quorum: bool, found: &mut Found) {
         false if found.kinds.contains(&Kind::SplitBrain) => {
             let description = format!("{name} does not respond: {}.", member.error);
             return found.add(
+                Some(Cause::MissingMembers),
                 Warning,
                 member.id,
                 description,
@@ -213,7 +238,13 @@ fn missing(member: &MemberOverview, has_quorum: bool, found: &mut Found) {
         }
         false => "Members cannot be removed or added without a quorum.",
     };
-    found.add(Warning, member.id, description, &format!("{check}\n{if_lost}"));
+    found.add(
+        Some(Cause::MissingMembers),
+        Warning,
+        member.id,
+        description,
+        &format!("{check}\n{if_lost}"),
+    );
 }
 
 fn alarms(overview: &OverviewResponse, health: &[MemberHealth], found: &mut Found) {
@@ -282,7 +313,7 @@ fn check(member: &MemberOverview, status: &MemberStatus, health: Option<&MemberH
             format!("The store of {name} has reached {used} % of its quota."),
         );
         problem.advice = match is_advised {
-            true => "Follow the steps above.".to_owned(),
+            true => String::new(),
             false => format!("{} {}", space::advice(Some(status), health, ""), problem.advice),
         };
     }
@@ -351,6 +382,7 @@ fn migration(overview: &OverviewResponse, found: &mut Found) {
     let etcd = overview.members.iter().filter(|member| member.runs_etcd).count();
     if etcd > 0 {
         found.add(
+            None,
             Warning,
             0,
             format!("A migration is in progress: {etcd} of {total} members run etcd, and their health is not checked here."),
@@ -371,6 +403,7 @@ fn unchecked(overview: &OverviewResponse, health: &[MemberHealth], found: &mut F
         .collect();
     if !health.is_empty() && !names.is_empty() {
         found.add(
+            None,
             Warning,
             0,
             format!(
@@ -396,6 +429,7 @@ fn versions(overview: &OverviewResponse, found: &mut Found) {
     versions.dedup();
     if versions.len() > 1 {
         found.add(
+            None,
             Warning,
             0,
             format!("The members have different versions: {}.", versions.join(", ")),

@@ -50,7 +50,7 @@ pub(super) fn advice(kind: Kind) -> String {
             "monitoring.md#storewritesstalled",
         ),
         Kind::SlowRequests => (
-            "The page Slow requests of the console lists them.",
+            "The console's Slow requests page lists them.",
             "troubleshooting.md#slow-requests",
         ),
         Kind::FailedRequests => (

@@ -1,6 +1,6 @@
 //! Turns the findings of each member into problems of the cluster.
 
-use super::{Found, name, voters};
+use super::{Cause, Found, name, voters};
 use crate::pb::finding::Kind;
 use crate::pb::problem::Severity::Critical;
 use crate::pb::{MemberHealth, MemberOverview, OverviewResponse};
@@ -35,14 +35,7 @@ pub(super) fn add(member: &MemberOverview, health: &MemberHealth, has_leader: bo
             Kind::SplitBrain => {}
             // All members count the same keys.
             Kind::QuotaNearLimit => {
-                let description = format!("The {}.", finding.detail);
-                if !found
-                    .problems
-                    .iter()
-                    .any(|problem| problem.description == description)
-                {
-                    found.add_kind(Kind::QuotaNearLimit, 0, description);
-                }
+                found.add_kind(Kind::QuotaNearLimit, 0, format!("The {}.", finding.detail));
             }
             kind => {
                 found.add_kind(kind, member.id, format!("{name} reports: {}.", finding.detail));
@@ -77,10 +70,11 @@ pub(super) fn add_outages(overview: &OverviewResponse, health: &[MemberHealth], 
         let description =
             format!("Writes have stopped: only {working} of {total} voting members can write their log.");
         found.add(
+            Some(Cause::Cluster(Kind::StalledLog)),
             Critical,
             0,
             description,
-            "Repair the disks named below. Neither force nor restore.\nSee docs/monitoring.md#memberlags",
+            "Repair the disks named below. Don't use `--force-new-cluster` or restore a backup.\nSee docs/monitoring.md#memberlags",
         );
     }
 }
@@ -119,7 +113,7 @@ pub(super) fn add_links(overview: &OverviewResponse, health: &[MemberHealth], fo
         for other in &running[position + 1..] {
             if is_broken(one.id, other.id) || is_broken(other.id, one.id) {
                 let description = format!(
-                    "The link between {} and {} is broken, although both run.",
+                    "The link between {} and {} is broken, although both are running.",
                     one.name, other.name
                 );
                 found.add_kind(

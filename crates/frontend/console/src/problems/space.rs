@@ -16,12 +16,13 @@ pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth
             size(quota)
         ),
         Some(history @ 0..) if history >= used / 4 => format!(
-            "Old revisions take {} of {}. Remove them with {compact}. Set `auto-compaction-retention` to keep them small.",
+            "Old revisions take {} of {}. Remove them with {compact}. Set `auto-compaction-retention` to keep them small. \
+             `quoratectl du` shows which prefixes they belong to.",
             size(history),
             size(used)
         ),
         Some(history @ 0..) => format!(
-            "Old revisions take only {} of {}. Delete keys that are not needed: `quoratectl tree` shows their sizes. Run \
+            "Old revisions take only {} of {}. Delete keys that are not needed: `quoratectl du` shows their sizes. Run \
              `quoratectl compaction --physical` with the new revision, then {defrag}.",
             size(history),
             size(used)

@@ -24,8 +24,19 @@ fn cluster(members: u64) -> OverviewResponse {
     }
 }
 
+/// Returns all symptoms, and checks that merging them loses none.
 fn descriptions(overview: &OverviewResponse) -> Vec<String> {
-    let found = problems(overview).into_iter();
+    let mut found: Vec<Problem> = symptoms(overview, &[])
+        .into_iter()
+        .map(|(_, symptom)| symptom)
+        .collect();
+    found.sort_by_key(|symptom| symptom.severity() != Critical);
+    let merged = format!("{:?}", problems(overview));
+    assert!(
+        found.iter().all(|symptom| merged.contains(&symptom.description)),
+        "{merged}"
+    );
+    let found = found.into_iter();
     let text = |problem: Problem| format!("{:?} {}", problem.severity(), problem.description);
     found.map(text).collect()
 }
@@ -110,13 +121,15 @@ fn outages_name_existing_sections_of_the_manual() {
         assert!(!references.is_empty(), "{problem:?}");
         for reference in references {
             let (page, rest) = reference.split_once('#').unwrap();
-            let anchor = rest.split('.').next().unwrap();
+            let anchor = rest.split(['.', '\n']).next().unwrap();
             let title = format!("## {}\n", anchor.replace('-', " "));
             let page =
                 std::fs::read_to_string(format!("{}/../../../docs/{page}", env!("CARGO_MANIFEST_DIR")));
             let page = page.unwrap().to_lowercase();
-            let old_anchor = format!("<a id=\"{anchor}\"></a>");
-            assert!(page.contains(&title) || page.contains(&old_anchor), "{reference}");
+            assert!(
+                page.contains(&title) || page.contains(&format!("<a id=\"{anchor}\">")),
+                "{reference}"
+            );
         }
     }
 }
@@ -209,11 +222,9 @@ fn every_member_names_a_broken_link() {
             member.status.take_if(|_| !reached.contains(&member.id));
         }
         let found = problems_with_health(&overview, &Vec::from_iter(reached.map(health)));
-        let found: Vec<&str> = found.iter().map(|problem| &*problem.description).collect();
-        assert_eq!(
-            found,
-            [first, "The link between m1 and m3 is broken, although both run."]
-        );
+        assert_eq!(found.len(), 1, "{found:?}");
+        assert_eq!(found[0].description, first);
+        assert!(found[0].advice.contains("The link between m1 and m3 is broken"));
     }
 }
 
@@ -240,5 +251,57 @@ fn outages_come_first_and_members_without_a_report_are_not_healthy() {
             problems_with_health(&cluster(3), &health)[0].description,
             expected
         );
+    }
+}
+
+/// Fault: one cause fills the page with banners, or hides an unrelated problem.
+#[test]
+fn one_cause_is_one_problem() {
+    let mut filling = cluster(3);
+    for member in &mut filling.members {
+        member.status.as_mut().unwrap().db_in_use_bytes = 99;
+    }
+    let mut full = filling.clone();
+    full.alarms.extend((1..=3).map(|member_id| AlarmMember {
+        member_id,
+        alarm: AlarmType::Nospace as i32,
+    }));
+    let mut degraded = cluster(3);
+    degraded.members[2].status = None;
+    for (mut overview, kinds, title) in [
+        (
+            full,
+            &[Kind::StoreFull, Kind::FailedRequests][..],
+            "The store is full",
+        ),
+        (filling, &[], "99 % of its quota"),
+        (degraded, &[], "one more member"),
+        (
+            cluster(3),
+            &[Kind::FailedRequests, Kind::QuotaNearLimit],
+            "QUOTA_NEAR_LIMIT",
+        ),
+        (
+            cluster(3),
+            &[Kind::SlowRequests, Kind::StalledLog, Kind::SlowLog],
+            "Writes have stopped",
+        ),
+        (cluster(3), &[Kind::LeaderChanges], "LEADER_CHANGES"),
+    ] {
+        let health = [1, 2, 3].map(|member| {
+            let mut health = MemberHealth::default();
+            health.member = member;
+            health
+                .findings
+                .extend(kinds.iter().map(|kind| kind.found(kind.as_str_name())));
+            health
+        });
+        let found = problems_with_health(&overview, &health);
+        assert!(
+            found.len() == 1 && found[0].description.contains(title),
+            "{found:?}"
+        );
+        overview.members[0].status.as_mut().unwrap().disk_free_bytes = 5;
+        assert_eq!(problems_with_health(&overview, &health).len(), 2, "{title}");
     }
 }

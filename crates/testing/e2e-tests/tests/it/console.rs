@@ -95,10 +95,10 @@ async fn the_overview_names_a_lost_member() {
         let problems = overview["problems"].as_array().cloned().unwrap_or_default();
         let texts: Vec<&str> = problems
             .iter()
-            .filter_map(|problem| problem["description"].as_str())
+            .filter_map(|problem| problem["advice"].as_str())
             .collect();
-        let is_named = texts.iter().any(|text| text.contains("does not respond"));
-        anyhow::ensure!(is_named && texts.len() == 2, "{texts:?}");
+        let is_named = texts.iter().any(|text| text.contains("m2 does not respond"));
+        anyhow::ensure!(is_named && problems.len() == 1, "{texts:?}");
         Ok(())
     })
     .await;
