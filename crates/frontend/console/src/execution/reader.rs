@@ -207,6 +207,31 @@ impl<'a> Reader<'a> {
         Ok((changes, next.filter(|next| next.main >= min_revision)))
     }
 
+    /// Visits the keys and sizes of the versions that some changes before `before` have made obsolete. Returns the position
+    /// of the rest.
+    pub(crate) async fn old_versions(
+        &self,
+        range: &KeyRange,
+        before: RevisionKey,
+        visit: &mut (dyn FnMut(&[u8], usize) -> Result<()> + Send),
+    ) -> Result<Option<RevisionKey>> {
+        self.budget.pause(CHECK_STEPS).await;
+        let readable = &self.readable(range);
+        let read = HistoryRead {
+            range,
+            readable,
+            before,
+            min_revision: Revision(0),
+            with_values: true,
+        };
+        self.access().source.old_versions(&read, &mut |key, bytes| {
+            if readable.iter().any(|range| range.contains(key)) {
+                visit(key, bytes)?;
+            }
+            Ok(())
+        })
+    }
+
     /// Visits the keys of some changes before `before`, and possibly older ones than `min_revision`. Returns the number of
     /// changes that were read, and the position of the rest.
     pub async fn history_keys(

@@ -51,6 +51,25 @@ pub trait Source: Send + Sync {
         self.history(read, &mut |_, _, kv, _| visit(&Kv::decode(kv)?.key))
     }
 
+    /// Like [`history_keys`](Self::history_keys), with the key and size of each replaced version and each tombstone.
+    #[doc(hidden)]
+    fn old_versions(
+        &self,
+        read: &HistoryRead<'_>,
+        visit: &mut dyn FnMut(&[u8], usize) -> Result<()>,
+    ) -> Result<Option<RevisionKey>> {
+        self.history(read, &mut |_, kind, kv, prev_kv| {
+            let kv = Kv::decode(kv)?;
+            if !prev_kv.is_empty() {
+                visit(&kv.key, prev_kv.len())?;
+            }
+            if kind == EventKind::Delete {
+                visit(&kv.key, kv.encoded.len())?;
+            }
+            Ok(())
+        })
+    }
+
     /// Returns at most `max` keys that split a range into parts of similar size; none if that is unknown.
     fn splits(&self, _range: &KeyRange, _max: usize) -> Vec<Bytes> {
         Vec::new()
@@ -218,6 +237,22 @@ impl<V: Borrow<View> + Send + Sync> Source for V {
         let view = self.borrow();
         let part = view.history_before(read.before, HISTORY_ROWS, READ_BYTES, &wanted)?;
         state.into_inner().1.map(|()| part.next)
+    }
+
+    fn old_versions(
+        &self,
+        read: &HistoryRead<'_>,
+        visit: &mut dyn FnMut(&[u8], usize) -> Result<()>,
+    ) -> Result<Option<RevisionKey>> {
+        let mut result = Ok(());
+        let next = self
+            .borrow()
+            .old_versions_before(read.before, READ_BYTES, &mut |key, bytes| {
+                if result.is_ok() {
+                    result = visit(key, bytes);
+                }
+            })?;
+        result.map(|()| next)
     }
 
     fn splits(&self, range: &KeyRange, max: usize) -> Vec<Bytes> {

@@ -49,14 +49,7 @@ impl Query<TreeResponse> {
     /// Prepares the query for the children of a prefix.
     pub fn tree(request: TreeRequest, host: Box<dyn Host>) -> Result<Self> {
         let mut next = Some(Cursor::decode(&request.cursor)?.map_or(Bytes::new(), |cursor| cursor.position));
-        let tree = Tree {
-            separator: match request.separator.is_empty() {
-                true => Bytes::from_static(b"/"),
-                false => request.separator,
-            },
-            prefix: request.prefix,
-            with_bytes: request.with_bytes,
-        };
+        let tree = Tree::requested(request.prefix, request.separator, request.with_bytes);
         let (range, nodes_max) = (with_prefix(&tree.prefix), limit(request.limit, 1000, 10_000));
         Ok(Query::new(range, request.serializable, host, |run| async move {
             let reader = &run.reader;
@@ -86,6 +79,29 @@ impl Query<TreeResponse> {
 }
 
 impl Tree {
+    pub(super) fn requested(prefix: Bytes, mut separator: Bytes, with_bytes: bool) -> Tree {
+        if separator.is_empty() {
+            separator = Bytes::from_static(b"/");
+        }
+        Tree {
+            prefix,
+            separator,
+            with_bytes,
+        }
+    }
+
+    /// Returns the name of the node that contains a key, and whether that node is a prefix.
+    pub(super) fn child<'k>(
+        &self,
+        key: &'k [u8],
+        separator: &memchr::memmem::Finder<'_>,
+    ) -> (&'k [u8], bool) {
+        match separator.find(key.get(self.prefix.len()..).unwrap_or_default()) {
+            Some(position) => (&key[..self.prefix.len() + position + self.separator.len()], true),
+            None => (key, false),
+        }
+    }
+
     /// Returns the next nodes from `start` on, at most `nodes_max`. Considers only keys in the sorted ranges.
     pub fn slice(
         &self,
@@ -98,7 +114,7 @@ impl Tree {
     }
 
     /// Returns the next nodes. After the time `end`, a large node is the last one.
-    async fn page(
+    pub(super) async fn page(
         &self,
         reader: &Reader<'_>,
         start: &Bytes,
@@ -155,15 +171,11 @@ impl Tree {
         separator: &memchr::memmem::Finder<'_>,
         budget: &Budget,
     ) -> Result<TreeNode> {
-        let key = version.key();
-        let position = separator.find(key.get(self.prefix.len()..).unwrap_or_default());
-        let len = position.map_or(key.len(), |position| {
-            self.prefix.len() + position + self.separator.len()
-        });
-        budget.keep(len)?;
+        let (name, is_prefix) = self.child(version.key(), separator);
+        budget.keep(name.len())?;
         let mut node = TreeNode {
-            name: Bytes::copy_from_slice(&key[..len]),
-            is_prefix: position.is_some(),
+            name: Bytes::copy_from_slice(name),
+            is_prefix,
             ..Default::default()
         };
         if !node.is_prefix {

@@ -55,7 +55,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 /// A host with a limit for memory.
-struct Limited(usize);
+pub(crate) struct Limited(pub(crate) usize);
 
 impl Host for Limited {
     fn now(&self) -> Duration {
@@ -71,16 +71,17 @@ impl Host for Limited {
     }
 }
 
-/// Leases with one key each.
-struct Sessions(Vec<(LeaseId, String)>);
+/// Leases and their keys.
+pub(crate) struct Sessions(pub(crate) Vec<(LeaseId, String)>);
 
 impl Leases for Sessions {
     fn list(
         &self,
         reserve: &mut dyn FnMut(usize) -> Result<(), QueryError>,
     ) -> Result<Vec<LeaseId>, QueryError> {
-        reserve(self.0.len())?;
-        Ok(self.0.iter().map(|session| session.0).collect())
+        let leases = std::collections::BTreeSet::from_iter(self.0.iter().map(|session| session.0));
+        reserve(leases.len())?;
+        Ok(leases.into_iter().collect())
     }
 
     fn keys(
@@ -128,7 +129,7 @@ fn run<R: Message + Default + 'static>(
 }
 
 /// Runs a query without a limit, and checks that it fails with little memory.
-fn check<R: Message + Default + 'static>(
+pub(crate) fn check<R: Message + Default + 'static>(
     fixture: &Fixture,
     query: impl Fn(Box<dyn Host>) -> Result<Query<R>, QueryError>,
 ) -> (R, usize) {

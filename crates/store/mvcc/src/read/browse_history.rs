@@ -104,6 +104,40 @@ impl View {
         Ok(part)
     }
 
+    /// Visits the key and size of each version that a change before `before` has replaced, and of each tombstone: what a
+    /// compaction would remove. Stops after `bytes_max` bytes of changes, and returns `before` for the rest.
+    #[doc(hidden)]
+    pub fn old_versions_before(
+        &self,
+        before: RevisionKey,
+        bytes_max: usize,
+        visit: &mut dyn FnMut(&[u8], usize),
+    ) -> Result<Option<RevisionKey>> {
+        let oldest = first_key_of(Revision(self.compacted.0.max(0)).next()).encode();
+        let before = before.encode();
+        if before <= oldest {
+            return Ok(None);
+        }
+        let bounds = (Bound::Included(&oldest[..]), Bound::Excluded(&before[..]));
+        let mut cursor = self.snapshot.scan(ColumnFamily::Log, bounds)?;
+        let mut bytes = 0;
+        while let Some((row_key, row)) = cursor.prev()? {
+            let change = LogRow::parse(row)?;
+            let key = Fields::parse(change.row.kv)?.key;
+            if let Some(replaced) = change.replaced {
+                visit(key, replaced.kv_len as usize);
+            }
+            if change.row.kind == EventKind::Delete {
+                visit(key, change.row.kv.len());
+            }
+            bytes += row_key.len() + row.len();
+            if bytes >= bytes_max {
+                return log_revision(row_key).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns the wanted keys that changed after revision `after`, up to and including `until`, in order. Returns `None`
     /// if this would take more than `rows_max` changes of any keys.
     ///
