@@ -12,7 +12,7 @@ const FORMATS: &[&str] = &["simple", "table", "json", "fields", "protobuf"];
 /// Flags of all commands. `options` lists them.
 #[derive(Args, Clone, Debug)]
 pub struct Global {
-    /// Addresses of the cluster's members, separated by commas
+    /// Comma-separated addresses of cluster members
     #[arg(
         long,
         global = true,
@@ -28,28 +28,28 @@ pub struct Global {
     /// Print byte strings and IDs in hexadecimal
     #[arg(long, global = true)]
     pub hex: bool,
-    /// Timeout for connecting
+    /// Connection timeout
     #[arg(long, global = true, default_value = "2s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
     pub dial_timeout: Duration,
     /// Timeout for short commands
     #[arg(long, global = true, default_value = "5s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
     pub command_timeout: Duration,
-    /// Idle time after which the connection is checked with a ping
+    /// Idle time before a keepalive ping is sent
     #[arg(long, global = true, default_value = "2s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
     pub keepalive_time: Duration,
-    /// Timeout for the response to a ping
+    /// How long to wait for a keepalive response
     #[arg(long, global = true, default_value = "6s", value_parser = grammar::parse_timeout, value_name = "DURATION")]
     pub keepalive_timeout: Duration,
-    /// Largest request in bytes, 0 for 2 MiB
+    /// Maximum request size in bytes, 0 for 2 MiB
     #[arg(long, global = true, default_value = "0", value_parser = grammar::parse_size, value_name = "BYTES")]
     pub max_request_bytes: usize,
-    /// Largest response in bytes, 0 for 2 GiB
+    /// Maximum response size in bytes, 0 for 2 GiB
     #[arg(long, global = true, default_value = "0", value_parser = grammar::parse_size, value_name = "BYTES")]
     pub max_recv_bytes: usize,
     /// Connect without TLS unless an address or a certificate flag requires it
     #[arg(long, global = true, default_value = "true", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL", hide_possible_values = true, action = ArgAction::Set)]
     pub insecure_transport: bool,
-    /// Accept addresses without TLS from DNS
+    /// Accept non-TLS endpoints from DNS discovery
     #[arg(long, global = true, default_value = "true", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL", hide_possible_values = true, action = ArgAction::Set)]
     pub insecure_discovery: bool,
     /// Accept any server certificate (insecure, for tests only)
@@ -73,7 +73,7 @@ pub struct Global {
         hide_default_value = true
     )]
     pub auth_jwt_token: String,
-    /// User name. Asks for the password if none is given
+    /// User name. Prompts for the password if none is given
     #[arg(
         value_name = "USER[:PASSWORD]",
         long,
@@ -82,7 +82,7 @@ pub struct Global {
         hide_default_value = true
     )]
     pub user: String,
-    /// Password of the user
+    /// The user's password
     #[arg(long, global = true, default_value = "", hide_default_value = true)]
     pub password: String,
     /// Domain whose SRV records list the endpoints

@@ -153,7 +153,7 @@ pub fn is_write(command: &str) -> bool {
         "put" | "del" | "txn" | "compaction" | "move-leader" => true,
         "lease" | "member" | "alarm" | "downgrade" | "auth" | "user" | "role" => !matches!(
             words.next(),
-            Some("list" | "get" | "status" | "timetolive" | "keep-alive" | "validate")
+            Some("list" | "get" | "status" | "timetolive" | "owners" | "keep-alive" | "validate")
         ),
         _ => false,
     }

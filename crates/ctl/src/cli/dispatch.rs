@@ -6,8 +6,8 @@ use crate::command::access::{auth, role, user};
 use crate::command::cluster::{
     alarm, defrag, downgrade, endpoint, events, member, move_leader, snapshot, top,
 };
-use crate::command::coordination::{elect, lease, lock};
-use crate::command::exploration::{diff, history, search, tree};
+use crate::command::coordination::{elect, lease, lock, locks, services};
+use crate::command::exploration::{diff, du, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
 use crate::command::transfer::{export, import, rollback};
 use crate::command::{check, completion, make_mirror, migrate, site};
@@ -56,6 +56,8 @@ async fn run_with(context: &Context, command: Command) -> Result {
         Command::Snapshot(command) => snapshot::run(context, command).await,
         Command::Downgrade(command) => downgrade::run(context, command).await,
         Command::Lock(flags) => lock::run(context, flags).await,
+        Command::Locks(flags) => locks::run(context, flags).await,
+        Command::Services(flags) => services::run(context, flags).await,
         Command::Elect(flags) => elect::run(context, flags).await,
         Command::Auth(command) => auth::run(context, command).await,
         Command::User(command) => user::run(context, command).await,
@@ -64,6 +66,7 @@ async fn run_with(context: &Context, command: Command) -> Result {
         Command::Migrate(command) => migrate::run(context, command).await,
         Command::Check(command) => check::run(context, command).await,
         Command::Tree(flags) => tree::run(context, flags).await,
+        Command::Du(flags) => du::run(context, flags).await,
         Command::Search(flags) => search::run(context, flags).await,
         Command::History(flags) => history::run(context, flags).await,
         Command::Diff(flags) => diff::run(context, flags).await,

@@ -5,8 +5,8 @@ use crate::command::access::{auth, role, user};
 use crate::command::cluster::{
     alarm, defrag, downgrade, endpoint, events, member, move_leader, snapshot, top,
 };
-use crate::command::coordination::{elect, lease, lock};
-use crate::command::exploration::{diff, history, search, tree};
+use crate::command::coordination::{elect, lease, lock, locks, services};
+use crate::command::exploration::{diff, du, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
 use crate::command::transfer::{export, import, rollback};
 use crate::command::{check, completion, make_mirror, migrate, site};
@@ -23,10 +23,13 @@ pub const GROUPS: &[Group] = &[
     ),
     (
         "Exploration:",
-        &["console", "ui", "tree", "search", "history", "diff"],
+        &["console", "ui", "tree", "du", "search", "history", "diff"],
     ),
     ("Undo, export and import:", &["rollback", "export", "import"]),
-    ("Leases, locks and elections:", &["lease", "lock", "elect"]),
+    (
+        "Leases, locks and elections:",
+        &["lease", "lock", "elect", "locks", "services"],
+    ),
     (
         "Cluster maintenance:",
         &[
@@ -85,7 +88,7 @@ const TOOLS: &[Page] = &[
         path: "options",
         args: &[],
         examples: &[(
-            "Set a flag for all commands of a shell",
+            "Set a flag for the rest of the shell session",
             "export ETCDCTL_ENDPOINTS=10.0.0.1:2379,10.0.0.2:2379",
         )],
     },
@@ -104,6 +107,7 @@ pub fn pages() -> Vec<Page> {
         delete::PAGES,
         diff::PAGES,
         downgrade::PAGES,
+        du::PAGES,
         elect::PAGES,
         endpoint::PAGES,
         events::PAGES,
@@ -113,6 +117,7 @@ pub fn pages() -> Vec<Page> {
         import::PAGES,
         lease::PAGES,
         lock::PAGES,
+        locks::PAGES,
         make_mirror::PAGES,
         member::PAGES,
         migrate::PAGES,
@@ -121,6 +126,7 @@ pub fn pages() -> Vec<Page> {
         role::PAGES,
         rollback::PAGES,
         search::PAGES,
+        services::PAGES,
         site::PAGES,
         snapshot::PAGES,
         top::PAGES,

@@ -8,8 +8,8 @@ use crate::command::access::{auth, role, user};
 use crate::command::cluster::{
     alarm, defrag, downgrade, endpoint, events, member, move_leader, snapshot, top,
 };
-use crate::command::coordination::{elect, lease, lock};
-use crate::command::exploration::{diff, history, search, tree};
+use crate::command::coordination::{elect, lease, lock, locks, services};
+use crate::command::exploration::{diff, du, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
 use crate::command::transfer::{export, import, rollback};
 use crate::command::{check, completion, make_mirror, migrate, site};
@@ -47,7 +47,7 @@ pub struct Cli {
     command: Command,
 }
 
-/// The commands. The aliases are abbreviations that etcdctl accepts, and that our own commands would make ambiguous.
+/// The commands. The aliases are abbreviations that etcdctl or a release accepts, and that newer commands would make ambiguous.
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
     /// Read a key or a range of keys
@@ -71,7 +71,7 @@ pub(crate) enum Command {
     Alarm(alarm::Command),
     /// Defragment storage and release free disk space
     Defrag(defrag::Flags),
-    /// Show health, status and data hashes of members
+    /// Show members' health, status and data hashes
     Endpoint(endpoint::Flags),
     /// Transfer leadership to another member
     MoveLeader(move_leader::Flags),
@@ -84,11 +84,16 @@ pub(crate) enum Command {
     /// Save a backup of the store
     #[command(subcommand, infer_subcommands = true, alias = "s")]
     Snapshot(snapshot::Command),
-    /// Prepare a downgrade of the cluster
+    /// Prepare the cluster for a downgrade
     #[command(subcommand, infer_subcommands = true)]
     Downgrade(downgrade::Command),
     /// Acquire a lock, optionally running a command while holding it
+    #[command(aliases = ["lo", "loc"])]
     Lock(lock::Flags),
+    /// Show who holds each lock or leads each election, and who is waiting
+    Locks(locks::Flags),
+    /// List services and their live instances
+    Services(services::Flags),
     /// Campaign in a leader election, or observe it
     Elect(elect::Flags),
     /// Enable, disable and inspect authentication
@@ -102,32 +107,35 @@ pub(crate) enum Command {
     Role(role::Command),
     /// Copy keys to another cluster and keep them up to date
     MakeMirror(make_mirror::Flags),
-    /// Prepare the replacement of an etcd cluster
+    /// Plan and track a migration from etcd
     #[command(subcommand, infer_subcommands = true)]
     Migrate(migrate::Command),
-    /// Show where the keys are, like a directory
+    /// Browse keys like a directory tree
     Tree(tree::Flags),
-    /// Find keys by a text or pattern in their names and values
+    /// Show which prefixes use the most space, including their history
+    Du(du::Flags),
+    /// Search keys and values for text or a regular expression
+    #[command(alias = "se")]
     Search(search::Flags),
-    /// Show the changes of a key
+    /// Show how a key has changed, when, and by whom
     History(history::Flags),
     /// Compare two revisions
     Diff(diff::Flags),
-    /// List the recent changes of a prefix, or undo them
+    /// List recent changes under a prefix, or undo them
     Rollback(rollback::Flags),
     /// Save a prefix as a readable JSON or YAML file
     Export(export::Flags),
-    /// Write the keys of a JSON or YAML file
+    /// Import keys from a JSON or YAML file
     Import(import::Flags),
-    /// Show the load and the problems of the cluster
+    /// Show cluster health, load, and the busiest users and prefixes
     Top(top::Flags),
-    /// Show elections, alarms and other events of the cluster
+    /// Show elections, alarms and other cluster events
     Events(events::Flags),
     /// Serve the web console on this machine, with your certificates and login
     Console(web::Flags),
-    /// Explore the cluster on the whole terminal
+    /// Explore the cluster in a full-screen terminal UI
     Ui(ui::Flags),
-    /// Test the performance of the cluster
+    /// Test the cluster's performance
     #[command(subcommand, infer_subcommands = true)]
     Check(check::Command),
     /// Print the version

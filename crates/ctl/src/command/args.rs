@@ -10,6 +10,17 @@ pub(crate) fn to_bytes(argument: &OsStr) -> Bytes {
     Bytes::copy_from_slice(argument.as_bytes())
 }
 
+/// Returns the only argument of a command as a prefix, which is empty if there is none.
+pub(crate) fn optional_prefix(args: &[impl AsRef<OsStr>], command: &str) -> Result<Bytes> {
+    match args {
+        [] => Ok(Bytes::new()),
+        [prefix] => Ok(to_bytes(prefix.as_ref())),
+        _ => Err(Failure::arguments(format!(
+            "{command} command accepts one argument as prefix"
+        ))),
+    }
+}
+
 /// Returns the only argument, or the usage error.
 pub(crate) fn single<'a, T>(args: &'a [T], usage: &str) -> Result<&'a T> {
     match args {

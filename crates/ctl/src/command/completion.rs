@@ -12,19 +12,19 @@ pub const PAGES: &[Page] = &[Page {
     args: &[("SHELL", "bash, zsh, fish or powershell")],
     examples: &[
         (
-            "Complete in the current bash",
+            "Enable completion in the current bash session",
             "source <(quoratectl completion bash)",
         ),
         (
-            "Complete in every new bash",
+            "Install completion for bash",
             "quoratectl completion bash > ~/.local/share/bash-completion/completions/quoratectl",
         ),
         (
-            "Complete in every new zsh (the directory must be in $fpath)",
+            "Install completion for zsh (the directory must be in $fpath)",
             "quoratectl completion zsh > ~/.zfunc/_quoratectl",
         ),
         (
-            "Complete in every new fish",
+            "Install completion for fish",
             "quoratectl completion fish > ~/.config/fish/completions/quoratectl.fish",
         ),
     ],

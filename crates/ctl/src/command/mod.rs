@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod args;
+pub(crate) mod attribution;
 pub mod check;
 mod child_input;
 pub mod cluster;

@@ -17,7 +17,8 @@ const DIFF_TIME: Duration = Duration::from_millis(200);
 /// Returns a message of the service as JSON: bytes are base64, and numbers are numbers, as in the other commands.
 pub fn json(name: &str, message: &impl Message) -> Result<Vec<u8>> {
     let pool = DescriptorPool::decode(client::DESCRIPTORS).map_err(Failure::error)?;
-    let descriptor = pool.get_message_by_name(&format!("quorate.console.v1.{name}"));
+    let find = |package| pool.get_message_by_name(&format!("quorate.{package}.v1.{name}"));
+    let descriptor = find("console").or_else(|| find("attribution"));
     let descriptor = descriptor.ok_or_else(|| Failure::error(format!("there is no message {name}")))?;
     let message = DynamicMessage::decode(descriptor, &message.encode_to_vec()[..]).map_err(Failure::error)?;
     let options = SerializeOptions::new()
@@ -30,6 +31,16 @@ pub fn json(name: &str, message: &impl Message) -> Result<Vec<u8>> {
         .map_err(Failure::error)?;
     json.push(b'\n');
     Ok(json)
+}
+
+/// Adds one result of [`json`] to another, as a field.
+pub(crate) fn with_field(object: &[u8], name: &str, value: &[u8]) -> Result<Vec<u8>> {
+    let mut object: serde_json::Map<_, _> = serde_json::from_slice(object).map_err(Failure::error)?;
+    object.insert(
+        name.to_owned(),
+        serde_json::from_slice(value).map_err(Failure::error)?,
+    );
+    Ok(format!("{}\n", serde_json::Value::Object(object)).into_bytes())
 }
 
 /// Returns text that cannot control the terminal. Keys and values are written by other users.

@@ -1,6 +1,7 @@
 //! Responses as text, in etcdctl's output formats.
 
 pub(crate) mod age;
+pub(crate) mod attribution;
 pub mod console;
 mod fields;
 mod json;

@@ -3,7 +3,7 @@
 use super::console::{columns, padded, printable, time};
 use crate::go;
 use client::pb::quorate::console::v1::problem::Severity;
-use client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse};
+use client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse, Problem};
 use std::fmt::Write;
 
 /// Titles of the columns. The first two are aligned to the left.
@@ -38,7 +38,7 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
         .iter()
         .find(|member| member.id == own && now.time_ms != 0)
     {
-        let _ = writeln!(out, "As {} sees it at {}", name(own), time(now.time_ms));
+        let _ = writeln!(out, "Reported by {} at {}", name(own), time(now.time_ms));
     }
     out.push('\n');
     let mut rows = vec![TITLES.map(str::to_owned).to_vec()];
@@ -81,7 +81,7 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
         .members
         .iter()
         .filter(|member| member.status.is_none() && !member.runs_etcd)
-        .filter(|member| !now.problems.iter().any(|problem| problem.member == member.id))
+        .filter(|member| !now.problems.iter().any(|problem| reports(problem, member)))
     {
         let _ = writeln!(
             out,
@@ -104,6 +104,12 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
     out
 }
 
+/// Returns whether a problem already says that a member is missing, possibly as one of several symptoms.
+fn reports(problem: &Problem, member: &MemberOverview) -> bool {
+    let subject = format!("Member {} ", name(member));
+    problem.member == member.id || problem.advice.lines().any(|line| line.starts_with(&subject))
+}
+
 /// Returns the state of the continuous backup, if there is one.
 fn backup(overview: &OverviewResponse) -> Option<String> {
     let backups = overview
@@ -112,7 +118,7 @@ fn backup(overview: &OverviewResponse) -> Option<String> {
         .filter_map(|member| member.status.as_ref()?.backup.as_ref());
     let newest = backups.max_by_key(|backup| (backup.restorable_revision, backup.restorable_ms))?;
     Some(match newest.restorable_ms {
-        0 => "no member has confirmed anything that can be restored".to_owned(),
+        0 => "no restorable backup has been confirmed yet".to_owned(),
         ms => format!(
             "restorable up to {}, revision {}",
             time(ms),

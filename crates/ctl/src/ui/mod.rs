@@ -44,7 +44,7 @@ pub struct Flags {
     /// Allow changes
     #[arg(long)]
     write: bool,
-    /// Text between the levels of keys
+    /// Separator between the levels of a key
     #[arg(long, default_value = "/", value_name = "TEXT")]
     separator: String,
 }

@@ -98,11 +98,11 @@ pub enum Content {
 
 const HELP: &str = "\
 j, k, arrows    next and previous line          g, G            first and last line
-Ctrl-f, Ctrl-b  next and previous page          r               load again
+Ctrl-f, Ctrl-b  next and previous page          r               reload
 Enter           open                            Esc             back
-/TEXT           search below this prefix        q               quit
+/TEXT           search under this prefix        q               quit
 
-:overview       state and problems              :keys [PREFIX]  keys like a directory
+:overview       state and problems              :keys [PREFIX]  browse keys
 :locks          locks and elections             :requests       slow requests
 :leases         leases and their keys           :events         what happened in the cluster
 

@@ -50,11 +50,20 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
         "cluster/member/add" => unary!(member_add),
         "cluster/member/promote" => unary!(member_promote),
         "cluster/member/remove" => unary!(member_remove),
+        "console/authors" => unary!(authors),
         "console/diff" => stream!(diff),
         "console/history" => stream!(history),
+        "console/leased-keys" => unary!(leased_keys),
+        "console/load" => unary!(load),
         "console/locks" => unary!(locks),
         "console/overview" => overview(client, codec, body).await?,
+        "console/owners" => unary!(owners),
         "console/search" => stream!(search),
+        "console/sizes" => {
+            // Reading a long history takes as long as the page waits for it.
+            let response = client.with_timeout(None).sizes(codec.parse(body)?).await?;
+            Reply::Whole(codec.print(&response)?.to_string())
+        }
         "console/slow-requests" => unary!(slow_requests),
         "console/tree" => unary!(tree),
         "console/value" => unary!(value),

@@ -32,6 +32,12 @@ impl CallError {
     }
 }
 
+impl From<CallError> for Failure {
+    fn from(error: CallError) -> Failure {
+        Failure::error(error.message)
+    }
+}
+
 impl From<client::Error> for CallError {
     fn from(error: client::Error) -> CallError {
         let code = match &error {

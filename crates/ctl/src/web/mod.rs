@@ -10,6 +10,8 @@ mod plain;
 mod routes;
 mod watch;
 
+pub(crate) use plain::Plain;
+
 use crate::command::args::none;
 use crate::command::console;
 use crate::context::Context;
@@ -23,7 +25,6 @@ use guard::Guard;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use plain::Plain;
 use routes::Server;
 use std::io::Write;
 use std::net::Ipv4Addr;
@@ -41,7 +42,7 @@ pub const PAGES: &[Page] = &[Page {
     examples: &[
         ("Open the console in a browser", "quoratectl console --open"),
         (
-            "Print the address of the console of a cluster with TLS",
+            "Serve the console for a TLS cluster and print its URL",
             "quoratectl --endpoints=https://10.0.0.1:2379 --cacert=ca.pem --cert=me.pem --key=me.key console",
         ),
     ],
@@ -54,10 +55,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
-    /// Port on 127.0.0.1, 0 for any free one
+    /// Port on 127.0.0.1, 0 to pick a free port
     #[arg(long, default_value_t = 0)]
     port: u16,
-    /// Open the address in the browser
+    /// Open the console in a browser
     #[arg(long)]
     open: bool,
 }

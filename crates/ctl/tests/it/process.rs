@@ -178,6 +178,9 @@ fn quotes_around_endpoints_are_ignored() {
 #[test]
 fn commands_can_be_abbreviated_and_boolean_flags_take_a_value() {
     // The error is about the arguments, so the command was recognized.
+    for (short, command) in [("lo", "lock"), ("loc", "lock"), ("se", "search")] {
+        check(&[short], 128, &format!("Run 'quoratectl {command} --help'"));
+    }
     check(&["mem", "rem"], 128, "member ID is not provided");
     check(
         &["get", "--prefix=false", "--from-key=true", "a", "b"],
@@ -224,7 +227,7 @@ fn commands_flags_and_formats_are_completed() {
     assert_eq!(complete("quoratectl mem"), "member");
     assert_eq!(
         complete("quoratectl lease "),
-        "grant revoke timetolive list keep-alive"
+        "grant revoke timetolive list keep-alive owners"
     );
     assert_eq!(complete("quoratectl get --pre"), "--prefix");
     assert_eq!(complete("quoratectl get --endp"), "--endpoints");

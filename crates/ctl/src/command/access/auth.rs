@@ -18,25 +18,25 @@ pub const PAGES: &[Page] = &[
         path: "auth enable",
         args: &[],
         examples: &[(
-            "Create the administrator and require a password from now on",
+            "Create the root user and turn on authentication",
             "quoratectl user add root\nquoratectl auth enable",
         )],
     },
     Page {
         path: "auth disable",
         args: &[],
-        examples: &[("Stop requiring passwords", "quoratectl --user=root auth disable")],
+        examples: &[("Turn off authentication", "quoratectl --user=root auth disable")],
     },
     Page {
         path: "auth status",
         args: &[],
-        examples: &[("Show whether passwords are required", "quoratectl auth status")],
+        examples: &[("Check whether clients have to log in", "quoratectl auth status")],
     },
 ];
 
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Enable authentication. The user root must exist
+    /// Enable authentication. The root user must exist
     Enable {
         #[arg(hide = true)]
         args: Vec<String>,

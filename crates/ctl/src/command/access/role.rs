@@ -18,18 +18,18 @@ use client::pb::etcdserverpb::{
 pub const PAGES: &[Page] = &[
     Page {
         path: "role add",
-        args: &[("ROLE", "Name of the role")],
+        args: &[("ROLE", "Role name")],
         examples: &[("Add a role", "quoratectl role add reader")],
     },
     Page {
         path: "role delete",
-        args: &[("ROLE", "Name of the role")],
+        args: &[("ROLE", "Role name")],
         examples: &[("Delete a role", "quoratectl role delete reader")],
     },
     Page {
         path: "role get",
-        args: &[("ROLE", "Name of the role")],
-        examples: &[("Show the permissions of a role", "quoratectl role get reader")],
+        args: &[("ROLE", "Role name")],
+        examples: &[("Show a role's permissions", "quoratectl role get reader")],
     },
     Page {
         path: "role list",
@@ -39,25 +39,25 @@ pub const PAGES: &[Page] = &[
     Page {
         path: "role grant-permission",
         args: &[
-            ("ROLE", "Name of the role"),
+            ("ROLE", "Role name"),
             ("TYPE", "read, write or readwrite"),
             ("KEY", "Key, or first key of a range"),
-            ("[RANGE_END]", "End of the range. The range does not include it"),
+            ("[RANGE_END]", "End of the range (exclusive)"),
         ],
         examples: &[(
-            "Allow a role to read all keys below config/",
+            "Allow a role to read all keys under config/",
             "quoratectl role grant-permission --prefix reader read config/",
         )],
     },
     Page {
         path: "role revoke-permission",
         args: &[
-            ("ROLE", "Name of the role"),
+            ("ROLE", "Role name"),
             ("KEY", "Key or range exactly as it was granted"),
             ("[RANGE_END]", "End of the range"),
         ],
         examples: &[(
-            "Withdraw the permission on all keys below config/",
+            "Revoke access to all keys under config/",
             "quoratectl role revoke-permission --prefix reader config/",
         )],
     },
@@ -69,23 +69,23 @@ pub enum Command {
     Add { args: Vec<String> },
     /// Delete a role
     Delete { args: Vec<String> },
-    /// Show the permissions of a role
+    /// Show a role's permissions
     Get { args: Vec<String> },
     /// List all roles
     List {
         #[arg(hide = true)]
         args: Vec<String>,
     },
-    /// Grant a permission on a key or a range of keys to a role
+    /// Grant a role access to a key or a range of keys
     GrantPermission(Range),
-    /// Revoke the permission on a key or a range of keys from a role
+    /// Revoke a role's access to a key or a range of keys
     RevokePermission(Range),
 }
 
 #[derive(Args, Debug)]
 pub struct Range {
     args: Vec<String>,
-    /// Apply to all keys that begin with KEY
+    /// Apply to all keys that start with KEY
     #[arg(long)]
     prefix: bool,
     /// Apply to KEY and all keys after it

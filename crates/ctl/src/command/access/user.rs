@@ -18,7 +18,7 @@ pub const PAGES: &[Page] = &[
         path: "user add",
         args: &[(
             "USER",
-            "Name of the user, or NAME:PASSWORD. Asks for the password if none is given",
+            "User name, or NAME:PASSWORD. Prompts for the password if none is given",
         )],
         examples: &[
             ("Add a user", "quoratectl user add alice"),
@@ -30,12 +30,12 @@ pub const PAGES: &[Page] = &[
     },
     Page {
         path: "user delete",
-        args: &[("USER", "Name of the user")],
+        args: &[("USER", "User name")],
         examples: &[("Delete a user", "quoratectl user delete alice")],
     },
     Page {
         path: "user get",
-        args: &[("USER", "Name of the user")],
+        args: &[("USER", "User name")],
         examples: &[("Show what a user may do", "quoratectl user get --detail alice")],
     },
     Page {
@@ -45,12 +45,12 @@ pub const PAGES: &[Page] = &[
     },
     Page {
         path: "user passwd",
-        args: &[("USER", "Name of the user")],
+        args: &[("USER", "User name")],
         examples: &[("Change a password", "quoratectl user passwd alice")],
     },
     Page {
         path: "user grant-role",
-        args: &[("USER", "Name of the user"), ("ROLE", "Name of the role")],
+        args: &[("USER", "User name"), ("ROLE", "Role name")],
         examples: &[(
             "Grant a role to a user",
             "quoratectl user grant-role alice reader",
@@ -58,7 +58,7 @@ pub const PAGES: &[Page] = &[
     },
     Page {
         path: "user revoke-role",
-        args: &[("USER", "Name of the user"), ("ROLE", "Name of the role")],
+        args: &[("USER", "User name"), ("ROLE", "Role name")],
         examples: &[(
             "Revoke a role from a user",
             "quoratectl user revoke-role alice reader",
@@ -71,10 +71,10 @@ pub enum Command {
     /// Add a user
     Add {
         args: Vec<String>,
-        /// Ask for the password on the terminal instead of reading it from standard input
+        /// Prompt for the password instead of reading it from standard input
         #[arg(value_name = "BOOL", hide_possible_values = true, long, default_value = "true", num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
         interactive: bool,
-        /// Password of the user
+        /// The user's password
         #[arg(value_name = "PASSWORD", long, default_value = "", hide_default_value = true)]
         new_user_password: String,
         /// Create the user without a password, to authenticate with a TLS certificate
@@ -83,10 +83,10 @@ pub enum Command {
     },
     /// Delete a user
     Delete { args: Vec<String> },
-    /// Show the roles of a user
+    /// Show a user's roles
     Get {
         args: Vec<String>,
-        /// Show the permissions of the roles as well
+        /// Also show each role's permissions
         #[arg(long)]
         detail: bool,
     },
@@ -98,7 +98,7 @@ pub enum Command {
     /// Set a user's password
     Passwd {
         args: Vec<String>,
-        /// Ask for the password on the terminal instead of reading it from standard input
+        /// Prompt for the password instead of reading it from standard input
         #[arg(value_name = "BOOL", hide_possible_values = true, long, default_value = "true", num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
         interactive: bool,
     },

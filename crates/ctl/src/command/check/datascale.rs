@@ -19,7 +19,7 @@ pub struct Flags {
     /// Number of keys: s (10,000), m (100,000), l (1,000,000) or xl (3,000,000)
     #[arg(long, default_value = "s", value_name = "SIZE", add = words(&["s", "m", "l", "xl"]))]
     load: String,
-    /// Prefix of the keys to write. There must be no keys with it
+    /// Prefix for the test keys. It must not be in use
     #[arg(long, default_value = "/etcdctl-check-datascale/")]
     prefix: String,
     /// Compact the event history afterwards

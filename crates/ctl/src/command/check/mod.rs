@@ -34,7 +34,7 @@ pub const PAGES: &[Page] = &[
         path: "check datascale",
         args: &[],
         examples: &[(
-            "Measure the memory for 10,000 keys of 1 kB",
+            "Measure the memory usage of 10,000 keys of 1 kB each",
             "quoratectl check datascale",
         )],
     },
@@ -44,7 +44,7 @@ pub const PAGES: &[Page] = &[
 pub enum Command {
     /// Write for 60 seconds and check throughput and latency
     Perf(perf::Flags),
-    /// Write many keys and measure the memory the server uses for them
+    /// Write many keys and measure the server's memory usage
     Datascale(datascale::Flags),
 }
 

@@ -21,7 +21,7 @@ pub struct Flags {
     /// Load: s (150 writes/s), m (1,000), l (8,000) or xl (15,000)
     #[arg(long, default_value = "s", value_name = "SIZE", add = words(&["s", "m", "l", "xl"]))]
     load: String,
-    /// Prefix of the keys to write. There must be no keys with it
+    /// Prefix for the test keys. It must not be in use
     #[arg(long, default_value = "/etcdctl-check-perf/")]
     prefix: String,
     /// Compact the event history afterwards

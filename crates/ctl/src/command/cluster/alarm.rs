@@ -20,7 +20,7 @@ pub const PAGES: &[Page] = &[
         path: "alarm disarm",
         args: &[],
         examples: &[(
-            "Accept writes again after a full store was compacted and defragmented",
+            "Allow writes again after compacting and defragmenting a full store",
             "quoratectl defrag --cluster\nquoratectl alarm disarm",
         )],
     },
@@ -28,7 +28,7 @@ pub const PAGES: &[Page] = &[
 
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Clear all alarms after their cause is fixed
+    /// Clear all alarms. Fix their cause first
     Disarm {
         #[arg(hide = true)]
         args: Vec<String>,

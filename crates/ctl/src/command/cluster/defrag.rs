@@ -16,7 +16,7 @@ pub const PAGES: &[Page] = &[Page {
     path: "defrag",
     args: &[],
     examples: &[(
-        "Defragment all members, one after the other",
+        "Defragment all members, one at a time",
         "quoratectl defrag --cluster",
     )],
 }];

@@ -13,7 +13,7 @@ pub const PAGES: &[Page] = &[
         path: "downgrade validate",
         args: &[("VERSION", "Target version, such as 3.6")],
         examples: &[(
-            "Check whether version 3.6 can follow",
+            "Check whether a downgrade to 3.6 is possible",
             "quoratectl downgrade validate 3.6",
         )],
     },

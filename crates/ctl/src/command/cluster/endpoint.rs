@@ -38,7 +38,7 @@ pub const PAGES: &[Page] = &[
                 "quoratectl endpoint status --cluster -w table",
             ),
             (
-                "Print all columns, whatever the width of the terminal",
+                "Print all columns, regardless of the terminal's width",
                 "quoratectl endpoint status --cluster -w table | less -S",
             ),
         ],
@@ -56,7 +56,7 @@ pub const PAGES: &[Page] = &[
 #[derive(Args, Debug)]
 #[command(infer_subcommands = true)]
 pub struct Flags {
-    /// Ask all members, not only those in --endpoints
+    /// Query all members, not only those in --endpoints
     #[arg(long, global = true)]
     cluster: bool,
     #[command(subcommand)]
@@ -72,12 +72,12 @@ enum Command {
         #[arg(hide = true)]
         args: Vec<String>,
     },
-    /// Show version, database size, leader and Raft progress of members
+    /// Show each member's version, database size, leader and Raft progress
     Status {
         #[arg(hide = true)]
         args: Vec<String>,
     },
-    /// Show a hash of all keys and their history, which must be equal on all members
+    /// Show a hash of all keys and their history, which should match on all members
     Hashkv {
         #[arg(hide = true)]
         args: Vec<String>,

@@ -28,10 +28,10 @@ pub const PAGES: &[Page] = &[Page {
 pub struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
-    /// Show only events of this last period
+    /// Show only events newer than this, such as 10m
     #[arg(long, value_parser = go::parse_duration, value_name = "DURATION")]
     since: Option<Duration>,
-    /// Show only what went wrong
+    /// Show only warnings
     #[arg(long)]
     warnings: bool,
 }

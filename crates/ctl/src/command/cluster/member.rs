@@ -19,23 +19,23 @@ pub const PAGES: &[Page] = &[
         path: "member add",
         args: &[("NAME", "Name of the new member")],
         examples: &[(
-            "Add a member without risk to the quorum, and promote it once it is up to date",
+            "Add a member without risking the quorum, and promote it once it has caught up",
             "quoratectl member add node4 --learner --peer-urls=http://10.0.0.4:2380\nquoratectl member promote 8e9e05c52164694d",
         )],
     },
     Page {
         path: "member remove",
-        args: &[("MEMBER", "ID of the member, as printed by member list")],
+        args: &[("MEMBER", "Member ID, as printed by member list")],
         examples: &[(
-            "Remove a member that will not return",
+            "Remove a member permanently",
             "quoratectl member remove 8e9e05c52164694d",
         )],
     },
     Page {
         path: "member update",
-        args: &[("MEMBER", "ID of the member, as printed by member list")],
+        args: &[("MEMBER", "Member ID, as printed by member list")],
         examples: &[(
-            "Tell the cluster the new address of a member",
+            "Change a member's address",
             "quoratectl member update 8e9e05c52164694d --peer-urls=http://10.0.0.7:2380",
         )],
     },
@@ -46,8 +46,11 @@ pub const PAGES: &[Page] = &[
     },
     Page {
         path: "member promote",
-        args: &[("MEMBER", "ID of the member, as printed by member list")],
-        examples: &[("Let a learner vote", "quoratectl member promote 8e9e05c52164694d")],
+        args: &[("MEMBER", "Member ID, as printed by member list")],
+        examples: &[(
+            "Make a learner a voting member",
+            "quoratectl member promote 8e9e05c52164694d",
+        )],
     },
 ];
 
@@ -56,7 +59,7 @@ pub enum Command {
     /// Add a member
     Add {
         args: Vec<String>,
-        /// URLs at which other members reach the new one, separated by commas
+        /// Comma-separated peer URLs of the new member
         #[arg(value_name = "URLS", long, default_value = "", hide_default_value = true)]
         peer_urls: String,
         /// Add it as a learner, which receives all data but does not vote
@@ -68,7 +71,7 @@ pub enum Command {
     /// Change the peer URLs of a member
     Update {
         args: Vec<String>,
-        /// New URLs at which other members reach it, separated by commas
+        /// Comma-separated list of new peer URLs
         #[arg(value_name = "URLS", long, default_value = "", hide_default_value = true)]
         peer_urls: String,
     },
@@ -76,7 +79,7 @@ pub enum Command {
     List {
         #[arg(hide = true)]
         args: Vec<String>,
-        /// Consistency: l (linearizable) or s (serializable: faster, may be outdated)
+        /// Consistency: l (linearizable) or s (serializable: faster, but may be stale)
         #[arg(long, default_value = "l", add = words(&["l", "s"]))]
         consistency: String,
     },

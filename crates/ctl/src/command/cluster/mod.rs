@@ -7,6 +7,7 @@ pub mod endpoint;
 pub mod events;
 pub mod member;
 pub mod move_leader;
+mod rankings;
 mod replica_lags;
 mod sides;
 pub mod snapshot;

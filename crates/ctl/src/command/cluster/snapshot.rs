@@ -21,7 +21,7 @@ pub const PAGES: &[Page] = &[Page {
     path: "snapshot save",
     args: &[("FILE", "File to write")],
     examples: &[(
-        "Back up a cluster from one of its members, and check the copy",
+        "Back up a cluster from one of its members, and verify the snapshot",
         "quoratectl --endpoints=10.0.0.1:2379 snapshot save backup.db\nquorateutl snapshot status backup.db",
     )],
 }];

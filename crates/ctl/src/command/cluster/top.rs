@@ -1,5 +1,6 @@
 //! `top`
 
+use super::rankings::Rankings;
 use super::sides;
 use crate::command::args::none;
 use crate::command::console;
@@ -7,10 +8,12 @@ use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use crate::output::{write_out, write_styled};
-use crate::print::{Format, age, console::json, top};
+use crate::print::console::{json, with_field};
+use crate::print::{Format, age, top};
 use crate::{advice, go};
 use clap::Args;
 use client::pb::quorate::console::v1::{OverviewRequest, OverviewResponse};
+use futures::future::OptionFuture;
 use std::io::IsTerminal;
 use std::time::Duration;
 
@@ -19,7 +22,11 @@ pub const PAGES: &[Page] = &[Page {
     path: "top",
     args: &[],
     examples: &[
-        ("Watch the load and the problems of a cluster", "quoratectl top"),
+        ("Monitor a cluster's health and load", "quoratectl top"),
+        (
+            "Find the users and prefixes that have written the most",
+            "quoratectl top --by=written --totals",
+        ),
         (
             "Check for problems in a script",
             "quoratectl top -w json | jq '.problems'",
@@ -34,12 +41,14 @@ const CLEAR: &str = "\x1b[H\x1b[2J";
 pub struct Flags {
     #[arg(hide = true)]
     args: Vec<String>,
-    /// Time between updates
+    /// Refresh interval
     #[arg(long, default_value = "2s", value_parser = go::parse_duration, value_name = "DURATION")]
     interval: Duration,
-    /// Number of updates, 0 for no limit [0 on a terminal, otherwise 1]
+    /// Number of updates, 0 for no limit [default: 0 on a terminal, otherwise 1]
     #[arg(long, value_name = "N")]
     count: Option<u64>,
+    #[command(flatten)]
+    rankings: Rankings,
 }
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
@@ -66,8 +75,12 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
     // The last response, and when it arrived.
     let mut before: Option<(OverviewResponse, i64)> = None;
     let mut shown = 0;
+    // Scripts get the rankings only on request, because they may parse the whole output.
+    let has_rankings = flags.rankings.are_requested() || is_terminal && format == Format::Simple;
     loop {
-        let overview = match (client.overview(OverviewRequest::default()).await, &before) {
+        let load = OptionFuture::from(has_rankings.then(|| flags.rankings.read(&client)));
+        let (overview, load) = tokio::join!(client.overview(OverviewRequest::default()), load);
+        let overview = match (overview, &before) {
             (Ok(overview), _) => overview,
             // A person keeps watching until the cluster returns. A script gets the error.
             (Err(error), Some((old, loaded_ms))) if is_terminal && count == 0 && format == Format::Simple => {
@@ -80,12 +93,19 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             (Err(error), _) => return Err(console::failure(error)),
         };
         if format == Format::Json {
-            write_out(&json("OverviewResponse", &overview)?)?;
+            let mut document = json("OverviewResponse", &overview)?;
+            match &load {
+                Some(Ok(load)) => document = with_field(&document, "load", &json("LoadResponse", load)?)?,
+                Some(Err(reason)) => print_error!("{reason}"),
+                None => {}
+            }
+            write_out(&document)?;
             shown += 1;
         } else if before.is_some() || is_terminal {
             // Without a terminal, the first output waits for the rates.
             let clear = if is_terminal { CLEAR } else { "" };
-            let text = top::render(&overview, before.as_ref().map(|(before, _)| before));
+            let mut text = top::render(&overview, before.as_ref().map(|(before, _)| before));
+            text.extend(load.map(|load| flags.rankings.render(&load)));
             write_styled(clear.as_bytes())?;
             // First, because the advice below it knows only one side.
             if let Some(warning) = &split_brain {

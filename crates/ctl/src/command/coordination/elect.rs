@@ -19,7 +19,7 @@ const LOST: &str = "elect: session expired: the leadership is lost";
 pub const PAGES: &[Page] = &[Page {
     path: "elect",
     args: &[
-        ("ELECTION", "Name of the election"),
+        ("ELECTION", "Election name"),
         (
             "[PROPOSAL]",
             "Value to announce as the leader, such as an address",
@@ -31,7 +31,7 @@ pub const PAGES: &[Page] = &[Page {
             "quoratectl elect scheduler $(hostname)",
         ),
         (
-            "Print the leader and each change",
+            "Print the current leader and every new one",
             "quoratectl elect --listen scheduler",
         ),
     ],

@@ -1,11 +1,12 @@
 //! `lease`
 
 use crate::command::args::{number_error, single};
+use crate::command::{attribution, console};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
 use crate::output::print_line;
-use crate::print::{Format, Report};
+use crate::print::{self, Format, Report};
 use clap::Subcommand;
 use client::pb::etcdserverpb::{
     LeaseGrantRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
@@ -14,7 +15,7 @@ use client::pb::etcdserverpb::{
 pub const PAGES: &[Page] = &[
     Page {
         path: "lease grant",
-        args: &[("TTL", "Lifetime in seconds, unless the lease is renewed")],
+        args: &[("TTL", "Seconds until the lease expires unless it is renewed")],
         examples: &[(
             "Write a key that disappears after a minute",
             "quoratectl lease grant 60\nquoratectl put --lease=32695410dcc0ca06 session alive",
@@ -22,17 +23,17 @@ pub const PAGES: &[Page] = &[
     },
     Page {
         path: "lease revoke",
-        args: &[("LEASE", "ID of the lease, as printed by lease grant")],
+        args: &[("LEASE", "Lease ID, as printed by lease grant")],
         examples: &[(
-            "Delete all keys of a lease at once",
+            "Revoke a lease, which deletes its keys",
             "quoratectl lease revoke 32695410dcc0ca06",
         )],
     },
     Page {
         path: "lease timetolive",
-        args: &[("LEASE", "ID of the lease, as printed by lease grant")],
+        args: &[("LEASE", "Lease ID, as printed by lease grant")],
         examples: &[(
-            "Show the remaining time and the keys of a lease",
+            "Show a lease's remaining TTL and its keys",
             "quoratectl lease timetolive --keys 32695410dcc0ca06",
         )],
     },
@@ -43,10 +44,18 @@ pub const PAGES: &[Page] = &[
     },
     Page {
         path: "lease keep-alive",
-        args: &[("LEASE", "ID of the lease, as printed by lease grant")],
+        args: &[("LEASE", "Lease ID, as printed by lease grant")],
         examples: &[(
             "Renew a lease until Ctrl-C",
             "quoratectl lease keep-alive 32695410dcc0ca06",
+        )],
+    },
+    Page {
+        path: "lease owners",
+        args: &[("[LEASE]", "Lease ID. All leases if omitted")],
+        examples: &[(
+            "See who is keeping a lease alive",
+            "quoratectl lease owners 32695410dcc0ca06",
         )],
     },
 ];
@@ -59,7 +68,7 @@ pub enum Command {
     Grant { args: Vec<String> },
     /// Revoke a lease and delete its keys
     Revoke { args: Vec<String> },
-    /// Show the remaining time of a lease
+    /// Show a lease's remaining TTL
     Timetolive {
         args: Vec<String>,
         /// Print the keys that are attached to the lease
@@ -78,6 +87,8 @@ pub enum Command {
         #[arg(long)]
         once: bool,
     },
+    /// Show who last renewed or granted each lease
+    Owners { args: Vec<String> },
 }
 
 pub async fn run(context: &Context, command: Command) -> Result {
@@ -133,7 +144,43 @@ pub async fn run(context: &Context, command: Command) -> Result {
             )?)?;
             keep_alive(context, id, once).await
         }
+        Command::Owners { args } => owners(context, &args).await,
     }
+}
+
+async fn owners(context: &Context, args: &[String]) -> Result {
+    let id = match args {
+        [] => None,
+        _ => Some(lease_id(single(
+            args,
+            "lease owners command accepts one lease ID",
+        )?)?),
+    };
+    let client = console::client(context).await?;
+    let mut ids = Vec::from_iter(id);
+    if id.is_none() {
+        let all = client
+            .lease_leases(LeaseLeasesRequest {})
+            .await
+            .map_err(console::failure)?;
+        ids.extend(all.leases.iter().map(|lease| lease.id));
+        ids.sort_unstable();
+    }
+    let Some(owners) = attribution::owners(&client, &ids, &[]).await? else {
+        return Err(attribution::unsupported(
+            "`quoratectl lease timetolive --keys` shows a lease's keys",
+        ));
+    };
+    if id.is_some() && owners.leases.is_empty() {
+        return Err(Failure::error(
+            "the lease does not exist, or you may not read its keys",
+        ));
+    }
+    console::print(context, "OwnersResponse", &owners, || {
+        Ok(print::attribution::leases(&owners.leases))
+    })?;
+    attribution::note(true, &owners.missing_members);
+    Ok(())
 }
 
 /// Connects for a command that has no timeout. etcdctl reports each of its errors as a bad connection.

@@ -23,7 +23,7 @@ use tokio::signal::unix::{SignalKind, signal};
 pub const PAGES: &[Page] = &[Page {
     path: "lock",
     args: &[
-        ("LOCK", "Name of the lock"),
+        ("LOCK", "Lock name"),
         (
             "[COMMAND]...",
             "Command to run while holding the lock. It gets ETCD_LOCK_FENCING_TOKEN, and is stopped if the lock is lost",
@@ -48,7 +48,7 @@ pub struct Flags {
     /// Seconds before the lock is released if this client disappears
     #[arg(value_name = "SECONDS", long, default_value_t = 10, value_parser = parse_int)]
     ttl: i64,
-    /// Pass standard input on to the command
+    /// Forward standard input to the command
     #[arg(long)]
     stdin: bool,
 }

@@ -5,3 +5,5 @@ mod job;
 pub mod lease;
 pub mod lock;
 mod lock_loss;
+pub(crate) mod locks;
+pub(crate) mod services;

@@ -24,7 +24,7 @@ pub const PAGES: &[Page] = &[Page {
     examples: &[
         ("See what changed since revision 1000", "quoratectl diff 1000 0"),
         (
-            "List the changed keys below config/",
+            "List the changed keys under config/",
             "quoratectl diff --keys-only 1000 2000 config/",
         ),
     ],
@@ -33,10 +33,10 @@ pub const PAGES: &[Page] = &[Page {
 #[derive(Args, Debug)]
 pub struct Flags {
     args: Vec<OsString>,
-    /// Leave out the values
+    /// Omit values
     #[arg(long)]
     keys_only: bool,
-    /// Largest number of keys
+    /// Maximum number of keys
     #[arg(long, default_value_t = 1000, value_parser = parse_int)]
     limit: i64,
 }

@@ -1,14 +1,20 @@
 //! `history`
 
 use crate::command::args::{single, to_bytes};
+use crate::command::attribution::{REQUIREMENT, batches, if_supported};
 use crate::command::console;
 use crate::context::Context;
-use crate::exit::Result;
+use crate::exit::{Failure, Result};
 use crate::grammar::parse_int;
 use crate::manual::Page;
-use crate::print::console::timed_change;
+use crate::output::write_out;
+use crate::print::Format;
+use crate::print::attribution::author;
+use crate::print::console::{json, timed_change, with_field};
 use clap::Args;
-use client::pb::quorate::console::v1::{HistoryRequest, HistoryResponse};
+use client::pb::quorate::attribution::v1::{Author, AuthorsRequest, AuthorsResponse, KeyRevision};
+use client::pb::quorate::console::v1::{Change, HistoryRequest, HistoryResponse, RevisionTime};
+use client::{Client, kv};
 use futures::StreamExt;
 use std::ffi::OsString;
 use std::io::IsTerminal;
@@ -19,11 +25,11 @@ pub const PAGES: &[Page] = &[Page {
     args: &[("KEY", "Key whose changes to show, newest first")],
     examples: &[
         (
-            "See who changed what in a configuration",
-            "quoratectl history config/web",
+            "See who changed a setting, and when",
+            "quoratectl history --users config/web",
         ),
         (
-            "List the latest changes below config/, without values",
+            "List the latest changes under config/, without values",
             "quoratectl history --prefix --keys-only config/",
         ),
     ],
@@ -32,22 +38,25 @@ pub const PAGES: &[Page] = &[Page {
 #[derive(Args, Debug)]
 pub struct Flags {
     args: Vec<OsString>,
-    /// Show the changes of all keys that begin with KEY
+    /// Show changes to all keys that start with KEY
     #[arg(long)]
     prefix: bool,
-    /// Leave out the values
+    /// Omit values
     #[arg(long)]
     keys_only: bool,
-    /// Show approximate times, also if the output is not a terminal
+    /// Show approximate times (the default on a terminal)
     #[arg(long)]
     times: bool,
+    /// Show who made each change and when (the default on a terminal)
+    #[arg(long)]
+    users: bool,
     /// Oldest revision to show
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     min_rev: i64,
     /// Newest revision to show, 0 for the latest
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     max_rev: i64,
-    /// Largest number of changes
+    /// Maximum number of changes
     #[arg(long, default_value_t = 100, value_parser = parse_int)]
     limit: i64,
 }
@@ -85,15 +94,34 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             break;
         }
     }
-    console::print(context, "HistoryResponse", &whole, || {
-        let has_times = flags.times || std::io::stdout().is_terminal();
-        let times = if has_times { &whole.times[..] } else { &[] };
-        whole
-            .changes
-            .iter()
-            .map(|change| timed_change(change, times))
-            .collect()
-    })?;
+    let is_terminal = std::io::stdout().is_terminal();
+    let is_json = context.printer.format == Format::Json;
+    let mut authors = None;
+    if flags.users || is_terminal && !is_json {
+        authors = read_authors(&client, &whole.changes).await?;
+        if authors.is_none() {
+            print_error!("Showing who made the changes needs {REQUIREMENT}.");
+        }
+    }
+    match authors {
+        Some(authors) if is_json => {
+            let history = json("HistoryResponse", &whole)?;
+            write_out(&with_field(
+                &history,
+                "attribution",
+                &json("AuthorsResponse", &authors)?,
+            )?)?;
+        }
+        authors => console::print(context, "HistoryResponse", &whole, || {
+            let has_times = flags.times || flags.users || is_terminal;
+            let times = if has_times { &whole.times[..] } else { &[] };
+            let text = |(position, change): (usize, &Change)| match &authors {
+                Some(response) => attributed_change(change, response.authors.get(position), times),
+                None => timed_change(change, times),
+            };
+            whole.changes.iter().enumerate().map(text).collect()
+        })?,
+    }
     console::note(whole.restricted, !whole.cursor.is_empty());
     if whole.compact_revision > 0 && whole.cursor.is_empty() {
         print_error!(
@@ -102,4 +130,38 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         );
     }
     Ok(())
+}
+
+/// Returns the author of each change; `None` if the server does not record them.
+async fn read_authors(client: &Client, changes: &[Change]) -> Result<Option<AuthorsResponse>> {
+    let mut wanted = Vec::new();
+    for change in changes {
+        let kv = kv::key_value(&change.event.clone().unwrap_or_default().kv).map_err(Failure::error)?;
+        wanted.push(KeyRevision {
+            key: kv.key,
+            revision: kv.mod_revision,
+        });
+    }
+    let mut whole = AuthorsResponse::default();
+    for batch in batches(&wanted, |change| change.key.len()) {
+        let request = AuthorsRequest {
+            changes: batch.to_vec(),
+        };
+        let Some(part) = if_supported(client.authors(request).await)? else {
+            return Ok(None);
+        };
+        whole.authors.extend(part.authors);
+    }
+    Ok(Some(whole))
+}
+
+/// Returns a change with its user and time. `times` are samples, so the author's own time is preferred.
+fn attributed_change(change: &Change, by: Option<&Author>, times: &[RevisionTime]) -> Result<String> {
+    let time = by.filter(|by| by.time_ms != 0).map(|by| RevisionTime {
+        revision: by.revision,
+        time_ms: by.time_ms,
+        error_ms: by.error_ms,
+    });
+    let text = timed_change(change, time.as_ref().map_or(times, std::slice::from_ref))?;
+    Ok(text.replacen('\n', &format!(", {}\n", author(by)), 1))
 }

@@ -29,11 +29,11 @@ pub const PAGES: &[Page] = &[Page {
             "quoratectl search --values-only 10.0.0.7",
         ),
         (
-            "Find keys by a pattern",
+            "Find keys that match a pattern",
             "quoratectl search --keys-only --regex 'web-[0-9]+$' /registry/pods/",
         ),
         (
-            "Print the names of the found keys",
+            "Print only the matching keys",
             "quoratectl search 10.0.0.7 -w json | jq -r '.matches[].kv.key | @base64d'",
         ),
     ],
@@ -42,13 +42,13 @@ pub const PAGES: &[Page] = &[Page {
 #[derive(Args, Debug)]
 pub struct Flags {
     args: Vec<OsString>,
-    /// TEXT is a regular expression
+    /// Treat TEXT as a regular expression
     #[arg(long)]
     regex: bool,
-    /// Distinguish upper and lower case
+    /// Match case
     #[arg(long)]
     case_sensitive: bool,
-    /// Search only the names of keys
+    /// Search only keys
     #[arg(long)]
     keys_only: bool,
     /// Search only values
@@ -57,7 +57,7 @@ pub struct Flags {
     /// Revision to search, 0 for the latest
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     rev: i64,
-    /// Largest number of keys to print
+    /// Maximum number of keys to print
     #[arg(long, default_value_t = 100, value_parser = parse_int)]
     limit: i64,
 }

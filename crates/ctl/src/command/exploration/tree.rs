@@ -1,29 +1,26 @@
 //! `tree`
 
-use crate::command::args::to_bytes;
+use crate::command::args::optional_prefix;
 use crate::command::console;
 use crate::context::Context;
-use crate::exit::{Failure, Result};
+use crate::exit::Result;
 use crate::grammar::parse_int;
 use crate::manual::Page;
 use crate::print::console::tree;
-use bytes::Bytes;
 use clap::Args;
 use client::Client;
 use client::pb::quorate::console::v1::{TreeRequest, TreeResponse};
 use std::ffi::OsString;
+use std::io::IsTerminal;
 
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
     path: "tree",
-    args: &[(
-        "[PREFIX]",
-        "Prefix of the keys, such as a directory with its slash",
-    )],
+    args: &[("[PREFIX]", "Prefix to list, including its trailing slash")],
     examples: &[
-        ("See where the keys are", "quoratectl tree"),
+        ("List the top-level prefixes", "quoratectl tree"),
         (
-            "Find the types of objects that fill a Kubernetes cluster",
+            "Count Kubernetes objects by resource type",
             "quoratectl tree /registry/",
         ),
     ],
@@ -32,20 +29,16 @@ pub const PAGES: &[Page] = &[Page {
 #[derive(Args, Debug)]
 pub struct Flags {
     args: Vec<OsString>,
-    /// Text between the levels
+    /// Separator between the levels of a key
     #[arg(long, default_value = "/", value_name = "TEXT")]
     separator: String,
-    /// Largest number of lines
+    /// Maximum number of lines
     #[arg(long, default_value_t = 1000, value_parser = parse_int)]
     limit: i64,
 }
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
-    let prefix = match &flags.args[..] {
-        [] => Bytes::new(),
-        [prefix] => to_bytes(prefix),
-        _ => return Err(Failure::arguments("tree command accepts one argument as prefix")),
-    };
+    let prefix = optional_prefix(&flags.args, "tree")?;
     let request = TreeRequest {
         prefix,
         separator: flags.separator.into(),
@@ -60,6 +53,9 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         print_error!(
             "Sizes with ~ are estimates from a sample of the keys. A longer prefix gives exact ones."
         );
+    }
+    if std::io::stdout().is_terminal() {
+        print_error!("These sizes leave out old revisions. `quoratectl du` includes them.");
     }
     console::note(response.restricted, !response.cursor.is_empty());
     Ok(())

@@ -23,7 +23,7 @@ pub const PAGES: &[Page] = &[Page {
 #[derive(Args, Debug)]
 pub struct Flags {
     args: Vec<String>,
-    /// Wait until the old revisions are removed from the storage
+    /// Wait until the old revisions are physically removed
     #[arg(long)]
     physical: bool,
 }

@@ -15,12 +15,12 @@ pub const PAGES: &[Page] = &[Page {
     path: "del",
     args: &[
         ("KEY", "Key to delete, or first key of a range"),
-        ("[RANGE_END]", "End of the range. The range does not include it"),
+        ("[RANGE_END]", "End of the range (exclusive)"),
     ],
     examples: &[
         ("Delete one key", "quoratectl del greeting"),
         (
-            "Delete all keys below jobs/ and print them",
+            "Delete all keys under jobs/ and print them",
             "quoratectl del --prefix --prev-kv jobs/",
         ),
     ],
@@ -29,7 +29,7 @@ pub const PAGES: &[Page] = &[Page {
 #[derive(Args, Debug)]
 pub struct Flags {
     args: Vec<OsString>,
-    /// Delete all keys that begin with KEY
+    /// Delete all keys that start with KEY
     #[arg(long)]
     prefix: bool,
     /// Print the deleted keys and values
@@ -38,7 +38,7 @@ pub struct Flags {
     /// Delete KEY and all keys after it
     #[arg(long)]
     from_key: bool,
-    /// Skip the warning and the delay of 2 seconds before a range is deleted
+    /// Skip the warning and the 2-second delay before deleting a range
     #[arg(long)]
     range: bool,
 }

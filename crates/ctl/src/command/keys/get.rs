@@ -17,12 +17,12 @@ pub const PAGES: &[Page] = &[Page {
     path: "get",
     args: &[
         ("KEY", "Key to read, or first key of a range"),
-        ("[RANGE_END]", "End of the range. The range does not include it"),
+        ("[RANGE_END]", "End of the range (exclusive)"),
     ],
     examples: &[
         ("Read one key", "quoratectl get greeting"),
         (
-            "List all keys below config/",
+            "List all keys under config/",
             "quoratectl get --prefix --keys-only config/",
         ),
         (
@@ -35,7 +35,7 @@ pub const PAGES: &[Page] = &[Page {
 #[derive(Args, Debug)]
 pub struct Flags {
     args: Vec<OsString>,
-    /// Consistency: l (linearizable) or s (serializable: faster, may be outdated)
+    /// Consistency: l (linearizable) or s (serializable: faster, but may be stale)
     #[arg(long, default_value = "l", add = words(&["l", "s"]))]
     consistency: String,
     /// Sort order: ASCEND or DESCEND
@@ -44,10 +44,10 @@ pub struct Flags {
     /// Field to sort by: KEY, VALUE, VERSION, CREATE or MODIFY (revision)
     #[arg(value_name = "FIELD", add = words(&["KEY", "VALUE", "VERSION", "CREATE", "MODIFY"]), long, default_value = "", hide_default_value = true)]
     sort_by: String,
-    /// Largest number of keys to print, 0 for all
+    /// Maximum number of keys to print, 0 for all
     #[arg(long, default_value_t = 0, value_parser = parse_int)]
     limit: i64,
-    /// Read all keys that begin with KEY
+    /// Read all keys that start with KEY
     #[arg(long)]
     prefix: bool,
     /// Read KEY and all keys after it
@@ -65,16 +65,16 @@ pub struct Flags {
     /// Print only values. Requires --write-out=simple
     #[arg(long)]
     print_value_only: bool,
-    /// Smallest create revision
+    /// Minimum create revision
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     min_create_rev: i64,
-    /// Largest create revision, 0 for any
+    /// Maximum create revision, 0 for no limit
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     max_create_rev: i64,
-    /// Smallest modification revision
+    /// Minimum modification revision
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     min_mod_rev: i64,
-    /// Largest modification revision, 0 for any
+    /// Maximum modification revision, 0 for no limit
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     max_mod_rev: i64,
     /// Receive the keys in chunks, for very large results

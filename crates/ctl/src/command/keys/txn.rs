@@ -20,7 +20,7 @@ pub const PAGES: &[Page] = &[Page {
     args: &[],
     examples: &[
         (
-            "Write a key if it does not exist, else read it (comparisons, operations if true, operations if false)",
+            "Create a key, or read it if it exists (comparisons, then success and failure operations)",
             "quoratectl txn <<'END'\nver(\"config/color\") = \"0\"\n\nput config/color blue\n\nget config/color\n\nEND",
         ),
         ("Enter a transaction step by step", "quoratectl txn --interactive"),

@@ -31,15 +31,15 @@ pub const PAGES: &[Page] = &[Page {
         ),
         (
             "[RANGE_END]",
-            "End of the range. The range does not include it [env: ETCDCTL_WATCH_RANGE_END]",
+            "End of the range (exclusive) [env: ETCDCTL_WATCH_RANGE_END]",
         ),
         (
             "[-- COMMAND]...",
-            "Command to run for each event, which gets it in ETCD_WATCH_* variables",
+            "Command to run for each event. The ETCD_WATCH_* variables describe the event",
         ),
     ],
     examples: &[
-        ("Print all changes below jobs/", "quoratectl watch --prefix jobs/"),
+        ("Print all changes under jobs/", "quoratectl watch --prefix jobs/"),
         (
             "Run a command for each change",
             "quoratectl watch config/app -- sh -c 'echo $ETCD_WATCH_EVENT_TYPE $ETCD_WATCH_VALUE'",
@@ -59,7 +59,7 @@ pub struct Flags {
     /// Read commands from standard input: watch KEY, progress
     #[arg(short, long)]
     interactive: bool,
-    /// Watch all keys that begin with KEY
+    /// Watch all keys that start with KEY
     #[arg(long)]
     prefix: bool,
     /// Revision to start at, 0 for the next change
@@ -71,7 +71,7 @@ pub struct Flags {
     /// Receive periodic progress notifications
     #[arg(long)]
     progress_notify: bool,
-    /// Pass standard input on to the command
+    /// Forward standard input to the command
     #[arg(long)]
     stdin: bool,
 }

@@ -28,7 +28,7 @@ pub const PAGES: &[Page] = &[Page {
     path: "make-mirror",
     args: &[("DESTINATION", "Address of a member of the destination cluster")],
     examples: &[(
-        "Copy all keys below config/ and follow their changes until interrupted",
+        "Copy all keys under config/ and follow their changes until interrupted",
         "quoratectl make-mirror --prefix=config/ 10.0.1.1:2379",
     )],
 }];
@@ -42,10 +42,10 @@ pub struct Flags {
     /// Copy only changes from this revision on, 0 to copy all keys first
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     rev: i64,
-    /// During the first copy, delete keys with the destination's prefix that the source does not have
+    /// During the initial sync, delete keys under the destination prefix that are not in the source
     #[arg(long)]
     prune: bool,
-    /// Largest number of operations in one transaction
+    /// Maximum number of operations in one transaction
     #[arg(value_name = "NUMBER", long, default_value_t = 128, value_parser = parse_size)]
     max_txn_ops: usize,
     /// Prefix of the keys in the destination cluster

@@ -20,7 +20,7 @@ pub const PAGES: &[Page] = &[
         path: "site switch",
         args: &[(
             "MEMBER...",
-            "Names or IDs of the members that shall be the only voters",
+            "Names or IDs of the members that will become the only voters",
         )],
         examples: &[(
             "Move the voters and the leader to three replicas, without losing a write",
@@ -31,7 +31,7 @@ pub const PAGES: &[Page] = &[
         path: "site promote",
         args: &[],
         examples: &[(
-            "Continue after the loss of the voters. The endpoints are all replicas of the standby site",
+            "Fail over after losing the voters. List all of the standby site's replicas as endpoints",
             "quoratectl --endpoints=b1:2379,b2:2379,b3:2379 site promote --dry-run",
         )],
     },
@@ -39,19 +39,19 @@ pub const PAGES: &[Page] = &[
 
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Make these members the voters, and the present voters replicas
+    /// Make these members the voters, and turn the current voters into replicas
     Switch {
         args: Vec<String>,
-        /// Check, and print the steps without taking them
+        /// Run the checks and print the steps, but change nothing
         #[arg(long)]
         dry_run: bool,
     },
-    /// Continue with the replicas at the endpoints after the loss of the voters
+    /// Fail over to the replicas in --endpoints after losing the voters
     Promote {
-        /// Check, and print what would happen and what may be lost
+        /// Run the checks and print what would happen and what may be lost
         #[arg(long)]
         dry_run: bool,
-        /// Promote although the voters have a quorum
+        /// Promote even if the voters still have a quorum
         #[arg(long)]
         force: bool,
     },

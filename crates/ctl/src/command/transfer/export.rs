@@ -21,10 +21,10 @@ use std::path::{Path, PathBuf};
 /// Documentation of the command.
 pub(crate) const PAGES: &[Page] = &[Page {
     path: "export",
-    args: &[("PREFIX", "Beginning of the keys to export")],
+    args: &[("PREFIX", "Prefix to export")],
     examples: &[
         (
-            "Save a configuration for git",
+            "Save settings in a file to keep in git",
             "quoratectl export config/shop/ -o shop.yaml",
         ),
         (
@@ -43,7 +43,7 @@ pub(crate) struct Flags {
     /// Write to this file instead of standard output
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     output: Option<PathBuf>,
-    /// Format of the file [default: by its extension, or else json]
+    /// File format [default: from the file extension, otherwise json]
     #[arg(long)]
     format: Option<Syntax>,
     /// Revision to export, 0 for the latest

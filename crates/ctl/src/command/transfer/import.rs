@@ -39,13 +39,13 @@ pub(crate) const PAGES: &[Page] = &[Page {
 #[derive(Args, Debug)]
 pub(crate) struct Flags {
     args: Vec<PathBuf>,
-    /// Prefix for the names in the file [default: that of the export]
+    /// Prefix for the names in the file [default: the exported prefix]
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<OsString>,
-    /// Delete the keys under the prefix that the file does not have
+    /// Delete the keys under the prefix that are not in the file
     #[arg(long)]
     prune: bool,
-    /// Allow an empty prefix, with which --prune covers all keys
+    /// Allow an empty prefix, so that --prune applies to all keys
     #[arg(long)]
     all: bool,
     #[command(flatten)]

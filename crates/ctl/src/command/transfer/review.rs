@@ -32,7 +32,7 @@ pub(super) struct ReviewFlags {
     /// Number of changes to show, 0 for all
     #[arg(long, default_value_t = 20)]
     limit: usize,
-    /// Largest number of writes in one transaction, as set on the servers
+    /// Maximum number of writes in one transaction, as set on the servers
     #[arg(long, value_name = "NUMBER", default_value = "128")]
     max_txn_ops: NonZeroUsize,
 }

@@ -20,10 +20,10 @@ use std::path::PathBuf;
 /// Documentation of the command.
 pub(crate) const PAGES: &[Page] = &[Page {
     path: "rollback",
-    args: &[("PREFIX", "Beginning of the keys to roll back")],
+    args: &[("PREFIX", "Prefix to roll back")],
     examples: &[
         (
-            "List the recent changes of a prefix",
+            "List recent changes under a prefix",
             "quoratectl rollback config/",
         ),
         (
@@ -43,10 +43,10 @@ pub(crate) struct Flags {
     /// Roll back all keys instead of a prefix
     #[arg(long)]
     all: bool,
-    /// Return to the state after this revision
+    /// Roll back to this revision
     #[arg(long, value_name = "REVISION")]
     to_revision: Option<i64>,
-    /// Return to the state at a time such as 2026-12-18T16:45:00Z (local without a zone), or 10m ago
+    /// Roll back to a time such as 2026-12-18T16:45:00Z (local time if it has no zone), or 10m ago
     #[arg(long, value_name = "TIME", value_parser = time::parse)]
     to_time: Option<i64>,
     #[command(flatten)]

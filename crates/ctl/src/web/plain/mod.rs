@@ -8,7 +8,9 @@ mod source;
 
 use super::calls::Reply;
 use super::json::{CallError, Codec, INTERNAL, INVALID_ARGUMENT, UNIMPLEMENTED};
-use client::pb::quorate::console::v1::{SearchRequest, TreeRequest};
+use crate::command::attribution::REQUIREMENT;
+use client::pb::quorate::attribution::v1::{LeasedKeysRequest, LeasedKeysResponse};
+use client::pb::quorate::console::v1::{LocksRequest, LocksResponse, SearchRequest, TreeRequest};
 use client::{Client, Options};
 use console::{Host, Matcher, Query, QueryError, Step};
 use futures::StreamExt;
@@ -60,10 +62,10 @@ impl Plain {
                 request => self.whole(codec, Query::tree(request, host)?).await,
             },
             "value" => self.whole(codec, Query::value(codec.parse(body)?, host)?).await,
-            "locks" => {
-                let leases = Box::new(RemoteLeases(self.client.clone(), Handle::current()));
-                self.whole(codec, Query::locks(codec.parse(body)?, leases, host)?)
-                    .await
+            "locks" => reply(codec, &self.locks(codec.parse(body)?).await?),
+            "leased-keys" => reply(codec, &self.leased_keys(codec.parse(body)?).await?),
+            "authors" | "load" | "owners" | "sizes" => {
+                Err(CallError::new(UNIMPLEMENTED, format!("this needs {REQUIREMENT}")))
             }
             "history" => Ok(self.lines(codec, Query::history(codec.parse(body)?, host)?)),
             "diff" => Ok(self.lines(codec, Query::diff(codec.parse(body)?, host)?)),
@@ -77,10 +79,30 @@ impl Plain {
         }
     }
 
+    /// Returns locks and elections.
+    pub(crate) async fn locks(&self, request: LocksRequest) -> Result<LocksResponse> {
+        let host = Box::new(LocalHost(Instant::now()));
+        self.response(Query::locks(request, self.leases(), host)?).await
+    }
+
+    /// Returns leased keys, without their owners and times.
+    pub(crate) async fn leased_keys(&self, request: LeasedKeysRequest) -> Result<LeasedKeysResponse> {
+        let host = Box::new(LocalHost(Instant::now()));
+        self.response(Query::leased_keys(request, self.leases(), host)?)
+            .await
+    }
+
+    fn leases(&self) -> Box<RemoteLeases> {
+        Box::new(RemoteLeases(self.client.clone(), Handle::current()))
+    }
+
     async fn whole<R: Message + 'static>(&self, codec: &Codec, query: Query<R>) -> Result<Reply> {
+        reply(codec, &self.response(query).await?)
+    }
+
+    async fn response<R: Message + 'static>(&self, query: Query<R>) -> Result<R> {
         let response = self.responses(query).next().await;
-        let response = response.ok_or_else(|| CallError::new(INTERNAL, "the query has no response"))?;
-        Ok(Reply::Whole(codec.print(&response?)?.to_string()))
+        response.ok_or_else(|| CallError::new(INTERNAL, "the query has no response"))?
     }
 
     fn lines<R: Message + 'static>(&self, codec: &Codec, query: Query<R>) -> Reply {
@@ -150,6 +172,10 @@ impl From<QueryError> for CallError {
         };
         CallError::new(code, error)
     }
+}
+
+fn reply(codec: &Codec, response: &impl Message) -> Result<Reply> {
+    Ok(Reply::Whole(codec.print(response)?.to_string()))
 }
 
 fn needs_service() -> CallError {

@@ -1,0 +1,90 @@
+//! `locks`
+
+use crate::command::args::optional_prefix;
+use crate::command::attribution::{self, if_supported};
+use crate::command::console;
+use crate::context::Context;
+use crate::exit::Result;
+use crate::grammar::parse_int;
+use crate::manual::Page;
+use crate::output::write_out;
+use crate::print::Format;
+use crate::print::attribution::locks;
+use crate::print::console::{json, with_field};
+use crate::web::Plain;
+use clap::Args;
+use client::pb::quorate::console::v1::{LocksRequest, LocksResponse};
+use std::ffi::OsString;
+
+/// Documentation of the command.
+pub(crate) const PAGES: &[Page] = &[Page {
+    path: "locks",
+    args: &[(
+        "[PREFIX]",
+        "Show only the locks and elections whose names start with it",
+    )],
+    examples: &[
+        ("List all locks and elections", "quoratectl locks"),
+        (
+            "See who holds a lock, and who is waiting for it",
+            "quoratectl locks nightly",
+        ),
+    ],
+}];
+
+#[derive(Args, Debug)]
+pub(crate) struct Flags {
+    args: Vec<OsString>,
+    /// Maximum number of locks and elections
+    #[arg(long, default_value_t = 100, value_parser = parse_int)]
+    limit: i64,
+}
+
+pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
+    let prefix = optional_prefix(&flags.args, "locks")?;
+    let limit = flags.limit.max(1);
+    let client = console::client(context).await?;
+    let mut whole = LocksResponse::default();
+    loop {
+        let request = LocksRequest {
+            prefix: prefix.clone(),
+            limit: limit - whole.locks.len() as i64,
+            cursor: whole.cursor,
+            ..Default::default()
+        };
+        let part = match if_supported(client.locks(request.clone()).await)? {
+            Some(part) => part,
+            None => {
+                Plain::new(client.clone(), context.options())
+                    .locks(request)
+                    .await?
+            }
+        };
+        whole.header = part.header;
+        whole.cursor = part.cursor;
+        whole.restricted |= part.restricted;
+        whole.locks.extend(part.locks);
+        if whole.cursor.is_empty() || whole.locks.len() as i64 >= limit {
+            break;
+        }
+    }
+    let claims = whole.locks.iter().flat_map(|lock| &lock.claims);
+    let keys: Vec<_> = claims.map(|claim| claim.key.clone()).collect();
+    let owners = attribution::owners(&client, &[], &keys).await?;
+    let is_supported = owners.is_some();
+    let owners = owners.unwrap_or_default();
+    if context.printer.format == Format::Json {
+        write_out(&with_field(
+            &json("LocksResponse", &whole)?,
+            "owners",
+            &json("OwnersResponse", &owners)?,
+        )?)?;
+    } else {
+        console::print(context, "LocksResponse", &whole, || {
+            Ok(locks(&whole.locks, &owners))
+        })?;
+    }
+    attribution::note(is_supported, &owners.missing_members);
+    console::note(whole.restricted, !whole.cursor.is_empty());
+    Ok(())
+}

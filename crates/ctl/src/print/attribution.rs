@@ -1,0 +1,352 @@
+//! Tables that say who holds a lease, who causes load, and what uses the space.
+
+use super::age::period;
+use super::console::{columns, padded, printable, time};
+use crate::go;
+use client::pb::quorate::attribution::v1::*;
+use client::pb::quorate::console::v1::LockQueue;
+use std::collections::{BTreeMap, HashMap};
+
+const UNKNOWN: &str = "unknown";
+/// Characters of a value in a table.
+const VALUE_CHARS: usize = 100;
+/// A longer cell does not widen its column.
+const COLUMN_WIDTH_MAX: usize = 100;
+
+/// The figure by which users and prefixes are ranked.
+#[derive(Clone, Copy, Debug, Default, clap::ValueEnum)]
+pub(crate) enum Figure {
+    #[default]
+    Requests,
+    Written,
+    Read,
+    Events,
+}
+
+impl Figure {
+    pub(crate) fn of(self, row: &LoadRow) -> f64 {
+        match self {
+            Figure::Requests => row.requests,
+            Figure::Written => row.written_bytes,
+            Figure::Read => row.read_bytes,
+            Figure::Events => row.watch_events,
+        }
+    }
+}
+
+/// Aligns rows under comma-separated titles. The first `numbers` columns are aligned to the right.
+fn table(titles: &str, numbers: usize, rows: impl IntoIterator<Item = Vec<String>>) -> String {
+    let titles: Vec<String> = titles.split(',').map(str::to_owned).collect();
+    let mut widths = vec![0; titles.len()];
+    let rows: Vec<Vec<String>> = std::iter::once(titles).chain(rows).collect();
+    for row in &rows {
+        for (width, cell) in widths.iter_mut().zip(row) {
+            *width = columns(cell).min(COLUMN_WIDTH_MAX).max(*width);
+        }
+    }
+    let mut out = String::new();
+    for row in &rows {
+        let cells = row
+            .iter()
+            .zip(&widths)
+            .enumerate()
+            .map(|(column, (cell, width))| {
+                if column < numbers {
+                    format!("{cell:>width$}")
+                } else {
+                    padded(cell, *width)
+                }
+            });
+        out += cells.collect::<Vec<_>>().join("  ").trim_end();
+        out.push('\n');
+    }
+    out
+}
+
+/// Returns the cells TTL, USER, ADDRESS and LIBRARY.
+fn lease_cells(lease: Option<&LeaseInfo>) -> Vec<String> {
+    let remaining = lease.map(|lease| lease.remaining_ms).filter(|ms| *ms >= 0);
+    let ttl = remaining.map_or(UNKNOWN.into(), period);
+    let Some(owner) = lease.and_then(|lease| lease.owner.as_ref()) else {
+        return vec![ttl, UNKNOWN.into(), UNKNOWN.into(), UNKNOWN.into()];
+    };
+    let cell = |text: &str, missing: &str| printable(if text.is_empty() { missing } else { text }.as_bytes());
+    let name = if owner.user.is_empty() {
+        &owner.certificate
+    } else {
+        &owner.user
+    };
+    vec![
+        ttl,
+        cell(name, "-"),
+        cell(&owner.address, UNKNOWN),
+        cell(&owner.library, UNKNOWN),
+    ]
+}
+
+fn since(start_ms: i64, now_ms: i64) -> String {
+    if start_ms == 0 {
+        return UNKNOWN.into();
+    }
+    period(now_ms.saturating_sub(start_ms))
+}
+
+fn short_value(value: &[u8]) -> String {
+    let text = printable(value);
+    match text.char_indices().nth(VALUE_CHARS) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text,
+    }
+}
+
+/// Returns a line for each lease.
+pub(crate) fn leases(leases: &[LeaseInfo]) -> String {
+    let row = |lease: &LeaseInfo| {
+        let last_seen = match lease.owner.as_ref().filter(|owner| owner.age_ms >= 0) {
+            Some(owner) if owner.renewed => format!("renewed {} ago", period(owner.age_ms)),
+            Some(owner) => format!("granted {} ago", period(owner.age_ms)),
+            None => UNKNOWN.into(),
+        };
+        [
+            vec![format!("{:016x}", lease.id)],
+            lease_cells(Some(lease)),
+            vec![last_seen],
+        ]
+        .concat()
+    };
+    table(
+        "LEASE,TTL,USER,ADDRESS,LIBRARY,LAST SEEN",
+        0,
+        leases.iter().map(row),
+    )
+}
+
+/// Returns a line for each holder and waiter.
+pub(crate) fn locks(locks: &[LockQueue], owners: &OwnersResponse) -> String {
+    // A key that was created again between the two queries is another claim.
+    let known: HashMap<_, _> = owners
+        .keys
+        .iter()
+        .map(|key| ((&key.key[..], key.create_revision), key))
+        .collect();
+    let mut rows = Vec::new();
+    for lock in locks {
+        for (position, claim) in lock.claims.iter().enumerate() {
+            let key = known.get(&(&claim.key[..], claim.create_revision));
+            let (state, start_ms) = match position {
+                0 if claim.value.is_empty() => ("holding", key.map(|key| key.held_since_ms)),
+                0 => ("leading", key.map(|key| key.held_since_ms)),
+                _ => ("waiting", key.map(|key| key.created_ms)),
+            };
+            let mut row = vec![
+                printable(&lock.name),
+                state.into(),
+                since(start_ms.unwrap_or(0), owners.time_ms),
+            ];
+            row.extend(lease_cells(key.and_then(|key| key.lease.as_ref())));
+            row.extend([format!("{:016x}", claim.lease), short_value(&claim.value)]);
+            rows.push(row);
+        }
+        if let more @ 1.. = lock.count.saturating_sub(lock.claims.len() as i64) {
+            rows.push(vec![printable(&lock.name), format!("{more} more")]);
+        }
+    }
+    table("NAME,STATE,FOR,TTL,USER,ADDRESS,LIBRARY,LEASE,VALUE", 0, rows)
+}
+
+/// Returns the parent of a key. A URL at its end counts as one level.
+fn service(key: &[u8]) -> &[u8] {
+    let url = key.windows(3).position(|part| part == b"://");
+    let slash = key[..url.unwrap_or(key.len())]
+        .iter()
+        .rposition(|byte| *byte == b'/');
+    slash.map_or(key, |slash| &key[..=slash])
+}
+
+/// Returns a line for each service.
+pub(crate) fn services(instances: &[LeasedKey]) -> String {
+    let mut counts: BTreeMap<&[u8], usize> = BTreeMap::new();
+    for instance in instances {
+        *counts.entry(service(&instance.key)).or_default() += 1;
+    }
+    let rows = counts
+        .iter()
+        .map(|(name, count)| vec![count.to_string(), printable(name)]);
+    table("INSTANCES,SERVICE", 1, rows)
+}
+
+/// Returns a line for each instance.
+pub(crate) fn instances(response: &LeasedKeysResponse) -> String {
+    let row = |key: &LeasedKey| {
+        let mut row = vec![printable(&key.key), since(key.created_ms, response.time_ms)];
+        row.extend(lease_cells(key.lease.as_ref()));
+        row.push(short_value(&key.value));
+        row
+    };
+    table(
+        "KEY,AGE,TTL,USER,ADDRESS,LIBRARY,VALUE",
+        0,
+        response.keys.iter().map(row),
+    )
+}
+
+/// Returns a line for each arrival and departure.
+pub(crate) fn events(events: &[LeasedKeyEvent]) -> String {
+    let row = |event: &LeasedKeyEvent| {
+        let what = match event.kind() {
+            leased_key_event::Kind::Arrived => "registered",
+            leased_key_event::Kind::Deleted => "deleted",
+            leased_key_event::Kind::LeaseEnded => "expired or revoked",
+            leased_key_event::Kind::Detached => "detached from lease",
+        };
+        let when = if event.time_ms == 0 {
+            UNKNOWN.into()
+        } else {
+            time(event.time_ms)
+        };
+        vec![
+            when,
+            what.into(),
+            printable(&event.key),
+            short_value(&event.value),
+        ]
+    };
+    table("TIME,EVENT,KEY,VALUE", 0, events.iter().map(row))
+}
+
+/// Returns the end of the first line of a change.
+pub(crate) fn author(author: Option<&Author>) -> String {
+    match author.map(|author| (author.kind(), &*author.user)) {
+        Some((author::Kind::Write, "")) => "by an anonymous client".into(),
+        Some((author::Kind::Write, user)) => format!("by {}", printable(user.as_bytes())),
+        Some((author::Kind::LeaseEnded, _)) => "lease expired or revoked".into(),
+        Some((author::Kind::Unknown, _)) | None => "user unknown".into(),
+    }
+}
+
+/// Returns the rankings of users and prefixes, which have totals or else rates.
+pub(crate) fn load(load: &LoadResponse, totals: bool) -> String {
+    let titles = if totals {
+        "REQUESTS,WRITTEN,READ,WATCH EVENTS"
+    } else {
+        "REQ/S,WRITTEN/S,READ/S,WATCH EVENTS/S"
+    };
+    let digits = usize::from(!totals);
+    let row = |row: &LoadRow| {
+        vec![
+            format!("{:.digits$}", row.requests),
+            go::bytes(row.written_bytes as u64),
+            go::bytes(row.read_bytes as u64),
+            format!("{:.digits$}", row.watch_events),
+            printable(&row.name),
+        ]
+    };
+    let users = table(&format!("{titles},USER"), 4, load.users.iter().map(row));
+    let prefixes = table(&format!("{titles},PREFIX"), 4, load.prefixes.iter().map(row));
+    let mut out = format!("{users}\n{prefixes}");
+    if load.restricted {
+        out += "Only your own user and the prefixes that you may read are shown.\n";
+    }
+    if !load.missing_members.is_empty() {
+        out += &format!(
+            "The load of these members is missing: {}.\n",
+            member_ids(&load.missing_members)
+        );
+    }
+    out
+}
+
+/// Returns IDs as `member list` prints them.
+pub(crate) fn member_ids(members: &[u64]) -> String {
+    Vec::from_iter(members.iter().map(|id| format!("{id:x}"))).join(", ")
+}
+
+/// Returns a line for each child, and one for the whole prefix.
+pub(crate) fn sizes(response: &SizesResponse) -> String {
+    let row = |node: &SizeNode, name: String| {
+        let about = if node.estimated { "~" } else { "" };
+        let sizes = [
+            node.bytes.saturating_add(node.history_bytes),
+            node.bytes,
+            node.history_bytes,
+        ];
+        let mut row = sizes
+            .map(|size| format!("{about}{}", go::bytes(size as u64)))
+            .to_vec();
+        row.extend([node.keys.to_string(), node.history_versions.to_string(), name]);
+        row
+    };
+    let nodes = response.nodes.iter().map(|node| row(node, printable(&node.name)));
+    let total = response.total.iter().map(|total| row(total, "(total)".into()));
+    table(
+        "SIZE,CURRENT,HISTORY,KEYS,OLD VERSIONS,NAME",
+        5,
+        nodes.chain(total),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use client::pb::quorate::console::v1::LockClaim;
+
+    /// Fault: the time spent waiting counts as holding, a new claim lends its owner to an old one, or a name adds a line.
+    #[test]
+    fn locks_show_what_is_known_about_each_claim() {
+        let claim = |lease: i64| LockClaim {
+            key: format!("job/{lease}").into(),
+            lease,
+            create_revision: lease,
+            ..Default::default()
+        };
+        let owner = Owner {
+            certificate: "cron".into(),
+            address: "10.0.0.7".into(),
+            library: "a\n\x1b".into(),
+            ..Default::default()
+        };
+        let key = |(lease, create_revision)| LeasedKey {
+            key: claim(lease).key,
+            create_revision,
+            created_ms: 10_000,
+            held_since_ms: 55_000,
+            lease: Some(LeaseInfo {
+                remaining_ms: 8000,
+                owner: Some(owner.clone()),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let owners = OwnersResponse {
+            keys: [(1, 1), (2, 2), (3, 9)].map(key).into(),
+            time_ms: 60_000,
+            ..Default::default()
+        };
+        let lock = LockQueue {
+            name: "job".into(),
+            claims: [1, 2, 3].map(claim).into(),
+            count: 5,
+        };
+        let expected = r"
+NAME  STATE    FOR      TTL      USER     ADDRESS   LIBRARY    LEASE             VALUE
+job   holding  5 s      8 s      cron     10.0.0.7  a\n\u{1b}  0000000000000001
+job   waiting  50 s     8 s      cron     10.0.0.7  a\n\u{1b}  0000000000000002
+job   waiting  unknown  unknown  unknown  unknown   unknown    0000000000000003
+job   2 more
+";
+        assert_eq!(locks(&[lock], &owners), expected.trim_start());
+    }
+
+    #[test]
+    fn instances_are_grouped_by_their_parent() {
+        let keys = ["a/web/10.0.0.1:80", "a/web/http://b/v1", "solo", "user.rpc/7587"];
+        let keys = keys.map(|key| LeasedKey {
+            key: key.into(),
+            ..Default::default()
+        });
+        assert_eq!(
+            services(&keys),
+            "INSTANCES  SERVICE\n        2  a/web/\n        1  solo\n        1  user.rpc/\n"
+        );
+    }
+}
