@@ -24,7 +24,7 @@ function aboutRoot(name) {
 
 /** @param {Values} values */
 function mismatch({ password, again }) {
-  return password === again ? undefined : 'The two passwords differ.';
+  return password === again ? undefined : 'The passwords do not match.';
 }
 
 /**
@@ -34,7 +34,7 @@ function mismatch({ password, again }) {
 function passwordFields(isShown) {
   return [
     { name: 'password', label: 'Password', isSecret: true, isShown },
-    { name: 'again', label: 'The password again', isSecret: true, isShown },
+    { name: 'again', label: 'Confirm password', isSecret: true, isShown },
   ];
 }
 
@@ -73,7 +73,7 @@ export function addUser() {
       ...passwordFields(hasPassword),
     ],
     effect: (values) => ({
-      lines: ['The user may use no keys until you grant a role.'],
+      lines: ['The user cannot access any keys until you grant a role.'],
       refusal: hasPassword(values) ? mismatch(values) : undefined,
     }),
     run: (values) => {
@@ -94,7 +94,7 @@ export function changePassword(name) {
     done: 'changed',
     fields: passwordFields(),
     effect: (values) => ({
-      lines: ['All logins of this user end, and programs with the old password fail.', ownAccount(name)],
+      lines: ['This logs the user out everywhere. Clients that use the old password will fail.', ownAccount(name)],
       refusal: mismatch(values),
     }),
     run: ({ password }) => write('user/changepw', { name, password }),
@@ -111,7 +111,7 @@ export function deleteUser(name) {
     action: 'Delete',
     done: 'deleted',
     isDangerous: true,
-    effect: () => ({ lines: ['All logins and watches of this user end. No key is deleted.', ownAccount(name), aboutRoot(name)] }),
+    effect: () => ({ lines: ['This logs the user out and cancels their watches. No keys are deleted.', ownAccount(name), aboutRoot(name)] }),
     run: () => write('user/delete', { name }),
   };
 }
@@ -130,8 +130,8 @@ export function grantRole({ name, roles: own }, roles) {
     done: 'granted',
     fields: [{ name: 'role', label: 'Role', options: missing.map((role) => [role, role]) }],
     effect: ({ role }) => {
-      if (!role) return { lines: [], refusal: `${name} has all roles already.` };
-      const gain = role === 'root' ? 'may then use all keys, and change users and members' : 'gets its permissions';
+      if (!role) return { lines: [], refusal: `${name} already has every role.` };
+      const gain = role === 'root' ? 'can then access all keys, and manage users and members' : 'gets its permissions';
       return { lines: [`${name} ${gain}.`] };
     },
     run: ({ role }) => write('user/grant', { user: name, role }),
@@ -149,7 +149,7 @@ export function revokeRole(name, role) {
     action: 'Revoke',
     done: 'revoked',
     isDangerous: true,
-    effect: () => ({ lines: [`${name} loses the permissions that no other role gives.`, ownAccount(name)] }),
+    effect: () => ({ lines: [`${name} loses the permissions that no other role grants.`, ownAccount(name)] }),
     run: () => write('user/revoke', { name, role }),
   };
 }
@@ -179,7 +179,7 @@ export function deleteRole(role, users) {
     action: 'Delete',
     done: 'deleted',
     isDangerous: true,
-    effect: () => ({ lines: ['Its users lose the permissions that no other role gives.', holders(role, users), aboutRoot(role)] }),
+    effect: () => ({ lines: ['Its users lose the permissions that no other role grants.', holders(role, users), aboutRoot(role)] }),
     run: () => write('role/delete', { role }),
   };
 }

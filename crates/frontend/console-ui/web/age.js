@@ -22,5 +22,5 @@ export function timeWithAge(milliseconds) {
 export function ageView(loadedAt, obstacle = null) {
   if (!loadedAt) return null;
   if (!obstacle) return h('p', { class: 'age muted small' }, `As of ${time(loadedAt)}`);
-  return h('p', { class: 'age outdated small' }, `Old data from ${timeWithAge(loadedAt)}: ${obstacle.message}.`);
+  return h('p', { class: 'age outdated small' }, `Stale data from ${timeWithAge(loadedAt)}: ${obstacle.message}.`);
 }

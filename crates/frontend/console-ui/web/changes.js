@@ -3,8 +3,9 @@
 
 import { ageView } from './age.js';
 import * as api from './api.js';
+import { approximateTime, authorView, loadAuthors } from './attribution.js';
 import { h, redraw } from './dom.js';
-import { count, duration, time } from './format.js';
+import { count } from './format.js';
 import { diffView } from './linediff.js';
 import { leaseLink } from './ttl.js';
 import { badge, button, bytesText, empty, failureView, keyLink } from './ui.js';
@@ -21,6 +22,8 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
   const changes = [];
   /** Approximate times, by revision. */
   const times = new Map();
+  /** By change. */
+  const authors = new Map();
   let cursor;
   let loadedAt = 0;
   let failure = null;
@@ -41,6 +44,7 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
       await api.stream(path, body, controller.signal, (response) => {
         loadedAt ||= Date.now();
         changes.push(...(response.changes ?? []));
+        if (response.changes) attribute(response.changes);
         for (const known of response.times ?? []) times.set(known.revision, known);
         next = response.cursor ?? '';
         compacted = response.compact_revision ?? compacted;
@@ -54,6 +58,14 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
       if (error.isCompacted) cursor = undefined;
     }
     isLoading = false;
+    redraw();
+  }
+
+  async function attribute(part) {
+    // In a comparison, a deleted key has no revision.
+    const dated = part.filter(({ event }) => event.kv.mod_revision);
+    const found = await loadAuthors(dated.map(({ event }) => event.kv), controller.signal);
+    dated.forEach((change, i) => authors.set(change, found[i] ?? {}));
     redraw();
   }
 
@@ -99,6 +111,8 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
   function row(change, i) {
     const { kv, type } = change.event;
     const values = opened.get(change);
+    const author = authors.get(change);
+    const when = author?.time_ms ? author : times.get(kv.mod_revision);
     const kind = type === 'DELETE' ? 'deleted' : isCreation(change) ? 'created' : 'changed';
     return h(
       'li',
@@ -111,8 +125,8 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
         showsKeys
           ? h('span', { class: 'change-key' }, bytesText(kv.key, 300))
           : kv.version && h('span', { class: 'muted' }, `version ${count(kv.version)}`),
-        times.has(kv.mod_revision) &&
-          h('span', { class: 'muted change-time' }, approximateTime(times.get(kv.mod_revision))),
+        author && authorView(author),
+        when && h('span', { class: 'muted change-time' }, approximateTime(when)),
       ),
       values &&
         h(
@@ -144,15 +158,12 @@ export function changeList(path, request, { showsKeys, revisions = ofHistory, ac
             { class: 'muted small' },
             `Older changes may be missing: revisions before ${count(compacted)} were compacted.`,
           ),
-        isRestricted && h('p', { class: 'muted small' }, 'Keys that you may not read are left out.'),
-        ageView(loadedAt),
+        isRestricted && h('p', { class: 'muted small' }, 'Only keys that you can read are shown.'),
+        // The panel of a single key shows its own age.
+        showsKeys && ageView(loadedAt),
       ];
     },
   };
-}
-
-function approximateTime({ time_ms: ms, error_ms: error }) {
-  return Number(error ?? 0) < 2000 ? `about ${time(ms)}` : `${time(ms)} ± ${duration(error / 1000)}`;
 }
 
 function ofHistory({ event }) {
@@ -167,7 +178,7 @@ function isCreation({ event }) {
 function comparison({ before, after }) {
   if (before.isCompacted) {
     return [
-      h('p', { class: 'muted' }, 'The value before was compacted. The value after the change:'),
+      h('p', { class: 'muted' }, 'The previous value has been compacted. The value after the change:'),
       after.kv && valueView(after.kv.value, after.decoded, false, null),
     ];
   }

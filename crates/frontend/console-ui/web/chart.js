@@ -80,7 +80,7 @@ export function chart(title, samples, lines, format, { spanMax, marks }) {
   };
   const summary = lines.map((line) => {
     const value = sample ? line.value(sample) : null;
-    return `${line.name} ${value === null ? 'no calls' : format(value)}`;
+    return `${line.name} ${value === null ? 'no requests' : format(value)}`;
   });
   return h(
     'section',

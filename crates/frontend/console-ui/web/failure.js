@@ -45,25 +45,31 @@ export class Failure extends Error {
   }
 }
 
+/** Returns `null` if the cluster does not have the requested method, and throws any other failure. */
+export function unlessUnsupported(failure) {
+  if (failure.code === Code.unimplemented || failure.code === Code.notFound) return null;
+  throw failure;
+}
+
 /** Returns a title and an explanation. The server's own text stays visible, so that it can be searched for. */
 export function explain(failure) {
   const detail = failure.message;
   if (!(failure instanceof Failure)) {
-    return { title: 'This page has a fault', text: 'Reload the page. If it happens again, please report it.', detail };
+    return { title: 'Something went wrong on this page', text: 'Reload the page. If it happens again, please report it.', detail };
   }
   if (failure.needsLogin && 'login' in document.body.dataset) {
-    const text = 'The cluster accepts requests of known users only. Start “quoratectl console” again with --user.';
+    const text = 'This cluster requires authentication. Start “quoratectl console” again with --user.';
     return { title: 'The login is missing or has expired', text, detail };
   }
   if (failure.needsLogin) {
-    return { title: 'Log in to see this', text: 'The cluster accepts requests of known users only.', detail };
+    return { title: 'Log in to see this', text: 'This cluster requires authentication.', detail };
   }
   if (/login without a quorum/.test(detail)) {
-    const text = 'One member has checked your password alone. When the quorum is back, log in again to see this.';
+    const text = 'Only this member has verified your password. When the quorum is back, log in again to see this.';
     return { title: 'This needs a quorum', text, detail };
   }
   if (failure.code === Code.permissionDenied) {
-    const text = 'None of your roles permits this. The page “Access” shows your permissions, and root can grant more.';
+    const text = 'None of your roles permits this. The Access page shows your permissions, and root can grant more.';
     return { title: 'You do not have permission', text, detail };
   }
   if (/CommonName of client/.test(detail)) {
@@ -81,11 +87,11 @@ export function explain(failure) {
   }
   if (failure.code === Code.unimplemented || failure.code === Code.notFound) {
     const advice = /--enable-console/.test(detail) ? '' : ' It may be older than the page: reload it.';
-    const text = `The member does not have this function.${advice}`;
+    const text = `This member does not support the request.${advice}`;
     return { title: 'Not available on this member', text, detail };
   }
   if (/NOSPACE|space exceeded/.test(detail)) {
-    const text = 'The store has reached its quota and accepts only deletions. The page “Overview” shows what to do.';
+    const text = 'The store has reached its quota and accepts only deletions. The Overview page shows what to do.';
     return { title: 'The store is full', text, detail };
   }
   return { title: 'The request failed', text: 'The member gave this reason:', detail };

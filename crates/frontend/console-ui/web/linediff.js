@@ -85,7 +85,7 @@ export function diffView(before, after) {
   const rows = [];
   let hidden = 0;
   const gap = () => {
-    if (hidden > 0) rows.push(h('div', { class: 'gap' }, `${hidden} equal ${hidden === 1 ? 'line' : 'lines'}`));
+    if (hidden > 0) rows.push(h('div', { class: 'gap' }, `${hidden} unchanged ${hidden === 1 ? 'line' : 'lines'}`));
     hidden = 0;
   };
   lines.forEach(([kind, line], i) => {

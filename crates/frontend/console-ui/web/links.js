@@ -27,6 +27,6 @@ export function linksCard(members, health) {
   const columns = [{ title: 'From', cell: name }, ...members.map((to) => ({ title: `To ${name(to)}`, cell: cell(to) }))];
   return (
     members.length > 1 &&
-    h('section', { class: 'card' }, h('h2', {}, 'Links and their round trips'), table('Links', columns, members))
+    h('section', { class: 'card' }, h('h2', {}, 'Peer links and round-trip times'), table('Links', columns, members))
   );
 }

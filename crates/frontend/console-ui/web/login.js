@@ -9,10 +9,10 @@ export function loginDialog() {
   const isExpired = /invalid auth token|old/.test(request.message) && user;
   const again = session.hasStatusToken()
     ? 'No quorum has confirmed your login. Log in again to continue.'
-    : 'Your login has expired, or users and roles have changed. After the login, the page continues where it was.';
+    : 'Your login has expired, or users and roles have changed. Log in again to pick up where you left off.';
   const reason = isExpired
     ? again
-    : 'Use the name and password of a user of this cluster. You will see what this user may read.';
+    : 'Enter your username and password for this cluster. You will only see the keys that you can read.';
   const submit = (event) => {
     event.preventDefault();
     const form = event.currentTarget;

@@ -12,9 +12,11 @@ import { accessPage } from './pages/access.js';
 import { eventsPage } from './pages/events.js';
 import { keysPage } from './pages/keys.js';
 import { leasesPage } from './pages/leases.js';
+import { loadPage } from './pages/load.js';
 import { locksPage } from './pages/locks.js';
 import { overviewPage } from './pages/overview.js';
 import { requestsPage } from './pages/requests.js';
+import { servicesPage } from './pages/services.js';
 import * as session from './session.js';
 import { settings, setTheme, THEMES } from './settings.js';
 import { shortcuts, shortcutsDialog } from './shortcuts.js';
@@ -24,9 +26,11 @@ import { announce, badge, button, icon, iconButton, messageView } from './ui.js'
 const PAGES = {
   overview: { title: 'Overview', page: overviewPage },
   keys: { title: 'Keys', page: keysPage },
+  services: { title: 'Services', page: servicesPage },
   leases: { title: 'Leases', page: leasesPage },
   locks: { title: 'Locks', page: locksPage },
   access: { title: 'Access', page: accessPage },
+  load: { title: 'Load', page: loadPage },
   requests: { title: 'Slow requests', short: 'Slow', page: requestsPage },
   events: { title: 'Events', page: eventsPage },
 };
@@ -40,7 +44,7 @@ function isUnsaved() {
 }
 
 function route() {
-  if (location.hash !== shownHash && isUnsaved() && !confirm('Discard the text that you have not saved?')) {
+  if (location.hash !== shownHash && isUnsaved() && !confirm('Discard your unsaved changes?')) {
     history.replaceState(null, '', shownHash || '#');
     return;
   }
@@ -129,12 +133,12 @@ function header() {
     h('span', { class: 'space' }),
     h(
       'label',
-      { class: `switch${isEditing ? ' on' : ''}`, title: 'Changes are off until you switch them on' },
+      { class: `switch${isEditing ? ' on' : ''}`, title: 'The console is read-only until you turn on editing' },
       h('input', { type: 'checkbox', role: 'switch', checked: isEditing, onchange: toggleEditing }),
       'Editing',
     ),
     session.isFixed ? user && h('span', { class: 'muted' }, user) : loginButton(user, needsUser),
-    iconButton('theme', `Colours: ${settings.theme}`, nextTheme),
+    iconButton('theme', `Theme: ${settings.theme}`, nextTheme),
     iconButton('help', 'Keyboard shortcuts', toggleHelp, { class: 'icon-button desktop' }),
   );
 }
@@ -157,7 +161,7 @@ function toggleEditing() {
 
 function nextTheme() {
   setTheme(THEMES[(THEMES.indexOf(settings.theme) + 1) % THEMES.length]);
-  announce(`Colours: ${settings.theme}`);
+  announce(`Theme: ${settings.theme}`);
 }
 
 function toggleHelp() {
@@ -169,7 +173,7 @@ function app() {
   return h(
     'div',
     { class: 'frame' },
-    h('a', { class: 'skip', href: '#main', onclick: skip }, 'Skip to the content'),
+    h('a', { class: 'skip', href: '#main', onclick: skip }, 'Skip to content'),
     header(),
     navigation(),
     h(
@@ -192,8 +196,8 @@ function skip(event) {
   document.getElementById('main').focus();
 }
 
-connection.whenRestored(() => announce('The member responds again'));
-shortcuts({ pages: Object.keys(PAGES), toggleHelp, toggleEditing });
+connection.whenRestored(() => announce('The member is responding again'));
+shortcuts({ toggleHelp, toggleEditing });
 setTheme(settings.theme);
 addEventListener('hashchange', route);
 addEventListener('beforeunload', (event) => isUnsaved() && event.preventDefault());

@@ -73,10 +73,10 @@ export function memberCharts(members, options) {
     h(
       'div',
       { class: 'page-head' },
-      h('h2', {}, 'Each member'),
+      h('h2', {}, 'By member'),
       h(
         'div',
-        { class: 'choice wrapped', role: 'group', 'aria-label': 'Member in the charts' },
+        { class: 'choice wrapped', role: 'group', 'aria-label': 'Member to chart' },
         choice('Compare', null),
         members.map((other) => choice(nameOf(other), other.id)),
       ),
@@ -96,12 +96,12 @@ function ofAll(members) {
   const roundTrip = ({ round_trips: trips }) =>
     trips && trips.reduce((sum, trip) => sum + (trip.mean_ms ?? 0), 0) / trips.length;
   return [
-    ['Mean fsync of the log, in milliseconds', milliseconds, each((sample) => sample.fsync_mean_ms)],
-    ['Time of 99 % of fsyncs, in milliseconds', milliseconds, each((sample) => sample.fsync_p99_ms)],
-    ['Mean round trip to the others, in milliseconds', milliseconds, members.length > 1 ? each(roundTrip) : []],
+    ['Mean fsync latency (ms)', milliseconds, each((sample) => sample.fsync_mean_ms)],
+    ['Fsync latency, p99 (ms)', milliseconds, each((sample) => sample.fsync_p99_ms)],
+    ['Mean round-trip time to peers (ms)', milliseconds, members.length > 1 ? each(roundTrip) : []],
     ['Reads and writes per second', measured, each(({ load }) => (load.reads ?? 0) + (load.writes ?? 0))],
     ['Errors per second', measured, each(({ load }) => load.errors ?? 0)],
-    ['Latency of 99 % of requests, in milliseconds', milliseconds, each(({ load }) => load.p99_ms)],
+    ['Request latency, p99 (ms)', milliseconds, each(({ load }) => load.p99_ms)],
   ];
 }
 
@@ -114,7 +114,7 @@ function ofOne(member, members) {
   /** @type {(name: string, value: Line['value'], kind?: string) => Line} */
   const line = (name, value, kind) => ({ name, member: member.id, value, kind });
   const name = nameOf(member);
-  const fsyncs = [line('Mean', (sample) => sample.fsync_mean_ms), line('99 %', (sample) => sample.fsync_p99_ms)];
+  const fsyncs = [line('Mean', (sample) => sample.fsync_mean_ms), line('p99', (sample) => sample.fsync_p99_ms)];
   const roundTrips = members
     .filter((other) => other !== member)
     .map((other) =>
@@ -125,12 +125,12 @@ function ofOne(member, members) {
     line('Writes', ({ load }) => load.writes ?? 0),
     line('Errors', ({ load }) => load.errors ?? 0, 'errors'),
   ];
-  const latencies = [line('Median', ({ load }) => load.median_ms), line('99 %', ({ load }) => load.p99_ms)];
+  const latencies = [line('Median', ({ load }) => load.median_ms), line('p99', ({ load }) => load.p99_ms)];
   return [
-    [`Fsync of the log on ${name}, in milliseconds`, milliseconds, fsyncs],
-    [`Round trip from ${name}, in milliseconds`, milliseconds, roundTrips],
+    [`Fsync latency on ${name} (ms)`, milliseconds, fsyncs],
+    [`Round trip from ${name} (ms)`, milliseconds, roundTrips],
     [`Requests per second to ${name}`, measured, rates],
-    [`Latency of successful requests to ${name}, in milliseconds`, milliseconds, latencies],
+    [`Latency of successful requests to ${name} (ms)`, milliseconds, latencies],
   ];
 }
 

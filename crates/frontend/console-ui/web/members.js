@@ -39,8 +39,8 @@ export function membersCard(members) {
   return h(
     'section',
     { class: 'card' },
-    h('div', { class: 'page-head' }, h('h2', {}, 'Change members'), button('Add a member…', add, undefined)),
-    table('Change members', columns, members, (/** @type {Member} */ member) => member.id),
+    h('div', { class: 'page-head' }, h('h2', {}, 'Manage members'), button('Add a member…', add, undefined)),
+    table('Manage members', columns, members, (/** @type {Member} */ member) => member.id),
   );
 }
 
@@ -84,7 +84,7 @@ function add() {
           label: 'Role',
           options: [
             ['learner', 'Learner: receives the data, and does not vote yet'],
-            ['voter', 'Voter: counts for the quorum at once'],
+            ['voter', 'Voter: counts toward the quorum immediately'],
           ],
         },
       ],
@@ -149,8 +149,8 @@ function remove(member) {
       isDangerous: true,
       effect: () =>
         effect((members) => members.filter((other) => other.id !== id), 'Keep this member.', [
-          'The member stops, and cannot return with its present data.',
-          id === cluster.leader() && 'It is the leader, so writes pause until another one leads.',
+          'The member stops, and cannot rejoin with its current data.',
+          id === cluster.leader() && 'It is the leader, so writes pause until a new one is elected.',
           id === cluster.ownMember()?.id && 'This page gets its data from that member.',
         ]),
       run: async () => void (await api.write('cluster/member/remove', { ID: id })),

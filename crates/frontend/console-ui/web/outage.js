@@ -21,7 +21,9 @@ export function outageNotice(showsProblems) {
   const cause = failure ?? cluster.obstacle();
   // The login form explains that.
   if (cause && !cause.needsLogin && !cluster.overview.failure) return noResponse(cause, Boolean(failure));
-  if (cluster.hasNoLeader() && !showsProblems) {
+  if (cluster.hasNoLeader()) {
+    // Failed requests have the same cause, so they get no banner of their own.
+    if (showsProblems) return null;
     return h(
       'div',
       { class: 'connection', role: 'status' },
@@ -35,8 +37,8 @@ export function outageNotice(showsProblems) {
   return h(
     'div',
     { class: 'connection', role: 'status' },
-    h('strong', {}, 'The cluster cannot execute a request now'),
-    `: ${unavailable?.message}. The page tries again.`,
+    h('strong', {}, 'The cluster cannot serve requests right now'),
+    `: ${unavailable?.message}. Retrying…`,
   );
 }
 
@@ -46,8 +48,8 @@ export function outageNotice(showsProblems) {
  */
 function noResponse(cause, isServerLost) {
   const isToolLost = session.isFixed && isServerLost;
-  const member = `${cluster.ownMember()?.name ?? 'The member'} does not respond`;
-  const title = isToolLost ? 'quoratectl does not respond' : session.isFixed ? 'No endpoint responds' : member;
+  const member = `${cluster.ownMember()?.name ?? 'The member'} is not responding`;
+  const title = isToolLost ? 'quoratectl is not responding' : session.isFixed ? 'No endpoint is responding' : member;
   const { loadedAt } = cluster.overview;
   return h(
     'div',
@@ -59,17 +61,17 @@ function noResponse(cause, isServerLost) {
       'The state of the cluster is unknown. ',
       // Screen readers would announce the notice again each second.
       loadedAt > 0 && h('span', { 'aria-hidden': 'true' }, `It was last read at ${timeWithAge(loadedAt)}. `),
-      'Everything below is old. The page keeps trying.',
+      'The data below is out of date. Retrying…',
     ),
     isToolLost
-      ? h('p', {}, 'If ', h('code', {}, 'quoratectl console'), ' has ended, start it again, and open its new address.')
+      ? h('p', {}, 'If ', h('code', {}, 'quoratectl console'), ' has exited, restart it and open its new address.')
       : [
-          h('p', {}, 'Members that this page does not reach may still work.', otherMembers()),
+          h('p', {}, 'Members that this page cannot reach may still be working.', otherMembers()),
           h('p', {}, 'Safe: check the processes and their logs, and start members that have stopped.'),
           h('p', {}, 'Not safe yet: forcing a new cluster, a restore, or deleting data.'),
           h('p', {}, 'See docs/emergency.md#no-member-responds'),
         ],
-    isServerLost && button('Try now', connection.retry, undefined),
+    isServerLost && button('Retry now', connection.retry, undefined),
   );
 }
 

@@ -85,7 +85,7 @@ export function rollback(prefix, first, close) {
     return [
       changes.length > 0 && `These keys return to revision ${count(target)}. ${atomicity}`,
       leased > 0 && `Skipping ${plural(leased, 'key')} with a lease, so that no lock is revived or broken.`,
-      isRestricted && 'Keys that you may not read are left out.',
+      isRestricted && 'Only keys that you can read are included.',
     ];
   }
 

@@ -89,11 +89,11 @@ export function search(request) {
           matches.length === 0 &&
           empty(
             'Nothing found',
-            'Search is in names and values, and ignores upper and lower case unless you change that.',
+            'By default, the search covers names and values and is case-insensitive.',
           ),
         h('ul', {}, matches.map(match)),
         !isRunning && cursor && button('Continue the search', more),
-        isRestricted && h('p', { class: 'muted small' }, 'Keys that you may not read were not searched.'),
+        isRestricted && h('p', { class: 'muted small' }, 'Only keys that you can read were searched.'),
         ageView(loadedAt),
       ),
   };

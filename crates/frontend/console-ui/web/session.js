@@ -58,7 +58,7 @@ export async function submit(name, password) {
       Object.assign(state, { user: null, token: null, request: null });
       settle(({ resolve }) => resolve());
     } else {
-      state.error = isWrong ? 'The name or the password is wrong.' : `The login failed: ${failure.message}.`;
+      state.error = isWrong ? 'Incorrect username or password.' : `The login failed: ${failure.message}.`;
     }
   } finally {
     state.isBusy = false;

@@ -4,19 +4,24 @@ import { h } from './dom.js';
 import { change, settings } from './settings.js';
 import { dialog } from './ui.js';
 
+/** The pages of the keys 1 to 9. New pages come last, so that the others keep their numbers. */
+const PAGES = ['overview', 'keys', 'leases', 'locks', 'access', 'requests', 'events', 'services', 'load'];
+
 const LIST = [
   [
     'Everywhere',
     [
-      ['1 – 7', 'Open a page'],
+      ['1 2 3', 'Open Overview, Keys or Leases'],
+      ['4 5 6', 'Open Locks, Access or Slow requests'],
+      ['7 8 9', 'Open Events, Services or Load'],
       ['/', 'Search keys and values'],
-      ['e', 'Switch editing on or off'],
+      ['e', 'Turn editing on or off'],
       ['?', 'Show this list'],
       ['Esc', 'Close a dialog'],
     ],
   ],
   [
-    'In the tree of keys',
+    'In the key tree',
     [
       ['↑ ↓', 'Go to the next row'],
       ['→ ←', 'Open or close a prefix'],
@@ -28,12 +33,12 @@ const LIST = [
   ['In a text field', [['Ctrl Enter', 'Save the value']]],
 ];
 
-export function shortcuts({ pages, toggleHelp, toggleEditing }) {
+export function shortcuts({ toggleHelp, toggleEditing }) {
   addEventListener('keydown', (event) => {
     const isTyping = event.target.closest?.('input:not([type=checkbox]), textarea, select');
     const isModified = event.ctrlKey || event.metaKey || event.altKey;
     if (isTyping || isModified || !settings.hasShortcuts || document.querySelector('dialog[open]')) return;
-    const page = pages[Number(event.key) - 1];
+    const page = PAGES[Number(event.key) - 1];
     if (page) location.hash = `#/${page}`;
     else if (event.key === '?') toggleHelp();
     else if (event.key === 'e') toggleEditing();
@@ -80,7 +85,7 @@ export function shortcutsDialog(close) {
         checked: settings.hasShortcuts,
         onchange: (event) => change('hasShortcuts', event.target.checked),
       }),
-      'Use single keys as shortcuts',
+      'Enable single-key shortcuts',
     ),
   );
 }

@@ -44,7 +44,7 @@ function backup(members) {
   const backups = members.flatMap(({ name, status }) => (status?.backup ? [{ name, ...status.backup }] : []));
   if (backups.length === 0) {
     const isKnown = members.every(({ status, runs_etcd: runsEtcd }) => runsEtcd || !status || status.quorate_version);
-    return isKnown ? 'No member that responds makes a continuous backup.' : 'Unknown: older members do not report it.';
+    return isKnown ? 'Continuous backup is not enabled on any reachable member.' : 'Unknown: older members do not report it.';
   }
   const [newest] = backups.toSorted(
     (a, b) =>
@@ -57,9 +57,9 @@ function backup(members) {
     backups.some(({ problem }) => problem) && [badge('Behind', 'warning'), ' '],
     newest.restorable_ms
       ? h('strong', {}, `Restorable up to ${time(newest.restorable_ms)}, revision ${count(newest.restorable_revision)}.`)
-      : h('strong', {}, 'No member has confirmed anything that can be restored.'),
+      : h('strong', {}, 'No member has confirmed a restorable backup.'),
     pending > 0 && ` The oldest missing write is ${duration(pending)} old.`,
-    uploader ? ` ${uploader.name} uploads.` : ' No member that responds uploads.',
+    uploader ? ` ${uploader.name} is uploading.` : ' No reachable member is uploading.',
   ];
 }
 
@@ -73,7 +73,7 @@ function certificates(members, now) {
   const [first] = all.toSorted((a, b) => Number(a.not_after_ms) - Number(b.not_after_ms));
   const seconds = (Number(first.not_after_ms) - now) / 1000;
   return [
-    h('strong', {}, seconds > 0 ? `The first expires in ${duration(seconds)}` : 'One has expired'),
+    h('strong', {}, seconds > 0 ? `The next one expires in ${duration(seconds)}` : 'One has expired'),
     `: ${first.subject ?? ''} in `,
     h('span', { class: 'mono key' }, first.file),
     ` on ${first.name}.`,
@@ -99,13 +99,13 @@ export function clientsCard(members, hasUsers) {
   /** @type {{ title: string, isNumber?: boolean, cell: (row: (typeof rows)[number]) => unknown }[]} */
   const columns = [
     { title: 'Address', cell: ({ address }) => h('span', { class: 'mono' }, address) },
-    { title: 'Calls per second', isNumber: true, cell: ({ calls }) => measured(calls) },
+    { title: 'Requests per second', isNumber: true, cell: ({ calls }) => measured(calls) },
     { title: 'Connections', isNumber: true, cell: ({ connections }) => count(connections) },
   ];
   return h(
     'section',
     { class: 'card' },
-    h('h2', {}, 'Busiest clients'),
+    h('div', { class: 'page-head' }, h('h2', {}, 'Busiest clients'), h('a', { href: '#/load' }, 'By user and prefix')),
     rows.length > 0
       ? table('Busiest clients', columns, rows, undefined)
       : h('p', { class: 'muted' }, 'None in the last ten seconds.', hasUsers && ' Only root sees them.'),

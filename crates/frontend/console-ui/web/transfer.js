@@ -6,6 +6,7 @@ import { h, redraw } from './dom.js';
 import { changeAll } from './edit.js';
 import { bytes, count, plural } from './format.js';
 import { fileText, parseImport } from './importfile.js';
+import * as session from './session.js';
 import { announce, badge, button, bytesText, dialog, download, failureView, fileName } from './ui.js';
 
 const PART = 500;
@@ -73,7 +74,7 @@ export function deletion(prefix, close) {
         before ??= revision;
         if (total > DELETE_KEYS_MAX) {
           throw new Error(
-            `These are ${count(total)} keys. Choose a prefix with at most ${count(DELETE_KEYS_MAX)}, or use ` +
+            `This prefix has ${count(total)} keys. Choose a prefix with at most ${count(DELETE_KEYS_MAX)}, or use ` +
               '"quoratectl del --prefix".',
           );
         }
@@ -129,6 +130,8 @@ export function preview({ title, prepare, action, isDangerous, close, notes, app
   let failure = null;
   let result = null;
   let isRunning = false;
+  // A preview changes nothing, so it also opens while editing is off.
+  const offersEditing = !session.state.isEditing;
 
   prepare(controller.signal)
     .then(
@@ -164,7 +167,7 @@ export function preview({ title, prepare, action, isDangerous, close, notes, app
       [number('created'), 'new'],
       [number('changed'), 'to change'],
       [number('deleted'), 'to delete'],
-      [changes.same ?? 0, 'already equal'],
+      [changes.same ?? 0, 'unchanged'],
     ];
     return parts
       .filter(([keys]) => keys > 0)
@@ -199,6 +202,19 @@ export function preview({ title, prepare, action, isDangerous, close, notes, app
     ];
   }
 
+  function confirmation() {
+    const { isEditing } = session.state;
+    const onchange = () => {
+      session.state.isEditing = !isEditing;
+      redraw();
+    };
+    const checkbox = h('input', { type: 'checkbox', checked: isEditing, onchange });
+    return [
+      offersEditing && h('label', { class: 'check space' }, checkbox, 'Turn on editing'),
+      button(action(changes), run, { class: isDangerous ? 'danger primary' : 'primary', disabled: !isEditing }),
+    ];
+  }
+
   function outcome() {
     const { done, skipped } = result;
     const failed = failure?.keys ?? 0;
@@ -212,7 +228,7 @@ export function preview({ title, prepare, action, isDangerous, close, notes, app
       h('p', {}, isRunning ? `${count(done)} of ${count(changes.length)} done…` : `Done: ${plural(made, 'key')}.`),
       unknown > 0 && h('p', {}, `The outcome is unknown for ${plural(unknown, 'key')}. A new preview shows what is left.`),
       failure && rest > 0 && h('p', {}, `Not done: ${plural(rest, 'key')}.`),
-      skipped > 0 && h('p', {}, `Left out, because they were changed after the preview: ${plural(skipped, 'key')}.`),
+      skipped > 0 && h('p', {}, `Skipped because of changes since the preview: ${plural(skipped, 'key')}.`),
       !isRunning && made + unknown > 0 && afterwards && h('p', {}, afterwards()),
     );
   }
@@ -233,10 +249,7 @@ export function preview({ title, prepare, action, isDangerous, close, notes, app
         h(
           'div',
           { class: 'actions' },
-          changes?.length > 0 &&
-            !result &&
-            !failure &&
-            button(action(changes), run, { class: isDangerous ? 'danger primary' : 'primary' }),
+          changes?.length > 0 && !result && !failure && confirmation(),
           button(result || failure ? 'Close' : 'Cancel', end, { disabled: isRunning }),
         ),
       ),

@@ -56,6 +56,11 @@ export function countdown(id) {
   const left = remaining(lease);
   if (left === null) return h('span', { class: 'muted' }, lease.at ? 'unknown' : '…');
   if (left < 0) return h('span', { class: 'muted' }, 'expired');
+  return ttlView(left, lease.granted);
+}
+
+/** Returns the remaining seconds, with a bar that compares them with the granted TTL. */
+export function ttlView(left, granted) {
   return h(
     'span',
     { class: 'countdown' },
@@ -65,7 +70,7 @@ export function countdown(id) {
       { class: 'meter calm', 'aria-hidden': 'true' },
       h('span', {
         class: 'meter-fill',
-        style: { width: `${Math.min(100, (100 * left) / (lease.granted || 1)).toFixed(1)}%` },
+        style: { width: `${Math.min(100, (100 * left) / (granted || 1)).toFixed(1)}%` },
       }),
     ),
   );

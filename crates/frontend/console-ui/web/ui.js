@@ -9,6 +9,8 @@ import { explain } from './failure.js';
 const ICONS = {
   overview: 'M2 12.5V9.5M6 12.5V4.5M10 12.5V7M14 12.5V2.5',
   keys: 'M2.5 3.5h4M2.5 3.5v9h4M2.5 8h4M9 3.5h4.5M9 8h4.5M9 12.5h4.5',
+  services: 'M2.5 2.5h11v4.5h-11zM2.5 9h11v4.5h-11zM5 4.75h.1M5 11.25h.1',
+  load: 'M3 12.5a6 6 0 1 1 10 0M8 9.5l2.5-3',
   leases: 'M8 14A6 6 0 1 0 8 2a6 6 0 0 0 0 12M8 4.8V8l2.2 1.6',
   locks: 'M3.5 7.5h9v6h-9zM5.5 7.5V5a2.5 2.5 0 0 1 5 0v2.5',
   access: 'M8 7.5a2.5 2.5 0 1 0 0-5 2.5 2.5 0 0 0 0 5M3 13.5c.6-2.5 2.5-3.8 5-3.800s4.4 1.3 5 3.8',
@@ -160,6 +162,12 @@ export function meter(part, whole, label) {
   const kind = share >= 0.9 ? 'critical' : share >= 0.75 ? 'warning' : '';
   const fill = h('span', { class: `meter-fill ${kind}`, style: { width: `${(100 * share).toFixed(1)}%` } });
   return h('span', { class: 'meter', role: 'img', 'aria-label': `${label}: ${Math.round(100 * share)} %` }, fill);
+}
+
+/** Returns a bar that compares the rows of a table. */
+export function shareBar(part, whole) {
+  const width = `${(whole > 0 ? (100 * part) / whole : 0).toFixed(1)}%`;
+  return h('span', { class: 'meter' }, h('span', { class: 'meter-fill', style: { width } }));
 }
 
 /**

@@ -85,7 +85,7 @@ function changeColumn(buttons) {
 
 function view({ users, roles }) {
   if (users.length === 0 && roles.length === 0 && !session.state.isEditing) {
-    return empty('No users or roles', 'Switch on editing, or run ', h('code', {}, 'quoratectl user add root'), '.');
+    return empty('No users or roles', 'Turn on editing, or run ', h('code', {}, 'quoratectl user add root'), '.');
   }
   const names = roles.map(({ name }) => name);
   const userButtons = (user) => [
@@ -94,7 +94,7 @@ function view({ users, roles }) {
     changeButton('Delete…', `Delete the user ${user.name}`, () => accounts.deleteUser(user.name), 'danger'),
   ];
   const roleButtons = ({ name }) => [
-    name !== 'root' && changeButton('Permit…', `Permit more to ${name}`, () => accounts.grantPermission(name, users)),
+    name !== 'root' && changeButton('Add a permission…', `Add a permission to ${name}`, () => accounts.grantPermission(name, users)),
     changeButton('Delete…', `Delete the role ${name}`, () => accounts.deleteRole(name, users), 'danger'),
   ];
   const granted = (user, role) => [
@@ -184,7 +184,7 @@ function asking(users, roles) {
   return h(
     'section',
     { class: 'card question' },
-    h('h2', {}, 'Who may do what?'),
+    h('h2', {}, 'Check a permission'),
     h(
       'div',
       { class: 'inline-form' },
@@ -245,7 +245,7 @@ function answer(user, roles) {
   let no = null;
   if (!isAllowed && own.length === 0) no = `${user.name} has no roles.`;
   else if (!isAllowed && reasons.length === 0) no = `No role of ${user.name} permits it for any of these keys.`;
-  else if (!isAllowed) no = 'Only a part of these keys is permitted:';
+  else if (!isAllowed) no = 'Access is limited to some of these keys:';
   return h(
     'div',
     { class: `notice ${isAllowed ? 'good' : 'critical'}`, role: 'status' },
@@ -253,6 +253,6 @@ function answer(user, roles) {
     no && h('p', {}, no),
     h('ul', { class: 'plain' }, because),
     isOff &&
-      h('p', { class: 'muted small' }, 'This applies once authentication is enabled. Now, everything is permitted.'),
+      h('p', { class: 'muted small' }, 'This applies once authentication is enabled. Until then, everything is allowed.'),
   );
 }

@@ -10,7 +10,7 @@ import { badge, empty, loaded, table } from '../ui.js';
  * @typedef {{ members?: { id: string, name?: string }[] }} Overview
  */
 
-const NO_SERVICE = 'Only members of Quorate with the console service record them.';
+const NO_SERVICE = 'Events are only recorded by Quorate members with the console service enabled.';
 
 let isWarningsOnly = false;
 
@@ -31,7 +31,7 @@ function view(overview) {
   };
   const checkbox = h('input', { type: 'checkbox', checked: isWarningsOnly, onchange: toggle });
   return [
-    h('div', { class: 'page-head' }, h('h1', {}, 'Events'), h('label', { class: 'check' }, checkbox, 'Only warnings')),
+    h('div', { class: 'page-head' }, h('h1', {}, 'Events'), h('label', { class: 'check' }, checkbox, 'Warnings only')),
     h(
       'section',
       { class: 'card', 'aria-label': 'Events' },

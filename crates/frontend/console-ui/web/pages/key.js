@@ -1,6 +1,7 @@
 // One key: its value, history, and changes.
 
 import * as api from '../api.js';
+import { approximateTime, authorView, loadAuthors } from '../attribution.js';
 import { decode, encode, fromBase64, plain, size } from '../bytes.js';
 import { changeList } from '../changes.js';
 import { h, redraw } from '../dom.js';
@@ -32,6 +33,7 @@ import { watch } from '../watch.js';
 export function keyPanel(key, onChanged) {
   let tab = 'value';
   let history = null;
+  let author = null;
   let showAll = false;
   let changedAt = 0;
   let endWatch = null;
@@ -51,8 +53,17 @@ export function keyPanel(key, onChanged) {
       redraw();
     });
     valueNode = null;
+    if (response.kv) attribute(response.kv, signal);
     return response;
   });
+
+  /** The value does not wait for its author. */
+  async function attribute(kv, signal) {
+    const [found] = await loadAuthors([kv], signal);
+    if (signal.aborted) return;
+    author = { ...found, revision: kv.mod_revision };
+    redraw();
+  }
 
   function changed() {
     changedAt = Date.now();
@@ -93,7 +104,7 @@ export function keyPanel(key, onChanged) {
         announce(
           revision
             ? `Saved as revision ${count(revision)}`
-            : `The key has this text since revision ${count(latest.kv.mod_revision)}`,
+            : `The key has had this value since revision ${count(latest.kv.mod_revision)}`,
         );
         onChanged();
       } else {
@@ -117,7 +128,7 @@ export function keyPanel(key, onChanged) {
     try {
       const isDone = await edit.remove(key, revision);
       announce(
-        isDone ? 'Deleted' : 'Not deleted: the key was changed meanwhile. Look at the new value first.',
+        isDone ? 'Deleted' : 'Not deleted: the key has changed in the meantime. Look at the new value first.',
         !isDone,
       );
       if (isDone) onChanged();
@@ -132,7 +143,7 @@ export function keyPanel(key, onChanged) {
     try {
       const revision = await edit.put(key, old, kv?.mod_revision);
       announce(
-        revision ? `Restored as revision ${count(revision)}` : 'Not restored: the key was changed meanwhile.',
+        revision ? `Restored as revision ${count(revision)}` : 'Not restored: the key has changed in the meantime.',
         !revision,
       );
       onChanged();
@@ -149,6 +160,7 @@ export function keyPanel(key, onChanged) {
       ['Version', count(kv.version)],
       ['Size', bytes(size(kv.value))],
       ['Format', formatName(decoded, kv.value)],
+      author?.revision === kv.mod_revision && ['Changed by', [authorView(author), author.time_ms && `, ${approximateTime(author)}`]],
       kv.lease && ['Lease', h('span', { class: 'lease' }, leaseLink(kv.lease), countdown(kv.lease))],
     ];
     return [
@@ -240,8 +252,8 @@ export function keyPanel(key, onChanged) {
             'p',
             { class: 'notice-title' },
             conflict.version
-              ? `The key was changed to revision ${count(conflict.mod_revision)} while you edited it`
-              : 'The key was deleted while you edited it',
+              ? `The key was changed to revision ${count(conflict.mod_revision)} while you were editing it`
+              : 'The key was deleted while you were editing it',
           ),
           h('p', {}, 'Your text is not saved. Compared with the new value:'),
           diffView(decode(conflict.value) ?? '(binary)', draft.editor.text()),
@@ -253,7 +265,7 @@ export function keyPanel(key, onChanged) {
         'div',
         { class: 'actions' },
         h('button', { type: 'submit', class: 'primary', disabled: draft.isBusy }, draft.isBusy ? 'Saving…' : 'Save'),
-        draft.editor.error() && button('Save as it is', () => save(true), { class: 'danger', disabled: draft.isBusy }),
+        draft.editor.error() && button('Save anyway', () => save(true), { class: 'danger', disabled: draft.isBusy }),
         button('Cancel', discard),
         h(
           'span',
@@ -271,7 +283,7 @@ export function keyPanel(key, onChanged) {
       'console/history',
       { key },
       {
-        nothing: ['No history', 'All changes of this key were compacted.'],
+        nothing: ['No history', 'The history of this key is empty or has been compacted.'],
         actions: (_, old) =>
           session.state.isEditing && old !== undefined && button('Restore this version', () => restore(old)),
       },
@@ -292,7 +304,7 @@ export function keyPanel(key, onChanged) {
       loaded(value, ({ kv, decoded }) => [
         head(kv, decoded),
         watchFailure &&
-          h('p', { class: 'muted small' }, `Changes do not appear by themselves: ${watchFailure.message}.`),
+          h('p', { class: 'muted small' }, `Live updates have stopped: ${watchFailure.message}.`),
         kv || draft || tab === 'history'
           ? null
           : empty('This key does not exist', 'It was deleted, or has expired. The history shows its last values.'),

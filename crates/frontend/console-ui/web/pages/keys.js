@@ -82,12 +82,12 @@ function treeView() {
   if (!top.isLoaded) return h('p', { class: 'loading', role: 'status' }, 'Loading…');
   if (top.children.length === 0 && !top.cursor) {
     return top.isRestricted
-      ? empty('No keys that you may read', 'The page “Access” shows your permissions.')
+      ? empty('No keys that you can read', 'The Access page shows your permissions.')
       : empty(
           'No keys yet',
           'Create one with ',
           h('code', {}, 'quoratectl put greeting hello'),
-          ', or switch on editing.',
+          ', or turn on editing.',
         );
   }
   return [
@@ -96,7 +96,7 @@ function treeView() {
       'div',
       { class: 'side-foot' },
       h('span', {}, plural(top.total, 'key')),
-      top.isRestricted && h('span', { class: 'muted' }, 'Only those that you may read'),
+      top.isRestricted && h('span', { class: 'muted' }, 'Only those that you can read'),
       ageView(top.loadedAt),
       separatorChoice(),
       button('Refresh', () => tree.reload(), { class: 'quiet' }),
@@ -173,7 +173,7 @@ function searchForm() {
         },
         onkeydown: (event) => event.key === 'Escape' && clear(),
       }),
-      query.text && iconButton('close', 'End the search', clear),
+      query.text && iconButton('close', 'Clear the search', clear),
     ),
     query.text &&
       h(
@@ -191,7 +191,7 @@ function searchForm() {
           },
           TARGETS.map(([value, label]) => h('option', { value }, label)),
         ),
-        check('Pattern', 'regex'),
+        check('Regex', 'regex'),
         check('Match case', 'caseSensitive'),
         tree.isPrefixSelected &&
           selected &&

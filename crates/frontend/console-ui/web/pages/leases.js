@@ -1,20 +1,46 @@
-// All leases, with their remaining times and keys.
+// All leases, with their owners, remaining times and keys.
 
 import * as api from '../api.js';
-import { h, redraw } from '../dom.js';
+import { loadOwners, missingNote, ownerView, remainingView, unknown } from '../attribution.js';
+import { h } from '../dom.js';
+import { Code } from '../failure.js';
 import { count, duration, hex, plural } from '../format.js';
+import { loadLeasedKeys } from '../instances.js';
+import { pager } from '../pager.js';
+import { polled } from '../poll.js';
 import { resource } from '../resource.js';
-import { countdown, leaseTimes } from '../ttl.js';
+import { leaseTimes } from '../ttl.js';
 import { button, empty, keyLink, loaded, table } from '../ui.js';
 
 // Each row needs a request.
 const PART = 50;
 const KEYS_SHOWN = 5;
+const INTERVAL_MS = 3000;
 
 let selected = null;
-let shown = PART;
 
-const leases = resource(async (signal) => (await api.read('lease/leases', {}, signal)).leases ?? []);
+const leases = resource(async (signal) => {
+  try {
+    return { all: (await api.read('lease/leases', {}, signal)).leases ?? [] };
+  } catch (failure) {
+    // etcd's API lists leases only for users who may read the keys of all of them.
+    if (failure.code !== Code.permissionDenied) throw failure;
+    const { keys } = await loadLeasedKeys('', signal).catch(() => Promise.reject(failure));
+    const groups = [...Map.groupBy(keys, ({ lease }) => lease.id)];
+    return { all: groups.map(([ID, items]) => ({ ID, readable: items.map(({ key }) => key) })), isRestricted: true };
+  }
+});
+const owners = polled((signal) => loadOwners({ leases: pages.slice(matching()).map(({ ID }) => ID) }, signal), INTERVAL_MS);
+const pages = pager(PART, 'leases', owners.reload);
+
+function matching() {
+  const all = leases.data?.all ?? [];
+  return selected ? all.filter(({ ID }) => hex(ID) === selected) : all;
+}
+
+function details(id) {
+  return owners.data?.leases?.find((lease) => lease.id === id) ?? { id };
+}
 
 export const leasesPage = {
   open(address) {
@@ -23,7 +49,8 @@ export const leasesPage = {
   },
   close() {
     leases.close();
-    shown = PART;
+    owners.close();
+    pages.reset();
   },
   view: () => [
     h(
@@ -36,8 +63,9 @@ export const leasesPage = {
   ],
 };
 
-function list(all) {
-  const found = selected ? all.filter(({ ID }) => hex(ID) === selected) : all;
+function list({ all, isRestricted }) {
+  const found = matching();
+  if (found.length === 0 && isRestricted) return empty('No leases to show', 'You only see leases with keys that you can read.');
   if (found.length === 0) {
     return selected
       ? empty('This lease does not exist', 'It has expired or was revoked, and its keys were deleted.')
@@ -48,19 +76,18 @@ function list(all) {
   }
   return h(
     'section',
-    { class: 'card' },
+    // Each new list needs the owners of its rows.
+    { class: 'card', key: leases.loadedAt, created: owners.reload },
     !selected && h('p', { class: 'muted' }, plural(all.length, 'lease'), '. Their keys are deleted when they expire.'),
-    table('Leases', columns, found.slice(0, shown), ({ ID }) => ID),
-    found.length > shown &&
-      button(`Show more of ${count(found.length)}`, () => {
-        shown += PART;
-        redraw();
-      }),
+    pages.view(found.length),
+    table('Leases', columns, pages.slice(found), ({ ID }) => ID),
+    missingNote(owners.data?.missing_members),
+    isRestricted && h('p', { class: 'muted small' }, 'Only leases with keys that you can read are shown.'),
     selected &&
       h(
         'p',
         { class: 'muted' },
-        'To end it now, and delete its keys: ',
+        'To revoke it and delete its keys: ',
         h('code', {}, `quoratectl lease revoke ${selected}`),
       ),
   );
@@ -68,16 +95,26 @@ function list(all) {
 
 const columns = [
   { title: 'Lease', cell: ({ ID }) => h('a', { class: 'mono', href: `#/leases/${hex(ID)}` }, hex(ID)) },
-  { title: 'Remaining', isNumber: true, cell: ({ ID }) => countdown(ID) },
+  { title: 'Owner', cell: ({ ID }) => ownerView(details(ID).owner) },
   {
-    title: 'Granted',
+    title: 'Last activity',
+    cell: ({ ID }) => {
+      const owner = details(ID).owner;
+      if (!owner || owner.age_ms < 0) return unknown();
+      return `${owner.renewed ? 'Renewed' : 'Granted'} ${duration((owner.age_ms ?? 0) / 1000)} ago`;
+    },
+  },
+  { title: 'TTL left', isNumber: true, cell: ({ ID }) => remainingView(details(ID)) },
+  {
+    title: 'Granted TTL',
     isNumber: true,
     cell: ({ ID }) => h('span', { class: 'nowrap' }, leaseTimes(ID).remaining === null ? 'unknown' : duration(leaseTimes(ID).granted)),
   },
   {
     title: 'Keys',
-    cell: ({ ID }) => {
-      const { keys, remaining } = leaseTimes(ID);
+    cell: ({ ID, readable }) => {
+      const { keys: attached, remaining } = leaseTimes(ID);
+      const keys = readable ?? attached;
       if (remaining === null) return h('span', { class: 'muted' }, 'unknown');
       if (keys.length === 0) return h('span', { class: 'muted' }, 'none');
       const some = selected ? keys.slice(0, 1000) : keys.slice(0, KEYS_SHOWN);

@@ -1,49 +1,49 @@
 // Locks and elections, with their holders and waiters.
 
 import * as api from '../api.js';
+import { elapsed, loadOwners, missingNote, ownerView, remainingView } from '../attribution.js';
 import { plain } from '../bytes.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { count } from '../format.js';
 import { reportFailure } from '../outcome.js';
-import { resource } from '../resource.js';
+import { polled } from '../poll.js';
 import * as session from '../session.js';
-import { countdown, leaseLink } from '../ttl.js';
+import { leaseLink } from '../ttl.js';
 import { announce, badge, button, bytesText, dialog, empty, keyLink, loaded } from '../ui.js';
 
 const INTERVAL_MS = 3000;
 
-let timer = null;
 let releasing = null;
 
-const locks = resource((signal) => api.read('console/locks', {}, signal));
-
-async function refresh() {
-  clearTimeout(timer);
-  timer = null;
-  await locks.reload();
-  // Closed or refreshed meanwhile, or failed: then the user decides.
-  if (timer === null && !locks.failure) timer = setTimeout(refresh, INTERVAL_MS);
-}
+const locks = polled(async (signal) => {
+  const response = await api.read('console/locks', {}, signal);
+  const claims = (response.locks ?? []).flatMap((found) => found.claims ?? []);
+  const owners = await loadOwners({ keys: claims.map(({ key }) => key) }, signal);
+  const byKey = new Map(owners.keys?.map((item) => [item.key, item]));
+  for (const item of claims) {
+    const details = byKey.get(item.key);
+    // A session uses the same key each time that it takes the lock.
+    if (details?.create_revision === item.create_revision) item.details = details;
+  }
+  return { ...response, owners };
+}, INTERVAL_MS);
 
 export const locksPage = {
-  open: refresh,
-  close() {
-    locks.close();
-    clearTimeout(timer);
-    timer = 0;
-  },
+  open: locks.reload,
+  close: locks.close,
   view: () => [
     h('h1', {}, 'Locks and elections'),
-    loaded(locks, ({ locks: found = [], cursor, restricted }) => [
+    loaded(locks, ({ locks: found = [], cursor, restricted, owners }) => [
       found.length === 0 &&
         empty(
           'No locks or elections',
-          'Locks of the services Lock and Election appear here, and those of etcd’s client libraries.',
+          'Locks appear here when clients use etcd’s Lock or Election API, or its client libraries.',
         ),
       h('div', { class: 'locks' }, found.map(lock)),
+      missingNote(owners.missing_members),
       cursor && h('p', { class: 'muted' }, `Only the first ${count(found.length)} are shown.`),
-      restricted && h('p', { class: 'muted small' }, 'Locks that you may not read are left out.'),
+      restricted && h('p', { class: 'muted small' }, 'Only locks that you can read are shown.'),
     ]),
     releasing && releaseDialog(),
   ],
@@ -74,6 +74,8 @@ function lock({ name, claims = [], count: total }) {
 }
 
 function claim(item, place, isHolder) {
+  const { lease = { id: item.lease }, held_since_ms: heldSince, created_ms: created } = item.details ?? {};
+  const length = elapsed(isHolder ? heldSince : created, locks.data.owners.time_ms);
   return h(
     'li',
     { key: item.key },
@@ -81,17 +83,19 @@ function claim(item, place, isHolder) {
     h(
       'span',
       { class: 'claim' },
-      item.value
-        ? h('span', { class: 'mono' }, bytesText(item.value, 200))
-        : h('span', {}, 'Lease ', leaseLink(item.lease)),
+      item.value && h('span', { class: 'mono key' }, bytesText(item.value, 200)),
+      ownerView(lease.owner),
+      h('span', {}, `${isHolder ? 'Held' : 'Waiting'} for ${length ?? 'an unknown time'}`),
       h(
         'span',
         { class: 'muted small' },
-        'since revision ',
+        'Lease ',
+        leaseLink(item.lease),
+        ', revision ',
         h('a', { href: keyLink(item.key).props.href }, count(item.create_revision)),
       ),
     ),
-    countdown(item.lease),
+    h('span', { class: 'number' }, h('div', { class: 'label' }, 'TTL left'), remainingView(lease)),
     session.state.isEditing &&
       button(
         isHolder ? 'Release' : 'Remove',
@@ -114,17 +118,18 @@ function releaseDialog() {
     close();
     try {
       const isDone = await edit.removeClaim(item.key, item.create_revision);
-      announce(isDone ? 'Done' : 'Nothing was changed: this claim had already ended.', !isDone);
+      announce(isDone ? 'Done' : 'Nothing was changed: the key was already gone.', !isDone);
     } catch (failure) {
       reportFailure(failure, isHolder ? 'released' : 'removed', plain(item.key));
     }
-    refresh();
+    // The user may have left the page.
+    if (locks.data) locks.reload();
   };
   const consequence = isHolder
-    ? 'The next in the queue gets it at once. The program that has it now may not notice, and continue its work.'
-    : 'The program that waits gets an error.';
+    ? 'The next waiter acquires the lock immediately. The current holder may not notice and may keep working.'
+    : 'The waiting client gets an error.';
   return dialog(
-    isHolder ? 'Release it?' : 'Remove it from the queue?',
+    isHolder ? 'Release this lock?' : 'Remove this waiter?',
     close,
     h('p', { class: 'mono key' }, bytesText(item.key, 500)),
     h('p', {}, consequence),

@@ -20,7 +20,7 @@ const RATES = [
 ];
 const LATENCIES = [
   { name: 'Median', kind: 'first', value: (sample) => sample.p50 },
-  { name: '99 %', kind: 'second', value: (sample) => sample.p99 },
+  { name: 'p99', kind: 'second', value: (sample) => sample.p99 },
 ];
 const MIB = 2 ** 20;
 const STORE = [{ name: 'Largest', kind: 'first', value: (sample) => sample.store / MIB }];
@@ -74,7 +74,7 @@ function overview(data) {
           'div',
           { class: 'charts' },
           lines('Requests per second', RATES, measured),
-          lines('Latency of successful requests, in milliseconds', LATENCIES, (value) => `${measured(value)} ms`),
+          lines('Latency of successful requests (ms)', LATENCIES, (value) => `${measured(value)} ms`),
         )
       : h('p', { class: 'muted' }, 'Load, events, disks and backups are not checked: they need the console service.'),
     h(
@@ -94,8 +94,8 @@ function overview(data) {
         eventTable(cluster.events().slice(-EVENTS_SHOWN), data),
       ),
       memberCharts(members, { spanMax, marks }),
-      h('div', { class: 'charts' }, lines('Store in MiB', STORE, mebibytes), lines('Memory in MiB', MEMORY, mebibytes)),
-      h('p', {}, h('a', { href: '#/keys/', onclick: beginWithSpace }, 'Which prefixes take the space?')),
+      h('div', { class: 'charts' }, lines('Store size (MiB)', STORE, mebibytes), lines('Memory (MiB)', MEMORY, mebibytes)),
+      h('p', {}, h('a', { href: '#/keys/', onclick: beginWithSpace }, 'Which prefixes use the most space?')),
     ],
   ];
 }
@@ -122,7 +122,7 @@ function spanChoice() {
     };
     return button(label, choose, { 'aria-pressed': span === spanMax });
   };
-  return h('div', { class: 'choice', role: 'group', 'aria-label': 'Period of the charts' }, SPANS.map(choice));
+  return h('div', { class: 'choice', role: 'group', 'aria-label': 'Time range' }, SPANS.map(choice));
 }
 
 function figure(name, value, note) {
@@ -193,7 +193,7 @@ function columns(data) {
     {
       title: 'Store',
       isNumber: true,
-      cell: known((status) => share(status.db_bytes, status.db_quota_bytes, 'Part of the quota')),
+      cell: known((status) => share(status.db_bytes, status.db_quota_bytes, 'Quota used')),
     },
     {
       title: 'Disk used',
@@ -211,9 +211,9 @@ function columns(data) {
     {
       title: 'Memory',
       isNumber: true,
-      cell: known((status) => share(status.memory_bytes, status.memory_limit_bytes, 'Part of the limit')),
+      cell: known((status) => share(status.memory_bytes, status.memory_limit_bytes, 'Memory limit used')),
     },
     { title: 'Connections', isNumber: true, cell: known((status) => count(status.connections)) },
-    { title: 'Running for', isNumber: true, cell: known((status) => duration(Number(status.uptime_us) / 1e6)) },
+    { title: 'Uptime', isNumber: true, cell: known((status) => duration(Number(status.uptime_us) / 1e6)) },
   ];
 }

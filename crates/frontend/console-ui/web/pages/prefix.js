@@ -47,7 +47,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
       { key: prefix, prefix: true },
       {
         showsKeys: true,
-        nothing: ['No changes', 'All changes of these keys were compacted.'],
+        nothing: ['No changes', 'The history of these keys is empty or has been compacted.'],
         actions: rollbackButtons,
       },
     );
@@ -56,7 +56,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
 
   function rollbackButtons({ event: { kv } }) {
     const choice = (chosen) => button(`${plain(chosen, 60)}…`, () => show(rollback(chosen, kv.mod_revision, done)));
-    const choices = session.state.isEditing ? prefixesOf(prefix, kv.key).map(choice) : [];
+    const choices = prefixesOf(prefix, kv.key).map(choice);
     return choices.length > 0 && h('div', { class: 'actions' }, 'Undo this and all later changes under', choices);
   }
 
@@ -106,7 +106,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
           input(to, (value) => (to = value), { placeholder: 'latest' }),
         ),
         h('button', { type: 'submit' }, 'Compare'),
-        session.state.isEditing && prefix && button('Roll back…', rollBack),
+        prefix && button('Roll back…', rollBack),
       ),
       compared
         ? compared.view()
@@ -161,6 +161,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
         'div',
         { class: 'actions' },
         button('Export', () => exportKeys(prefix)),
+        prefix && button('Undo last change…', () => show(rollback(prefix, null, done))),
         session.state.isEditing && [
           button('New key', () => show(newKey(prefix, done))),
           h(
@@ -174,7 +175,6 @@ export function prefixPanel(prefix, { revision, onChanged }) {
               onchange: chooseFile,
             }),
           ),
-          prefix && button('Undo last change…', () => show(rollback(prefix, null, done))),
           prefix && button('Delete all…', () => show(deletion(prefix, done)), { class: 'danger' }),
         ],
       ),
@@ -258,7 +258,7 @@ function newKey(prefix, close) {
         location.hash = `#/keys/${toAddress(name)}`;
         return;
       }
-      error = 'This key exists already. Open it to change its value.';
+      error = 'This key already exists. Open it to change its value.';
     } catch (failure) {
       error = outcomeText(failure, 'created');
     }

@@ -45,7 +45,8 @@ async fn the_page_claims_only_what_it_knows() {
     // The member applies the first attempt or drops it. After this put, the state is that of the first case.
     cluster.client().await.put("key", "new", None).await.unwrap();
     tab.click("button", "Save").await;
-    tab.wait_for_text("The key has this text since revision").await;
+    tab.wait_for_text("The key has had this value since revision")
+        .await;
 
     tab.click("nav .long", "Overview").await;
     tab.wait_for_text("The member is healthy").await;
@@ -91,7 +92,7 @@ async fn users_roles_and_members_are_changed_with_a_confirmation() {
         press(&mut tab, "Grant a role to bob").await;
         confirm(&mut tab, &[], "Grant").await;
         tab.wait_for("Boolean(document.querySelector('.granted'))").await;
-        press(&mut tab, "Permit more to app").await;
+        press(&mut tab, "Add a permission to app").await;
         tab.wait_for_text("This affects bob at once.").await;
         confirm(&mut tab, &[("type", "WRITE"), ("key", "app/")], "Add").await;
         assert_eq!(ctl.ok(&["user", "get", "bob"]), "User: bob\nRoles: app\n");

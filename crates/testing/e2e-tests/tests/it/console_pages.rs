@@ -2,9 +2,11 @@
 //!
 //! `QUORATE_AXE` names the file `axe.min.js` of the npm package `axe-core`, which checks the accessibility of the pages.
 
+mod attribution;
 mod editing;
 mod local;
 mod screenshots;
+mod services;
 
 pub use local::LocalConsole;
 
@@ -15,11 +17,13 @@ use serde_json::json;
 use std::time::Duration;
 
 /// Pages with the keys that [`seed`] writes.
-const PAGES: [&str; 9] = [
+const PAGES: [&str; 11] = [
     "overview",
     "keys/",
     "keys/config/limits",
     "keys/config/*",
+    "services",
+    "load",
     "leases",
     "locks",
     "access",
@@ -36,6 +40,26 @@ async fn wait_until_loaded(tab: &mut Tab) {
     let condition =
         "Boolean(document.querySelector('h1')) && !document.querySelector('.loading, [role=alert]')";
     tab.wait_for(condition).await;
+}
+
+/// Waits until the elements that match a selector have exactly these texts.
+async fn wait_for_all(tab: &mut Tab, selector: &str, texts: &[&str]) {
+    let condition = format!(
+        "[...document.querySelectorAll({})].map((node) => node.textContent).join('|') === {}",
+        json!(selector),
+        json!(texts.join("|"))
+    );
+    tab.wait_for(&condition).await;
+}
+
+/// Waits until the text of an element matches a regular expression. Any white space counts as one space.
+async fn wait_for_match(tab: &mut Tab, selector: &str, pattern: &str) {
+    let condition = format!(
+        r"[...document.querySelectorAll({})].some((node) => RegExp({}).test(node.innerText.replace(/\s+/g, ' ').trim()))",
+        json!(selector),
+        json!(pattern)
+    );
+    tab.wait_for(&condition).await;
 }
 
 /// Writes keys that make every page show something.
@@ -101,10 +125,10 @@ async fn pages_follow_the_failure_of_a_member() {
         .await;
     tab.wait_for_text("\"regions\"").await;
     cluster.members[0].kill();
-    tab.wait_for_text("m0 does not respond").await;
+    tab.wait_for_text("m0 is not responding").await;
     cluster.members[0].start();
     // The watch of the key continues without the user.
-    tab.wait_for("!document.body.innerText.includes('does not respond')")
+    tab.wait_for("!document.body.innerText.includes('is not responding')")
         .await;
     cluster
         .client_of(1)
@@ -181,7 +205,7 @@ async fn users_see_only_what_they_may_read() {
     let mut tab = browser.tab().await;
     tab.open(&address(&cluster.members[0], "keys/")).await;
     log_in(&mut tab, "wrong").await;
-    tab.wait_for_text("The name or the password is wrong.").await;
+    tab.wait_for_text("Incorrect username or password.").await;
     log_in(&mut tab, "lovelace").await;
     tab.click(".row-name", "config/").await;
     tab.click(".row-name", "limits").await;

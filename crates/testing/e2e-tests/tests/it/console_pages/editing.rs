@@ -21,7 +21,7 @@ async fn changes_of_others_are_not_overwritten() {
     tab.fill("textarea", "mine").await;
     client.put("key", "theirs", None).await.unwrap();
     tab.click("button", "Save").await;
-    tab.wait_for_text("while you edited it").await;
+    tab.wait_for_text("while you were editing it").await;
     let value = async |client: &mut Client| {
         let response = client.get("key", None).await.unwrap();
         response.kvs()[0].value_str().unwrap().to_owned()
@@ -41,7 +41,7 @@ async fn changes_of_others_are_not_overwritten() {
     tab.wait_for_text("3 to delete").await;
     client.put("jobs/b", "2", None).await.unwrap();
     tab.click("dialog button", "Delete 3 keys").await;
-    tab.wait_for_text("Left out, because they were changed after the preview: 1 key.")
+    tab.wait_for_text("Skipped because of changes since the preview: 1 key.")
         .await;
     let left = client
         .get("jobs/", Some(etcd_client::GetOptions::new().with_prefix()))
@@ -102,7 +102,7 @@ async fn edits_and_imports_write_only_what_the_user_means() {
     tab.click("button", "Save").await;
     tab.wait_for_text("Not saved").await;
     assert_eq!(value("app:json").await, "{\"a\": 1}");
-    tab.click("button", "Save as it is").await;
+    tab.click("button", "Save anyway").await;
     tab.wait_for_text("Saved as revision").await;
 
     tab.eval("location.hash = '#/keys/'").await.unwrap();

@@ -103,7 +103,7 @@ async fn quoratectl_serves_the_console_with_mutual_tls() {
         wait_until_loaded(&mut tab).await;
     }
     tab.open(&console.url).await;
-    tab.wait_for_text("The first expires in").await;
+    tab.wait_for_text("The next one expires in").await;
 
     // The page continues with another member, and so does its watch.
     tab.open(&format!("{}#/keys/config/limits", console.url)).await;
@@ -144,6 +144,15 @@ async fn quoratectl_replaces_a_missing_console_service() {
         .await;
     tab.click("nav .long", "Locks").await;
     tab.wait_for_text("scheduler-b").await;
+    tab.click("nav .long", "Services").await;
+    wait_for_match(
+        &mut tab,
+        ".service tr",
+        r"^scheduler-a .* unknown unknown \d+ min",
+    )
+    .await;
+    tab.click("nav .long", "Load").await;
+    tab.wait_for_text("No rankings").await;
     tab.click("nav .long", "Keys").await;
     let rows = "[...document.querySelectorAll('.row')].map((row) => row.textContent).join()";
     tab.wait_for(&format!(

@@ -4,6 +4,7 @@ use super::*;
 use std::path::PathBuf;
 
 /// Draws the pictures in docs/images. Without `QUORATE_SCREENSHOTS` they are discarded, and their charts are empty.
+/// console-services.png is not among them: it shows clients that use etcd's `naming` package and go-zero.
 ///
 /// Fault: a page has changed so that its picture cannot be drawn again.
 #[needs(chromium)]
@@ -48,7 +49,7 @@ async fn screenshots() {
     tab.screenshot(&file("console-overview-dark")).await;
     tab.set_screen(1280, false).await;
     tab.click("nav .long", "Events").await;
-    tab.wait_for_text("Only warnings").await;
+    tab.wait_for_text("Warnings only").await;
     tab.screenshot(&file("console-events")).await;
     // Members know the times of the changes since their start.
     let limits = r#"{"requests": 800, "burst": 100, "regions": ["eu", "us"]}"#;

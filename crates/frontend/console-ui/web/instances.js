@@ -1,0 +1,81 @@
+// Leased keys, and the services that they form. The rules are those of `quoratectl services`.
+
+import * as api from './api.js';
+import { fromBase64 } from './bytes.js';
+import { hex } from './format.js';
+
+const KEYS_MAX = 20_000;
+const URL_SCHEME_END = /:\/\//;
+const decoder = new TextDecoder();
+
+/**
+ * @typedef {import('./attribution.js').LeasedKey} LeasedKey
+ * @typedef {{ kind?: string, key: string, value?: string, lease?: string, revision: string, time_ms?: string,
+ *   user?: string }} LeasedKeyEvent
+ * @typedef {{ keys: LeasedKey[], events?: LeasedKeyEvent[], cursor?: string, restricted?: boolean,
+ *   missing_members?: string[], time_ms?: string }} LeasedKeys
+ * @typedef {{ prefix: string, instances: LeasedKey[] }} Service
+ */
+
+/**
+ * Loads the leased keys under a prefix. The result has a cursor if there are too many.
+ * @param {string} prefix
+ * @param {AbortSignal} signal
+ * @returns {Promise<LeasedKeys>}
+ */
+export async function loadLeasedKeys(prefix, signal) {
+  const request = { prefix, limit: 10_000 };
+  const all = await api.read('console/leased-keys', request, signal);
+  all.keys ??= [];
+  while (all.cursor && all.keys.length < KEYS_MAX) {
+    try {
+      const { keys = [], cursor } = await api.read('console/leased-keys', { ...request, cursor: all.cursor }, signal);
+      all.keys.push(...keys);
+      all.cursor = cursor;
+    } catch (failure) {
+      if (!failure.isCompacted) throw failure;
+      return loadLeasedKeys(prefix, signal);
+    }
+  }
+  return all;
+}
+
+/**
+ * Returns whether a key belongs to a lock: it is named after its lease, and has no value.
+ * @param {LeasedKey} item
+ */
+export function isLockKey({ key, value, lease }) {
+  return !value && atob(key).endsWith(`/${hex(lease.id)}`);
+}
+
+/**
+ * Returns whether the key, the value or one of the names contains a text, which is given in lowercase.
+ * @param {string} text
+ * @param {{ key: string, value?: string }} item
+ * @param {import('./attribution.js').Owner} [owner]
+ */
+export function matches(text, { key, value }, { user, certificate, address, library } = {}) {
+  if (!text) return true;
+  // Decoding UTF-8 for every key on each keystroke is slow, and ASCII text is found without it.
+  const isAscii = /^[ -~]*$/.test(text);
+  const decoded = [key, value ?? ''].map((base64) => (isAscii ? atob(base64) : decoder.decode(fromBase64(base64))));
+  return [...decoded, user, certificate, address, library].some((part) => part?.toLowerCase().includes(text));
+}
+
+/**
+ * Groups keys by their parent prefix. A URL at the end of a key counts as one level.
+ * @param {LeasedKey[]} keys
+ * @param {string} separator
+ * @returns {Service[]}
+ */
+export function groupByService(keys, separator) {
+  /** @type {Map<string, LeasedKey[]>} */
+  const groups = new Map();
+  for (const item of keys) {
+    const [path] = atob(item.key).split(URL_SCHEME_END, 1);
+    const parent = path.slice(0, path.lastIndexOf(separator) + 1);
+    if (!groups.has(parent)) groups.set(parent, []);
+    groups.get(parent).push(item);
+  }
+  return [...groups.keys()].sort().map((parent) => ({ prefix: btoa(parent), instances: groups.get(parent) }));
+}
