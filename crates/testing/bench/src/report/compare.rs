@@ -64,7 +64,10 @@ pub fn compare(figure: Figure, phase: &str, ours: &Rounds, theirs: &Rounds) -> O
     of(values(ours), values(theirs), figure.more_is_better)
 }
 
-/// Compares an additional result, for which smaller values are better.
+/// The only additional results for which larger values are better.
+const MORE_IS_BETTER: [&str; 2] = ["largest sustained node count", "members caught up"];
+
+/// Compares an additional result.
 pub fn compare_extra(name: &str, ours: &Rounds, theirs: &Rounds) -> Option<Compared> {
     let values = |rounds: &Rounds| -> Vec<f64> {
         let found = rounds
@@ -72,7 +75,7 @@ pub fn compare_extra(name: &str, ours: &Rounds, theirs: &Rounds) -> Option<Compa
             .filter_map(|outcome| outcome.figures.get(name).copied());
         found.collect()
     };
-    of(values(ours), values(theirs), false)
+    of(values(ours), values(theirs), MORE_IS_BETTER.contains(&name))
 }
 
 fn of(ours: Vec<f64>, theirs: Vec<f64>, more_is_better: bool) -> Option<Compared> {
