@@ -1,6 +1,7 @@
 //! The load generator with a real server.
 
 use e2e_tests::{Cluster, binary};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -118,5 +119,56 @@ async fn fill_fails_at_once_if_its_transactions_are_too_large() {
             error.contains(cause) && error.contains("--limit"),
             "{workload} {size}: {error}"
         );
+    }
+}
+
+/// Catches a generator that ends with its connections, resumes watches at the wrong revision, or writes to a store in use.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_control_plane_load_continues_through_a_restart() {
+    let mut cluster = Cluster::start(1).await;
+    let file = cluster.dir().join("result.json");
+    let mut command = Command::new(binary("QUORATE_BENCH_BIN", "quorate-bench"));
+    command
+        .args("control-plane --nodes 300 --warmup 0 --until-eof --compact-every 3600".split(' '))
+        .args(["--endpoints", &cluster.members[0].endpoint(), "--json"])
+        .arg(&file)
+        .stdin(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut run = command.spawn().expect("the program runs");
+    let mut log = BufReader::new(run.stderr.take().expect("a pipe")).lines();
+    assert!(log.any(|line| line.expect("text") == "measuring"));
+    wait_for_writes(&cluster).await;
+    cluster.members[0].kill();
+    cluster.members[0].start();
+    cluster.wait_ready().await;
+    wait_for_writes(&cluster).await;
+    // Waiting closes the program's input.
+    assert!(run.wait().expect("a status").success());
+
+    let text = std::fs::read_to_string(file).expect("the result was written");
+    let result: serde_json::Value = serde_json::from_str(&text).expect("the result is JSON");
+    assert_eq!(result["unanswered"], 0, "{result}");
+    for watch in result["watches"].as_array().expect("a list of watches") {
+        assert!(watch["resumed"].as_u64() > Some(0), "{watch}");
+        for fault in ["missed", "wrong", "undelivered"] {
+            assert_eq!(watch[fault], 0, "{watch}");
+        }
+    }
+    assert!(result["watches"][0]["events"].as_u64() > Some(0), "{result}");
+
+    let again = command.output().expect("the program runs");
+    assert!(
+        String::from_utf8_lossy(&again.stderr).contains("start with an empty store"),
+        "{again:?}"
+    );
+}
+
+async fn wait_for_writes(cluster: &Cluster) {
+    let index = async || cluster.status(0).await.expect("a status").raft_applied_index();
+    let goal = index().await + 20;
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while index().await < goal {
+        assert!(Instant::now() < deadline, "the generator does not write");
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
