@@ -27,3 +27,21 @@ seeded_bugs::declare! {
         TermNotCompared,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs that the model of retained segments must find.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    pub enum RetentionBug {
+        /// Readers get entries that a later term has replaced in the same segment.
+        ReplacedEntriesServed,
+        /// After a start, readers get entries that a later term has replaced in the next segment.
+        ReplacedTailServed,
+        /// Segments from before a snapshot are retained.
+        GapIgnored,
+        /// A file of another log counts as a retained segment.
+        ForeignSegmentUsed,
+        /// Segments stay although the disk has no room for them.
+        RoomIgnored,
+    }
+}

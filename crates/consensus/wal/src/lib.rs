@@ -15,7 +15,7 @@ mod replay;
 mod segment;
 mod wal;
 
-pub use bugs::{LeftoverBug, RewindBug, WalBug};
+pub use bugs::{LeftoverBug, RetentionBug, RewindBug, WalBug};
 pub use dir::{CrashPolicy, FaultyDir, MemoryDir};
 pub use dir::{Dir, Disk, File};
 pub use error::{Error, Result};
@@ -23,7 +23,9 @@ pub use inspect::Inspection;
 pub use options::{Options, Stats};
 pub use persist_record::LostTail;
 pub use reader::Reader;
+pub use reader::retained::RetainedReader;
 pub use record::{Entry, Metadata, Record, SnapshotMarker};
 pub use recovery::{Recovered, TornTail};
 pub use segment::is_segment_name;
+pub use segment::retained::RetentionLimit;
 pub use wal::Wal;

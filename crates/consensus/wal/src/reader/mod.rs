@@ -1,5 +1,6 @@
 //! Reads entries while the log is being written.
 
+pub(crate) mod retained;
 mod verify;
 
 use crate::error::read_with_retry;

@@ -2,10 +2,13 @@
 
 pub(crate) mod header;
 pub(crate) mod pool;
+pub(crate) mod retained;
 
 use crate::dir::File;
 use crate::frame::ChecksumSeed;
+use retained::Retained;
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 /// Maximum size of a segment: offsets are stored in 32 bits.
@@ -77,6 +80,8 @@ pub(crate) struct Index {
     locations: VecDeque<EntryLocation>,
     /// Index of a marker from before the first election. The data of a restore begins there, and no entry has it.
     pub(crate) restored_at: u64,
+    /// Under the same lock, so that a reader always finds a segment that moves there.
+    pub(crate) retained: Retained,
 }
 
 struct IndexedSegment {
@@ -101,6 +106,7 @@ impl Index {
             first,
             locations: VecDeque::new(),
             restored_at: 0,
+            retained: Retained::default(),
         }
     }
 
@@ -197,17 +203,46 @@ impl Index {
         self.first = next;
     }
 
+    /// Returns the segments, oldest first, each with its entries that were not replaced later.
+    pub(crate) fn segments_with_entries(&self) -> impl Iterator<Item = (Arc<Segment>, Range<u64>)> {
+        let start = move |position| {
+            self.first
+                + self
+                    .locations
+                    .partition_point(|it| self.position_of(*it) < position) as u64
+        };
+        let segments = self.segments.iter().enumerate();
+        segments.map(move |(at, indexed)| (indexed.segment.clone(), start(at)..start(at + 1)))
+    }
+
+    /// Returns the segments that [`Index::release`] would remove, with their entries.
+    pub(crate) fn releasable(&self, index: u64) -> Vec<(Arc<Segment>, Range<u64>)> {
+        self.segments_with_entries()
+            .take(self.count_up_to(index))
+            .collect()
+    }
+
+    fn count_up_to(&self, index: u64) -> usize {
+        let before_tail = self.segments.iter().take(self.segments.len().saturating_sub(1));
+        before_tail
+            .take_while(|indexed| indexed.max_index <= index)
+            .count()
+    }
+
+    /// Drops the retained segments beyond their limit, and returns their numbers.
+    pub(crate) fn trim_retained(&mut self) -> Vec<u64> {
+        let entries = self.first..self.end();
+        self.retained.trim(entries)
+    }
+
     /// Removes and returns the oldest segments that hold only entries up to `index`, but never the tail.
     pub(crate) fn release(&mut self, index: u64) -> Vec<Arc<Segment>> {
-        let mut released = Vec::new();
-        while self.segments.len() > 1
-            && self
-                .segments
-                .front()
-                .is_some_and(|indexed| indexed.max_index <= index)
-        {
-            released.extend(self.segments.pop_front().map(|indexed| indexed.segment));
-        }
+        let count = self.count_up_to(index);
+        let released = self
+            .segments
+            .drain(..count)
+            .map(|indexed| indexed.segment)
+            .collect();
         while self
             .locations
             .front()

@@ -1,6 +1,6 @@
 //! Pool of files for new segments: preallocated ones, and recycled ones of released segments.
 
-use super::Segment;
+use super::{Segment, retained};
 use crate::dir::{Dir, File, sync_dir};
 use crate::{Error, Result};
 use parking_lot::{Condvar, Mutex};
@@ -35,6 +35,18 @@ pub(crate) struct PreallocatedFile {
     pub(crate) recycled: bool,
 }
 
+/// What becomes of a file that the log no longer needs.
+pub(crate) enum Disposal {
+    /// A released segment joins the pool if there is room, and is removed otherwise.
+    Recycle(Arc<Segment>),
+    /// A released segment gets the name of a retained one.
+    Retain(Arc<Segment>),
+    /// Like `Recycle`, for the retained segment with this number.
+    Reuse(u64),
+    /// The retained segment with this number is removed.
+    Remove(u64),
+}
+
 /// Keeps files for new segments. With a background thread, callers wait only if no file is ready.
 pub(crate) struct SegmentPool {
     shared: Arc<Shared>,
@@ -52,7 +64,7 @@ struct Shared {
 #[derive(Default)]
 struct Work {
     ready: VecDeque<PreallocatedFile>,
-    released: Vec<Arc<Segment>>,
+    released: Vec<Disposal>,
     requested_bytes: Option<u64>,
     /// The thread is working on a job.
     busy: bool,
@@ -94,8 +106,8 @@ impl SegmentPool {
         }
     }
 
-    /// Recycles or removes the files of released segments.
-    pub(crate) fn recycle(&self, segments: Vec<Arc<Segment>>) -> Result<()> {
+    /// Recycles, retains or removes the files of released segments.
+    pub(crate) fn dispose(&self, segments: Vec<Disposal>) -> Result<()> {
         if segments.is_empty() {
             return Ok(());
         }
@@ -160,7 +172,7 @@ impl Drop for SegmentPool {
 }
 
 enum Job {
-    Recycle(Vec<Arc<Segment>>),
+    Recycle(Vec<Disposal>),
     Create(u64),
 }
 
@@ -255,35 +267,57 @@ impl Shared {
         }
     }
 
-    fn recycle(&self, segments: Vec<Arc<Segment>>) -> Result<()> {
+    fn recycle(&self, segments: Vec<Disposal>) -> Result<()> {
         let mut recycled_files = Vec::new();
         let pooled: u64 = self.work.lock().ready.iter().map(|file| file.bytes).sum();
         let mut room = (POOL_SEGMENTS_MAX * self.full_bytes).saturating_sub(pooled);
         let shortest = SHORT_BYTES.min(self.full_bytes);
-        for segment in segments {
-            let bytes = segment
-                .file
-                .size()
-                .map_err(Error::during("measure", &segment.name))?;
+        for disposal in segments {
+            let (old_name, file, is_ours) = match disposal {
+                Disposal::Recycle(segment) => {
+                    (segment.name.clone(), segment.file.clone(), segment.seed.is_some())
+                }
+                Disposal::Retain(segment) => {
+                    // Most are never read, and the store has a better use for the page cache.
+                    segment.file.drop_cache();
+                    self.dir
+                        .rename(&segment.name, &retained::name(segment.sequence))
+                        .map_err(Error::during("rename", &segment.name))?;
+                    continue;
+                }
+                Disposal::Reuse(sequence) => {
+                    let name = retained::name(sequence);
+                    let Ok(file) = self.dir.open(&name) else {
+                        self.remove_retained(sequence)?;
+                        continue;
+                    };
+                    (name, file, true)
+                }
+                Disposal::Remove(sequence) => {
+                    self.remove_retained(sequence)?;
+                    continue;
+                }
+            };
+            let bytes = file.size().map_err(Error::during("measure", &old_name))?;
             failpoint::point!("walBeforeSegmentGone");
-            if segment.seed.is_some() && (shortest..=self.full_bytes.min(room)).contains(&bytes) {
+            if is_ours && (shortest..=self.full_bytes.min(room)).contains(&bytes) {
                 room -= bytes;
                 // Large writes and reads leave large folios, and each later sync would count a whole one as written.
-                segment.file.drop_cache();
+                file.drop_cache();
                 let name = self.new_name();
                 self.dir
-                    .rename(&segment.name, &name)
-                    .map_err(Error::during("rename", &segment.name))?;
+                    .rename(&old_name, &name)
+                    .map_err(Error::during("rename", &old_name))?;
                 recycled_files.push(PreallocatedFile {
                     name,
-                    file: segment.file.clone(),
+                    file,
                     bytes,
                     recycled: true,
                 });
             } else {
                 self.dir
-                    .remove(&segment.name)
-                    .map_err(Error::during("remove", &segment.name))?;
+                    .remove(&old_name)
+                    .map_err(Error::during("remove", &old_name))?;
             }
         }
         failpoint::point!("walAfterSegmentsGone");
@@ -293,6 +327,15 @@ impl Shared {
         failpoint::point!("walAfterReuse");
         self.work.lock().ready.extend(recycled_files);
         Ok(())
+    }
+
+    /// Nothing depends on a retained segment, so an operator may have deleted it already.
+    fn remove_retained(&self, sequence: u64) -> Result<()> {
+        let name = retained::name(sequence);
+        match self.dir.remove(&name) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+            result => result.map_err(Error::during("remove", &name)),
+        }
     }
 
     fn new_name(&self) -> String {
@@ -310,7 +353,7 @@ fn error_chain(error: &Error) -> String {
     }
 }
 
-/// Returns whether a file belongs to the pool. After a crash such files are unfinished or unused.
+/// Returns whether a file belongs to the pool, or is a retained segment. The log needs neither after a start.
 pub(crate) fn is_spare(name: &str) -> bool {
     let number = name
         .strip_prefix("spare-")

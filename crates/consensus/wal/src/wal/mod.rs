@@ -1,12 +1,14 @@
 //! The log that is open for writing.
 
 mod invariants;
+mod retention;
 mod rewind;
 
 use crate::dir::{Dir, Disk, NoSync, list, sync_dir};
 use crate::frame::{Encoder, RecordType};
 use crate::persist_record::{End, LostTail, PersistRecord};
 use crate::reader::Reader;
+use crate::reader::retained::RetainedReader;
 use crate::record::encode_entry_header;
 use crate::recovery::replay;
 use crate::segment::header::{END_MARKER_BYTES, SegmentHeader, pad, sync_file};
@@ -148,7 +150,7 @@ impl Wal {
     pub fn open_in(dir: Arc<dyn Dir>, options: Options) -> Result<(Wal, Recovered)> {
         let dir = with_fsync(dir, &options);
         let missing = || Error::io("find segments in", dir.path(), ErrorKind::NotFound.into());
-        let replay = replay(&*dir)?.ok_or_else(missing)?;
+        let mut replay = replay(&*dir)?.ok_or_else(missing)?;
         let recovered = replay.recovered;
         let tail = replay.index.tail().ok_or_else(missing)?.clone();
 
@@ -161,7 +163,8 @@ impl Wal {
         // After a restart of the machine, reading the tail has put it into large folios, with the effect described in
         // `DiskFile::fill`.
         tail.file.drop_cache();
-        let names = list(&*dir)?;
+        let mut names = list(&*dir)?;
+        replay.index.retained = retention::find_retained(&*dir, &replay.index, &mut names);
         let spares = names.iter().filter(|name| is_spare(name));
         remove(&*dir, replay.obsolete_segments.iter().chain(spares))?;
         let end = End::of(&tail, replay.end, &recovered);
@@ -281,12 +284,10 @@ impl Wal {
             wal.marker = marker;
             wal.rotate(0)?;
             failpoint::point!("walAfterReset");
-            let mut index = wal.index.write();
-            index.forget_entries(wal.marker.index + 1);
-            let released = index.release(u64::MAX);
-            drop(index);
+            wal.index.write().forget_entries(wal.marker.index + 1);
+            let released = wal.release_segments(u64::MAX)?;
             wal.debug_check();
-            wal.segment_pool.recycle(released)
+            wal.segment_pool.dispose(released)
         })
     }
 
@@ -294,10 +295,8 @@ impl Wal {
     pub fn release(&mut self, index: u64) -> Result<()> {
         self.fail_stop(|wal| {
             failpoint::point!("walBeforeRelease");
-            let mut entries = wal.index.write();
-            let released = entries.release(index.min(wal.marker.index));
-            let first = entries.first();
-            drop(entries);
+            let released = wal.release_segments(index.min(wal.marker.index))?;
+            let first = wal.first_index();
             // A restart needs these entries, and their files are about to be overwritten.
             assert!(
                 first <= wal.marker.index + 1,
@@ -306,7 +305,7 @@ impl Wal {
                 wal.marker.index
             );
             wal.debug_check();
-            wal.segment_pool.recycle(released)
+            wal.segment_pool.dispose(released)
         })
     }
 
@@ -356,6 +355,12 @@ impl Wal {
     /// Returns a reader for use in other threads, e.g. for a follower that needs entries no longer held in memory.
     pub fn reader(&self) -> Reader {
         Reader::new(self.index.clone())
+    }
+
+    /// Returns a reader that also reads the retained segments.
+    #[doc(hidden)]
+    pub fn retained_reader(&self) -> RetainedReader {
+        RetainedReader::new(self.reader(), Arc::downgrade(&self.dir))
     }
 
     /// Runs a write operation, unless an earlier one failed.

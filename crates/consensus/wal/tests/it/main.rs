@@ -10,6 +10,7 @@ mod last64k;
 mod lifecycle;
 mod lost_tail;
 mod reader;
+mod retention;
 mod tail;
 mod trace;
 mod util;

@@ -1,0 +1,96 @@
+//! Decides what becomes of the files of released segments, and finds the retained ones at a start.
+
+use super::{Wal, remove};
+use crate::dir::{Dir, Disk, list};
+use crate::segment::Index;
+use crate::segment::pool::{Disposal, is_spare};
+use crate::segment::retained::{self, Boundary, Retained, RetainedSegment};
+use crate::{Error, Result};
+use std::collections::{BTreeSet, VecDeque};
+use std::path::Path;
+use std::sync::Weak;
+
+impl Wal {
+    /// Removes the retained segments for which the disk has no room.
+    #[doc(hidden)]
+    pub fn trim_retained(&mut self) -> Result<()> {
+        self.fail_stop(|wal| {
+            let dropped = wal.index.write().trim_retained();
+            wal.segment_pool
+                .dispose(dropped.into_iter().map(Disposal::Remove).collect())
+        })
+    }
+
+    /// Removes the retained segments and the spare files of a log that is not open.
+    #[doc(hidden)]
+    pub fn remove_retained(path: &Path) -> Result<()> {
+        let dir = Disk::open(path)?;
+        remove(&dir, list(&dir)?.iter().filter(|name| is_spare(name)))
+    }
+
+    /// Takes the segments that hold only entries up to `last` out of the log, and retains as many as the limit allows.
+    pub(super) fn release_segments(&self, last: u64) -> Result<Vec<Disposal>> {
+        let releasable = self.index.read().releasable(last);
+        // Before the lock, which the Raft loop takes too.
+        let sizes = releasable
+            .iter()
+            .map(|(segment, _)| {
+                segment
+                    .file
+                    .size()
+                    .map_err(Error::during("measure", &segment.name))
+            })
+            .collect::<Result<Vec<u64>>>()?;
+        let mut index = self.index.write();
+        let released = index.release(last);
+        let Some(oldest) = released.first() else {
+            return Ok(Vec::new());
+        };
+        let mut dropped = Vec::new();
+        for ((segment, entries), bytes) in releasable.into_iter().zip(sizes) {
+            dropped.extend(index.retained.push(&segment, bytes, entries));
+        }
+        dropped.extend(index.trim_retained());
+        dropped.retain(|sequence| *sequence < oldest.sequence);
+
+        // The pool gets one file for each released segment, so it grows no larger than without retention.
+        let mut dropped = dropped.into_iter();
+        let mut disposals = Vec::new();
+        for segment in released {
+            if index.retained.contains(segment.sequence) {
+                disposals.push(Disposal::Retain(segment));
+                disposals.extend(dropped.next().map(Disposal::Reuse));
+            } else {
+                disposals.push(Disposal::Recycle(segment));
+            }
+        }
+        disposals.extend(dropped.map(Disposal::Remove));
+        Ok(disposals)
+    }
+}
+
+/// Returns the retained segments that lead up to the log without a gap, and takes them out of `names`.
+pub(super) fn find_retained(dir: &dyn Dir, index: &Index, names: &mut Vec<String>) -> Retained {
+    let oldest = index.segments_with_entries().next();
+    let oldest = oldest.filter(|(segment, entries)| !entries.is_empty() && !segment.ends_with_etcd_frame());
+    let Some((sequence, Some(seed))) = oldest.map(|(segment, _)| (segment.sequence, segment.seed)) else {
+        return Retained::default();
+    };
+    let mut others: BTreeSet<String> = names.iter().cloned().collect();
+    let mut segments = VecDeque::new();
+    for sequence in (0..sequence).rev() {
+        let name = retained::name(sequence);
+        let size = others.get(&name).map(|name| dir.open(name)?.size());
+        let Some(Ok(bytes)) = size else { break };
+        others.remove(&name);
+        segments.push_front(RetainedSegment {
+            sequence,
+            bytes,
+            open: Weak::new(),
+            entries: None,
+        });
+    }
+    names.retain(|name| others.contains(name));
+    let first_index = index.first();
+    Retained::found(segments, Boundary { first_index, seed })
+}
