@@ -233,8 +233,9 @@ storage:
 wal-dir: ""
 # The member releases old Raft log entries each time this many entries have been applied.
 snapshot-count: 10000
-# Log entries to keep for slow members. A member that is further behind gets a snapshot.
-# They take at most 32 MiB, or 2 MiB in a cluster of one member.
+# Log entries to keep for slow or absent members. A member that is further behind gets a snapshot. While the disk has
+# room, a voter keeps older entries too, up to a third of the data size. A value above 5000 is honoured beyond that size,
+# and a value below 5000 turns the extra log off.
 snapshot-catchup-entries: 5000
 
 # --- Continuous backup ------------------------------------------------------------------------------------------------

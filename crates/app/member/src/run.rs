@@ -115,6 +115,7 @@ async fn start(
     pause: Duration,
 ) -> anyhow::Result<Option<Running>> {
     data_dir::prepare(config)?;
+    crate::data::log_disk::make_room(config);
     let fd_budget = FdBudget::allocate(host.process.members())?;
     let open_store = match &host.open_store {
         Some(opener) => opener.clone(),

@@ -107,6 +107,7 @@ pub use requests::caller::Caller;
 pub use requests::patience::Patience;
 pub use requests::stats::RequestStats;
 pub use requests::traces::with_span;
+pub use space::log_retention::DiskSpace;
 pub use space::quotas::{Quota, QuotaScope};
 #[doc(hidden)]
 pub use tasks::publish::ReadyBug;

@@ -103,3 +103,25 @@ seeded_bugs::declare! {
         NeedlessDetour,
     }
 }
+
+seeded_bugs::declare! {
+    /// Bugs in serving followers from the log on disk, which the simulator's scenario with returning members must find.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    pub enum BacklogBug {
+        /// A follower gives up its old entries, and lacks them when it leads.
+        OnlyLeaderKeeps,
+        /// A leader serves only the entries that it has had in memory since its start.
+        ForgottenAtRestart,
+        /// A leader keeps looking for entries that are not on its disk, instead of sending a snapshot.
+        SearchNeverEnds,
+        /// A leader keeps reading a damaged segment, instead of sending a snapshot.
+        DamageIgnored,
+        /// A new member gets the whole history of the cluster instead of a snapshot.
+        NewMemberGetsLog,
+        /// A leader sends entries that a follower with a slow store has to drop.
+        SentFasterThanApplied,
+        /// An idle member keeps its retained segments while the disk fills up.
+        DiskNotFreed,
+    }
+}

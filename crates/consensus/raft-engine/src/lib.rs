@@ -64,7 +64,8 @@
 //!
 //! The leader keeps the last applied entries in memory (`log_retain_entries`, `log_retain_bytes`). A follower that needs
 //! older ones gets a snapshot of the state. The entries written meanwhile stay in the log on disk, and the thread
-//! `raft-log-read` reads them back until the follower has caught up.
+//! `raft-log-read` reads them back until the follower has caught up. If the log has a retention limit, that thread
+//! also serves followers that return, for as long as their entries are on disk.
 //!
 //! # Order of durability
 //!
@@ -98,7 +99,7 @@ mod state_machine;
 mod status;
 mod transport;
 
-pub use bugs::{DelayBug, EngineBug, HandoverBug, LearnerBug, LogLossBug, RoundTripBug};
+pub use bugs::{BacklogBug, DelayBug, EngineBug, HandoverBug, LearnerBug, LogLossBug, RoundTripBug};
 pub use encoding::change::{ChangeKind, ConfChange, ConfChangeStep, Transition};
 pub use encoding::configuration::{Configuration, InvalidConfChange};
 pub use encoding::message::{MessageKind, PeerMessage};

@@ -63,12 +63,6 @@ fn check_writable(dir: &Path, flag: &str) -> anyhow::Result<()> {
     }
 }
 
-/// Returns the number of log segments to keep for file copies: as many as etcd keeps, unless the disk is nearly full.
-pub fn kept_segments(config: &Config) -> u16 {
-    let free = statvfs(config.log_dir()).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-    if free >= 1 << 30 { 5 } else { 0 }
-}
-
 fn user() -> u32 {
     rustix::process::geteuid().as_raw()
 }

@@ -4,6 +4,7 @@
 pub(crate) mod continuous_backup;
 pub(crate) mod data_dir;
 pub(crate) mod etcd_database;
+pub(crate) mod log_disk;
 pub(crate) mod repairs;
 pub(crate) mod root_password;
 pub(crate) mod store;

@@ -261,6 +261,14 @@ impl Handle {
         &self.node.engine
     }
 
+    /// Starts to retain the log for followers that return, as far as the disk has room. Later calls have no effect.
+    #[doc(hidden)]
+    pub fn retain_log(&self, measure_disk: impl Fn() -> crate::DiskSpace + Send + Sync + 'static) {
+        if self.node.log_disk.set(Box::new(measure_disk)).is_ok() {
+            self.node.wakeups.log_retention.wake();
+        }
+    }
+
     /// Returns a handle that does not keep the node alive.
     pub fn weak(&self) -> WeakHandle {
         WeakHandle(Arc::downgrade(&self.node))

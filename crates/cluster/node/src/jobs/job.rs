@@ -138,6 +138,8 @@ wakeups! {
     verification,
     /// A snapshot waits for its verification.
     snapshots,
+    /// Log retention was switched on.
+    log_retention,
     space_warning,
     quota_usage,
     defragment,

@@ -5,6 +5,7 @@ pub(crate) mod defragment;
 mod flush;
 pub(crate) mod job;
 mod lease_expiry;
+mod log_retention;
 mod no_space_alarm;
 mod quota_usage;
 mod space_warning;
@@ -79,6 +80,7 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
     let leases = lease_expiry::LeaseExpiry::new(node.clone());
     let compaction = compaction::Compaction::new(shared.clone());
     let verification = Verification::new(shared.clone(), !node.single_threaded);
+    let retention = log_retention::LogRetention(shared.clone());
     let mut jobs = vec![
         ScheduledJob::new("leases", &wakeups.leases, leases).with_fallback(),
         ScheduledJob::new("watch", &wakeups.watch, watch::WatchCatchUp::new(shared.clone())).with_fallback(),
@@ -88,6 +90,7 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
         ScheduledJob::new("integrity", &wakeups.integrity, Monitor::new(node.clone())),
         ScheduledJob::new("verification", &wakeups.verification, verification),
         ScheduledJob::new("snapshots", &wakeups.snapshots, SnapshotSender(shared.clone())),
+        ScheduledJob::new("log-retention", &wakeups.log_retention, retention),
     ];
     if node.options.quota_bytes.is_some() || node.options.space.alarm_clear_delay.is_some() {
         let job = no_space_alarm::NoSpaceAlarm::new(node.clone());

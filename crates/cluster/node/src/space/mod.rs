@@ -2,6 +2,7 @@
 
 pub(crate) mod enforcement;
 pub(crate) mod growth;
+pub(crate) mod log_retention;
 pub(crate) mod quotas;
 pub(crate) mod recovery;
 pub(crate) mod store_quota;

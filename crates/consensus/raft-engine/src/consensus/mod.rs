@@ -38,6 +38,7 @@ mod violation;
 
 pub use event::{AppliedChange, Effects, Event, HardState, ProposalStats, SnapshotInstall, Write};
 pub(crate) use health::speed::Activity;
+pub(crate) use log::backlog::{Backlog, BacklogRead};
 pub(crate) use options::MESSAGE_BYTES_MAX;
 pub use options::{CoreOptions, RecoveredState, bootstrap_entries};
 pub use raft_core::RaftCore;

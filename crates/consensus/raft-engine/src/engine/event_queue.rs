@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::sync::{Condvar, Mutex};
 use super::waiter::{ReadWaiter, TransferWaiter};
-use crate::consensus::{AppliedChange, Event, ProposalStats};
+use crate::consensus::{AppliedChange, Backlog, Event, ProposalStats};
 use crate::{PeerMessage, ProposeError, StepError, TransferError};
 
 /// Maximum number of queued messages and of their payload bytes. To raft, a full queue is a lossy network.
@@ -47,6 +47,8 @@ pub(crate) struct EventBatch {
     pub events: Vec<Event>,
     /// Entries of the backlog, and the index from which they were read. There is one read at a time.
     pub backlog: Option<(u64, wal::Result<Vec<wal::Entry>>)>,
+    /// Terms of the entries before the backlog, and the index up to which they were read.
+    pub terms: Option<(u64, Option<Backlog>)>,
     /// Members whose process seems to be gone.
     pub down: Vec<u64>,
     /// Fail the requests that wait for a leader.
@@ -203,6 +205,10 @@ impl EventQueue {
         self.update(|batch| batch.backlog = Some((from, entries)));
     }
 
+    pub(crate) fn terms_read(&self, last: u64, earlier: Option<Backlog>) {
+        self.update(|batch| batch.terms = Some((last, earlier)));
+    }
+
     /// Asks the raft loop to fail the requests that wait for a leader.
     pub fn withdraw_waiting(&self) {
         self.update(|batch| batch.withdraws_waiting = true);
@@ -298,6 +304,7 @@ impl EventBatch {
             || !self.down.is_empty()
             || self.withdraws_waiting
             || self.backlog.is_some()
+            || self.terms.is_some()
             || self.persisted > 0
             || self.durable > 0
             || (self.waits_for_applied && self.applied > 0)

@@ -74,6 +74,7 @@ fn write(shared: &Shared, wal: &mut Wal, jobs: Vec<WriteJob>) -> Result<Option<u
                 wal.save_snapshot_marker(marker(&applied))?;
                 failpoint::point!("raftAfterMark");
             }
+            WriteJob::TrimRetained => wal.trim_retained()?,
             WriteJob::Release(index) => wal.release_but_keep(
                 index,
                 shared

@@ -63,7 +63,7 @@ impl Engine {
         let handle = Handle {
             shared: shared.clone(),
         };
-        let reader = wal.reader();
+        let reader = wal.retained_reader();
         shared.workers.get_or_init(|| Workers::new(wal, applier));
         let thread_of = |worker: Worker| {
             move |shared: &Arc<Shared>| {
@@ -73,7 +73,7 @@ impl Engine {
         };
         let started = shared
             .spawn("raft-log", thread_of(Worker::Log))
-            .and_then(|()| shared.spawn("raft-log-read", move |shared| log_reader::run(shared, &reader)))
+            .and_then(|()| shared.spawn("raft-log-read", move |shared| log_reader::run(shared, reader)))
             .and_then(|()| shared.spawn("raft-apply", thread_of(Worker::Apply)))
             .and_then(|()| shared.spawn("raft", move |shared| raft_loop::run(shared, raft)));
         if let Err(error) = started {
@@ -141,7 +141,7 @@ pub(crate) fn assemble(start: EngineParts) -> Result<Parts, Error> {
     let pending_checkpoint = Arc::new(PendingCheckpoint::default());
     Ok(Parts {
         applier: Applier::new(shared.clone(), machine, pending_checkpoint.clone()),
-        raft: RaftLoop::new(shared.clone(), core, transport, pending_checkpoint),
+        raft: RaftLoop::new(shared.clone(), core, wal.reader(), transport, pending_checkpoint),
         wal,
         shared,
     })

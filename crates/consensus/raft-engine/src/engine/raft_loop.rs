@@ -22,6 +22,7 @@ use crate::{Checkpoint, Fault, PeerMessage, ReadError, Transport};
 pub(crate) struct RaftLoop {
     shared: Arc<Shared>,
     core: RaftCore,
+    log: wal::Reader,
     transport: Arc<dyn Transport>,
     pending_checkpoint: Arc<PendingCheckpoint>,
     checkpoints: HashMap<u64, Checkpoint>,
@@ -83,6 +84,7 @@ impl RaftLoop {
     pub fn new(
         shared: Arc<Shared>,
         core: RaftCore,
+        log: wal::Reader,
         transport: Arc<dyn Transport>,
         pending_checkpoint: Arc<PendingCheckpoint>,
     ) -> Self {
@@ -93,6 +95,7 @@ impl RaftLoop {
             next_tick: start + shared.options.heartbeat_interval,
             shared,
             core,
+            log,
             transport,
             pending_checkpoint,
             checkpoints: HashMap::new(),
@@ -191,6 +194,7 @@ impl RaftLoop {
         // etcd passes this point with each heartbeat, so its tests expect it to stall an idle member too.
         failpoint::if_set!("raftBeforeSave" => workers::add(&shared, Worker::Log, Start::Wake));
         self.release_log();
+        self.follow_retention();
         let priority = shared.priority.load(Ordering::Relaxed);
         self.core
             .observe(priority, shared.log_time.read(time), shared.apply_time.read(time));
@@ -244,6 +248,15 @@ impl RaftLoop {
         if releasable > self.released {
             self.released = releasable;
             self.queue_write(WriteJob::Release(releasable));
+        }
+    }
+
+    #[seeded_bugs::seeded_bug(crate::BacklogBug::DiskNotFreed, self.log.retains_too_much() => false)]
+    fn follow_retention(&mut self) {
+        self.core.set_retained_after(self.log.retained_after());
+        // The jobs would pile up behind a stalled disk.
+        if self.log.retains_too_much() && !self.disk_stalled {
+            self.queue_write(WriteJob::TrimRetained);
         }
     }
 
@@ -313,6 +326,9 @@ impl RaftLoop {
         batch.down.into_iter().for_each(|id| self.core.suspect(id));
         if let Some((from, entries)) = batch.backlog {
             self.core.backlog_read(from, entries);
+        }
+        if let Some((last, earlier)) = batch.terms {
+            self.core.terms_read(last, earlier);
         }
         if !batch.proposals.is_empty() {
             self.handle_event(Event::Propose(batch.proposals))?;
@@ -397,8 +413,8 @@ impl RaftLoop {
             self.execute(effects)?;
         }
         self.publish_log_durable();
-        if let Some(range) = self.core.next_backlog_read() {
-            self.shared.read_jobs.push(range);
+        while let Some(read) = self.core.next_backlog_read() {
+            self.shared.read_jobs.push(read);
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ use super::sync::thread::{self, JoinHandle};
 use super::workers::jobs::{ApplyJob, WriteJob};
 use super::workers::queue::Queue;
 use super::workers::{self, Workers};
+use crate::consensus::BacklogRead;
 use crate::{DEFAULT_LEADER_PRIORITY, Fault, Health, LeaderChange, Options, Status};
 
 pub(crate) struct Shared {
@@ -22,7 +23,7 @@ pub(crate) struct Shared {
     pub write_jobs: Queue<WriteJob>,
     pub apply_jobs: Queue<ApplyJob>,
     /// Entries to read from the log on disk.
-    pub read_jobs: Queue<std::ops::Range<u64>>,
+    pub read_jobs: Queue<BacklogRead>,
     /// Empty without threads.
     pub workers: OnceLock<Workers>,
     /// Index up to which the state may become durable.

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use wal::{Entry, Wal};
+use wal::{Entry, RetainedReader, Wal};
 
 use super::applier::Applier;
 use super::raft_loop::RaftLoop;
 use super::shared::Shared;
 use super::workers::jobs::{ApplyJob, WriteJob};
 use super::{EngineParts, Parts, assemble, log_reader, log_writer};
+use crate::consensus::BacklogRead;
 use crate::{Error, Handle};
 
 /// Runs the parts of an engine that [`Engine::start`](crate::Engine::start) runs in threads. A turn never blocks,
@@ -20,10 +21,11 @@ use crate::{Error, Handle};
 pub struct SingleThreadedEngine {
     shared: Arc<Shared>,
     raft: RaftLoop,
+    reader: RetainedReader,
     wal: Wal,
     applier: Applier,
     write_jobs: Vec<WriteJob>,
-    read_jobs: Vec<std::ops::Range<u64>>,
+    read_jobs: Vec<BacklogRead>,
     apply_jobs: Vec<ApplyJob>,
     closed: bool,
 }
@@ -41,6 +43,7 @@ impl SingleThreadedEngine {
         Ok(Self {
             shared,
             raft,
+            reader: wal.retained_reader(),
             wal,
             applier,
             write_jobs: Vec::new(),
@@ -114,7 +117,7 @@ impl SingleThreadedEngine {
             if !self.shared.has_failed() {
                 self.shared.run_guarded(|| {
                     self.wal.check_invariants();
-                    log_reader::turn(&self.shared, &self.wal.reader(), reads);
+                    log_reader::turn(&self.shared, &mut self.reader, reads);
                     Ok(())
                 });
             }

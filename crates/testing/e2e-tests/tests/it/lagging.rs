@@ -1,4 +1,4 @@
-//! Followers that need a snapshot because the log no longer has their entries.
+//! Followers that need entries which the leader no longer has in memory.
 
 use e2e_tests::{Setup, Writer};
 
@@ -44,4 +44,29 @@ async fn snapshot_after_every_entry_keeps_cluster_healthy() {
     writer.progress(500).await;
     writer.finish_and_check(&cluster.endpoints(), "every").await;
     cluster.assert_same_hash().await;
+}
+
+/// Catches a snapshot for a follower that has missed more than the 5,000 entries in memory. They fit into one segment,
+/// so the test does not depend on the free space of the disk.
+#[tokio::test(flavor = "multi_thread")]
+async fn returning_follower_catches_up_from_the_log_on_disk() {
+    let mut cluster = Setup::default().start(3).await;
+    let leader = cluster.leader().await;
+    let absent = (leader + 1) % 3;
+    cluster.members[absent].stop().await;
+
+    let endpoints = [cluster.members[leader].endpoint()];
+    let writer = Writer::start(&endpoints, "missed", 32);
+    writer.progress(5200).await;
+    writer.finish_and_check(&endpoints, "missed").await;
+    cluster.members[absent].start();
+    cluster.wait_serving(absent).await;
+    cluster.assert_same_hash().await;
+    for member in &cluster.members {
+        assert!(
+            !member.log().contains("creating a snapshot"),
+            "{}",
+            member.log_tail()
+        );
+    }
 }

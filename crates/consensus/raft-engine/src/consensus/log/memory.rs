@@ -3,7 +3,7 @@
 //! Holds all entries since the last compaction, durable or not: raft may read an entry as soon as it has returned it,
 //! while the log writer makes it durable in parallel. Memory is bounded by the unapplied entries (`validate` rejects
 //! more beyond the limit in `writes`) plus the entries retained for followers (count and bytes, options).
-//! Followers that are further behind get a snapshot, and then the entries of the [`Backlog`].
+//! Followers that are further behind get the entries of the [`Backlog`], if necessary after a snapshot.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -26,6 +26,8 @@ pub struct InMemoryLog {
     entries: VecDeque<Slot>,
     /// Ends at `base`.
     backlog: Backlog,
+    /// The backlog after this index must stay on disk. The part before it stays only while there is room.
+    pinned_after: u64,
     /// A part of the backlog that raft is about to send, and its first index.
     lent: Option<(u64, Vec<Entry>)>,
     initial: RaftState,
@@ -54,6 +56,7 @@ impl InMemoryLog {
             base_offset: 0,
             entries: VecDeque::with_capacity(entries.len()),
             backlog: Backlog::after(base),
+            pinned_after: base.0,
             lent: None,
             initial,
             snapshot: None,
@@ -98,13 +101,14 @@ impl InMemoryLog {
         self.base_offset = self.offset(self.last());
         self.base = (index, term);
         self.entries.clear();
-        self.backlog = Backlog::after(self.base);
+        self.compact(index);
     }
 
     /// Removes entries up to `index`, which must be applied, and the backlog.
     pub fn compact(&mut self, index: u64) {
         while self.base.0 < index && self.pop_front().is_some() {}
         self.backlog = Backlog::after(self.base);
+        self.pinned_after = self.base.0;
     }
 
     /// Moves entries up to `index`, which must be applied, to the backlog.
@@ -130,6 +134,21 @@ impl InMemoryLog {
     /// Removes the entries of the backlog up to `index`.
     pub fn release_backlog(&mut self, index: u64) {
         self.backlog.release(index);
+        self.unpin(index);
+    }
+
+    /// See [`Backlog::prepend`].
+    pub(crate) fn prepend_backlog(&mut self, earlier: Backlog) -> bool {
+        self.backlog.prepend(earlier)
+    }
+
+    pub(crate) fn pinned_after(&self) -> u64 {
+        self.pinned_after
+    }
+
+    /// Allows the disk to drop the backlog up to `index`.
+    pub(crate) fn unpin(&mut self, index: u64) {
+        self.pinned_after = self.pinned_after.max(index.min(self.base.0));
     }
 
     /// Sets the entries of the backlog that raft can read, and their first index.
@@ -179,7 +198,7 @@ impl InMemoryLog {
     /// Removes and returns the snapshot if the log no longer continues from it, or if it was created before tick
     /// `oldest`.
     pub fn take_expired_snapshot(&mut self, oldest: u64) -> Option<CheckpointHandle> {
-        let base = self.backlog.base();
+        let base = self.pinned_after;
         self.snapshot
             .take_if(|checkpoint| checkpoint.applied.index < base || checkpoint.created_tick < oldest)
     }
@@ -298,7 +317,7 @@ impl Storage for InMemoryLog {
         // A member rejects a snapshot that was taken before it was added, so one made for another follower may be too
         // old.
         let usable = |checkpoint: &&CheckpointHandle| {
-            checkpoint.applied.index >= request_index.max(self.backlog.base()).max(1)
+            checkpoint.applied.index >= request_index.max(self.pinned_after).max(1)
                 && checkpoint.applied.configuration.contains(to)
         };
         let Some(checkpoint) = self.snapshot.as_ref().filter(usable) else {

@@ -1,16 +1,19 @@
 //! Log compaction, and checkpoints for followers that need compacted entries.
 
 use raft::ProgressState;
+use seeded_bugs::seeded_bug;
 use wal::Entry;
 
+use super::backlog::{Backlog, BacklogRead};
 use super::conf_history::TermAndConfHistory;
 use super::memory::CheckpointHandle;
+use super::on_disk::LogOnDisk;
 use crate::consensus::event::Effects;
 use crate::consensus::options::{CoreOptions, RecoveredState};
 use crate::consensus::raft_node::RaftNode;
 use crate::consensus::replication::catch_up::{self, CatchUp};
 use crate::consensus::violation::InvariantViolation;
-use crate::{AppliedPosition, Configuration};
+use crate::{AppliedPosition, BacklogBug, Configuration};
 
 /// If the caller does not read the log on disk, the entries for followers that catch up may take this many times the
 /// configured bytes in memory.
@@ -32,6 +35,7 @@ pub struct Retention {
     /// Index up to which applied entries are never kept.
     pub released: u64,
     pub catch_up: CatchUp,
+    pub on_disk: LogOnDisk,
     history: TermAndConfHistory,
     /// Index of the last snapshot marker in the log.
     pub(super) marker: u64,
@@ -64,6 +68,7 @@ impl Retention {
             keeps_backlog: false,
             released: 0,
             catch_up: CatchUp::default(),
+            on_disk: LogOnDisk::default(),
             history,
             marker: state.start.index,
             checkpoint_from: None,
@@ -106,22 +111,51 @@ impl Retention {
         self.drop_expired_checkpoint(raft, effects);
     }
 
-    /// Removes the entries from memory that followers no longer need.
+    /// Removes the entries from memory that followers no longer need. Followers keep a backlog too, because a rolling
+    /// restart changes the leader.
+    #[seeded_bug(BacklogBug::OnlyLeaderKeeps, self.retained_after(raft, applied) => {
+        self.on_disk.give_up(if raft.is_leader() { 0 } else { applied });
+        _
+    })]
     pub fn compact(&mut self, raft: &mut RaftNode, applied: u64) {
         let from = self.retained_after(raft, applied);
         let needed_after = self.catch_up.needed_after(raft, from);
+        let needed_after = needed_after.into_iter().chain(self.checkpoint_from).min();
         let log = raft.log_mut();
-        match needed_after.into_iter().chain(self.checkpoint_from).min() {
-            None => log.compact(from),
-            Some(needed_after) if self.keeps_backlog => {
-                log.move_to_backlog(from);
-                log.release_backlog(needed_after);
-            }
-            Some(needed_after) => {
+        match (needed_after, self.on_disk.readable_after()) {
+            (None, None) => log.compact(from),
+            (Some(needed_after), _) if !self.keeps_backlog => {
                 let limit = log.retained_from(applied, CATCH_UP_RETAIN_FACTOR * self.retain_bytes);
                 log.compact(from.min(needed_after.max(limit)));
             }
+            (needed_after, readable_after) => {
+                log.move_to_backlog(from);
+                log.unpin(needed_after.unwrap_or(u64::MAX));
+                let useful_after = log.backlog().first_elected().max(self.released);
+                let kept_after = readable_after.unwrap_or(u64::MAX).max(useful_after);
+                log.release_backlog(kept_after.min(log.pinned_after()));
+            }
         }
+    }
+
+    pub(crate) fn next_read(&mut self, raft: &RaftNode) -> Option<BacklogRead> {
+        match self.on_disk.next_read(raft) {
+            Some(last) => Some(BacklogRead::Terms { last }),
+            None => self.catch_up.next_read(raft),
+        }
+    }
+
+    #[seeded_bug(BacklogBug::DamageIgnored, self.catch_up.read(..) => _.filter(|_| false))]
+    pub(crate) fn entries_read(&mut self, raft: &mut RaftNode, from: u64, result: wal::Result<Vec<Entry>>) {
+        if let Some(unreadable) = self.catch_up.read(raft, from, result) {
+            self.on_disk.give_up(unreadable);
+            raft.log_mut().release_backlog(unreadable);
+        }
+    }
+
+    pub(crate) fn terms_read(&mut self, raft: &mut RaftNode, last: u64, earlier: Option<Backlog>) {
+        self.on_disk.terms_read(raft, last, earlier);
+        retry_followers_behind_backlog(raft);
     }
 
     /// Returns the index after which applied entries are kept for followers that lag.
@@ -160,7 +194,8 @@ impl Retention {
 
     /// Requests a checkpoint if a follower needs entries that were compacted.
     pub fn request_checkpoint(&mut self, raft: &mut RaftNode, effects: &mut Effects) {
-        let followers = raft.log_mut().take_snapshot_requests();
+        let mut followers = raft.log_mut().take_snapshot_requests();
+        followers.retain(|id| !self.on_disk.look_for(raft, *id));
         if !followers.is_empty() && !self.awaits_checkpoint() && raft.now() >= self.retry_tick {
             tracing::info!(
                 followers = crate::consensus::logger::ids(followers),
@@ -193,17 +228,7 @@ impl Retention {
         effects
             .drop_snapshots
             .extend(old.map(|checkpoint| checkpoint.token));
-        if raft.is_leader() {
-            // Send it at once to the followers that need it. Otherwise they would get it only after their next
-            // heartbeat response.
-            let base = raft.log().backlog().base();
-            let peers = raft
-                .peers()
-                .filter(|(id, peer)| *id != raft.id() && peer.next_idx <= base);
-            let mut peers: Vec<u64> = peers.map(|(id, _)| id).collect();
-            peers.sort_unstable();
-            peers.into_iter().for_each(|id| raft.send_append(id));
-        }
+        retry_followers_behind_backlog(raft);
     }
 
     /// Drops a checkpoint that no follower needs: it prevents files of the store from being deleted.
@@ -221,4 +246,18 @@ impl Retention {
             .drop_snapshots
             .extend(expired.map(|checkpoint| checkpoint.token));
     }
+}
+
+/// Lets raft send or request a snapshot at once. Otherwise it would wait for each follower's next heartbeat response.
+fn retry_followers_behind_backlog(raft: &mut RaftNode) {
+    if !raft.is_leader() {
+        return;
+    }
+    let base = raft.log().backlog().base();
+    let peers = raft
+        .peers()
+        .filter(|(id, peer)| *id != raft.id() && peer.next_idx <= base);
+    let mut peers: Vec<u64> = peers.map(|(id, _)| id).collect();
+    peers.sort_unstable();
+    peers.into_iter().for_each(|id| raft.send_append(id));
 }

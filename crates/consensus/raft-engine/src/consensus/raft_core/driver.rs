@@ -1,6 +1,5 @@
 //! Queries and settings of the core, besides events and effects.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,6 +7,7 @@ use wal::Entry;
 
 use super::RaftCore;
 use crate::consensus::health::speed::Activity;
+use crate::consensus::log::backlog::{Backlog, BacklogRead};
 use crate::consensus::violation::{InvariantViolation, ensure};
 use crate::{HandoverReason, Health, Status, UnknownOutcome};
 
@@ -133,9 +133,9 @@ impl RaftCore {
         self.positions.durable
     }
 
-    /// Returns the index up to which the log on disk is needed neither for a restart nor for a follower.
+    /// Returns the index up to which the log on disk is needed neither for a restart nor after a snapshot.
     pub(crate) fn releasable(&self) -> u64 {
-        self.retention.marker().min(self.raft.log().backlog().base())
+        self.retention.marker().min(self.raft.log().pinned_after())
     }
 
     /// Sets the size of the last checkpoint, which limits the backlog.
@@ -143,14 +143,23 @@ impl RaftCore {
         self.retention.catch_up.checkpoint_bytes = bytes;
     }
 
-    /// Returns the entries to read from the log on disk; the first megabyte is enough. Report the result with
-    /// [`backlog_read`](Self::backlog_read).
-    pub(crate) fn next_backlog_read(&mut self) -> Option<Range<u64>> {
-        self.retention.catch_up.next_read(&self.raft)
+    /// Sets the index after which the disk may have entries for followers that return; `None` if it keeps none for them.
+    pub(crate) fn set_retained_after(&mut self, index: Option<u64>) {
+        self.retention.on_disk.retained_after = index;
+    }
+
+    /// Returns what to read from the log on disk. Report the result with [`backlog_read`](Self::backlog_read) or
+    /// [`terms_read`](Self::terms_read).
+    pub(crate) fn next_backlog_read(&mut self) -> Option<BacklogRead> {
+        self.retention.next_read(&self.raft)
     }
 
     pub(crate) fn backlog_read(&mut self, from: u64, result: wal::Result<Vec<Entry>>) {
-        self.retention.catch_up.read(&mut self.raft, from, result);
+        self.retention.entries_read(&mut self.raft, from, result);
+    }
+
+    pub(crate) fn terms_read(&mut self, last: u64, earlier: Option<Backlog>) {
+        self.retention.terms_read(&mut self.raft, last, earlier);
     }
 
     /// Records this member's leader priority, and what the log writer and the applier have done. Call before each tick.

@@ -19,6 +19,7 @@ impl RaftCore {
         }
         self.health.heard_from(message.from);
         self.retention.catch_up.heard_from(message.from, self.raft.now());
+        self.retention.catch_up.pacing.read(&self.raft, &message);
         if let (MessageType::MsgSnapshot, Some(files)) = (message.get_msg_type(), files) {
             return self.receive_snapshot(message, files);
         }

@@ -28,6 +28,7 @@ use super::reads::Reads;
 use super::replication::acknowledgements::Acknowledgements;
 use super::replication::grants::Grants;
 use super::replication::learner_batches::LearnerBatches;
+use super::replication::pacing::Pacing;
 use super::replication::probes::Probes;
 use super::replication::receipts::Receipts;
 use super::replication::rejections::Rejections;
@@ -321,6 +322,7 @@ impl RaftCore {
             self.probes.sent(&self.raft, message);
             Receipts::stamp(&self.raft, &self.writes, message);
             self.health.add_report(&self.raft, &self.writes, message);
+            Pacing::stamp(&self.raft, message);
             self.round_trips
                 .stamp(&self.raft, self.reads.confirmations.round(), message);
         }

@@ -1,4 +1,4 @@
-//! Keeps the log for followers that get a snapshot, until they have caught up.
+//! Sends the backlog, and pins it for followers that get a snapshot until they have caught up.
 //!
 //! Clients continue to write while a snapshot is sent and installed. If the leader released those entries, the follower
 //! would need the next snapshot at once, and so on for ever. They therefore stay on disk (`backlog`), and are read back
@@ -11,9 +11,12 @@ use raft::ProgressState;
 use seeded_bugs::{SeededBug, seeded_bug};
 use wal::Entry;
 
+use super::pacing::Pacing;
+use crate::consensus::log::backlog::BacklogRead;
+use crate::consensus::options::MESSAGE_BYTES_MAX;
 use crate::consensus::raft_node::RaftNode;
 
-/// Election timeouts of silence after which the log is no longer kept for a follower.
+/// Election timeouts of silence after which the log is no longer pinned for a follower.
 const SILENT_TIMEOUTS_MAX: u64 = 10;
 
 /// Election timeouts for which a follower must keep up before it is forgotten. Its caches are cold at first.
@@ -26,12 +29,19 @@ const BACKLOG_EXTRA_BYTES: u64 = 1 << 30;
 /// transport's queue.
 const INFLIGHT_MAX: usize = 8;
 
+/// The same for all followers together, so that many returning replicas fit into the leader's memory. Each gets at least one.
+const SHARED_INFLIGHT_MAX: usize = 16;
+
+/// Smallest size of a read.
+const READ_BYTES_MIN: u64 = 4 << 10;
+
 /// State of a leader for its followers that catch up.
 #[derive(Default)]
 pub struct CatchUp {
     followers: BTreeMap<u64, Follower>,
     /// Size of the last checkpoint in bytes.
     pub checkpoint_bytes: u64,
+    pub pacing: Pacing,
     is_reading: bool,
     /// The follower for which the backlog was read last.
     last_served: u64,
@@ -76,7 +86,7 @@ impl CatchUp {
         if !raft.is_leader() {
             return;
         }
-        let base = raft.log().backlog().base();
+        let base = raft.log().pinned_after();
         for (id, peer) in raft.peers() {
             if peer.state != ProgressState::Snapshot || peer.pending_snapshot < base {
                 continue;
@@ -99,7 +109,7 @@ impl CatchUp {
         self.note_snapshots(raft);
         let (now, timeout) = (raft.now(), raft.election_ticks());
         let backlog = raft.log().backlog();
-        let is_too_long = backlog.bytes() > self.checkpoint_bytes + BACKLOG_EXTRA_BYTES;
+        let bytes_max = self.checkpoint_bytes + BACKLOG_EXTRA_BYTES;
         self.followers.retain(|id, follower| {
             let Some(peer) = raft.peer(*id).filter(|_| raft.is_leader()) else {
                 return false;
@@ -111,7 +121,7 @@ impl CatchUp {
             }
             let reason = if now - follower.heard_tick > SILENT_TIMEOUTS_MAX * timeout {
                 "it does not respond"
-            } else if is_too_long && follower.needs_after <= backlog.base() {
+            } else if backlog.bytes_after(follower.needs_after) > bytes_max {
                 "it is slower than the writes"
             } else {
                 return now - follower.behind_tick < SETTLE_TIMEOUTS * timeout;
@@ -126,36 +136,49 @@ impl CatchUp {
         self.followers.values().map(|follower| follower.needs_after).min()
     }
 
-    /// Returns the entries to read from the log on disk; the first megabyte is enough. Report the result with [`read`](Self::read).
-    pub fn next_read(&mut self, raft: &RaftNode) -> Option<std::ops::Range<u64>> {
+    /// Returns the entries to read from the log on disk. Report the result with [`read`](Self::read).
+    pub fn next_read(&mut self, raft: &RaftNode) -> Option<BacklogRead> {
         if self.is_reading || raft.log().backlog().is_empty() {
             return None;
         }
-        let has_room = |id: u64| raft.peer(id).is_some_and(|peer| peer.ins.count() < INFLIGHT_MAX);
         let followers = followers_in_backlog(raft).into_iter();
+        let inflight_max = SHARED_INFLIGHT_MAX
+            .checked_div(followers.len())?
+            .clamp(1, INFLIGHT_MAX);
+        let has_room = |id: u64| {
+            !self.pacing.is_busy(id) && raft.peer(id).is_some_and(|peer| peer.ins.count() < inflight_max)
+        };
         // Followers take turns.
         let (id, next) = followers
             .filter(|(id, _)| has_room(*id))
             .min_by_key(|(id, _)| (*id <= self.last_served, *id))?;
         self.is_reading = true;
         self.last_served = id;
-        Some(next..raft.log().first())
+        Some(BacklogRead::Entries {
+            range: next..raft.log().first(),
+            bytes_max: (raft.window_bytes() / INFLIGHT_MAX as u64).clamp(READ_BYTES_MIN, MESSAGE_BYTES_MAX),
+        })
     }
 
-    /// Sends entries that were read from index `from` on to the followers that still need them.
-    pub fn read(&mut self, raft: &mut RaftNode, from: u64, result: wal::Result<Vec<Entry>>) {
+    /// Sends entries that were read from index `from` on to the followers that still need them. After a failed read,
+    /// returns the index up to which the backlog must be given up.
+    pub fn read(&mut self, raft: &mut RaftNode, from: u64, result: wal::Result<Vec<Entry>>) -> Option<u64> {
         self.is_reading = false;
         let backlog = raft.log().backlog();
         if from <= backlog.base() {
-            return;
+            return None;
         }
+        let is_pinned = from > raft.log().pinned_after();
         let is_expected = |(entry, index): (&Entry, u64)| {
             entry.index == index && backlog.term_of(index) == Some(entry.term)
         };
         let error = match result {
             Ok(entries) if !entries.is_empty() && entries.iter().zip(from..).all(is_expected) => {
-                return send_from_backlog(raft, from, entries);
+                send_from_backlog(raft, from, entries);
+                return None;
             }
+            // The segment has been dropped since the last tick.
+            Err(wal::Error::Released(_)) if !is_pinned => return Some(from),
             Ok(_) => "the log on disk has other entries".to_owned(),
             Err(error) => error.to_string(),
         };
@@ -164,8 +187,11 @@ impl CatchUp {
             error,
             "failed to read the log for a follower; it will get another snapshot"
         );
+        if !is_pinned {
+            return Some(from);
+        }
         self.followers.clear();
-        raft.log_mut().release_backlog(u64::MAX);
+        Some(raft.log().first() - 1)
     }
 }
 

@@ -15,6 +15,8 @@ pub(crate) enum WriteJob {
     SaveSnapshotMarker(AppliedPosition),
     /// Release the log up to this index, but not beyond the snapshot marker.
     Release(u64),
+    /// Remove the retained segments for which the disk has no room.
+    TrimRetained,
 }
 
 pub(crate) enum ApplyJob {
