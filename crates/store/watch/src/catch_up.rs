@@ -20,6 +20,7 @@ use mvcc::{ChangesLimit, History, LargeRevision, Read};
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Waker;
 
 /// Maximum number of revisions in a batch, and so in a response.
@@ -135,6 +136,9 @@ impl Shared {
                 Some(self.with_state(|state, _| state.held_views.share(large))),
             ),
         };
+        self.counters
+            .history_revisions
+            .fetch_add(changes.len() as u64, Ordering::Relaxed);
         cursor.next = last_revision.next();
         Ok(Some(HistoryBatch {
             revisions: changes

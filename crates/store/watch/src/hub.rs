@@ -13,6 +13,7 @@ use crate::{Error, Options, QueueMemory, Stats, StreamOptions, WatchReceiver, Wa
 use mvcc::{LargeRevision, Read, RevisionChanges, Store};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -28,21 +29,30 @@ pub(crate) struct Shared {
     /// Streams whose queue has room again for blocked watchers.
     unblocked_streams: Mutex<Vec<u64>>,
     driver: Mutex<Option<Waker>>,
-    counters: Arc<EventCounters>,
+    pub(crate) counters: Arc<EventCounters>,
     options: Options,
+    reserve_bytes: usize,
 }
 
 impl Hub {
     /// Creates a hub at the newest revision of `store`.
     pub fn new(store: Store, options: Options) -> Hub {
+        Hub::with_reserve(store, options, 0)
+    }
+
+    /// Creates a hub that spends memory to keep lagging watchers away from the store. The ring grows by up to
+    /// `reserve_bytes`, and a queue with its maximum number of responses appends further events to them.
+    #[doc(hidden)]
+    pub fn with_reserve(store: Store, options: Options, reserve_bytes: usize) -> Hub {
         Hub {
             shared: Arc::new(Shared {
-                state: Mutex::new(State::new(store, &options)),
+                state: Mutex::new(State::new(store, &options, reserve_bytes)),
                 history_cursor: Mutex::new(HistoryCursor::default()),
                 unblocked_streams: Mutex::new(Vec::new()),
                 driver: Mutex::new(None),
                 counters: Arc::new(EventCounters::default()),
                 options,
+                reserve_bytes,
             }),
         }
     }
@@ -103,7 +113,10 @@ impl Hub {
         }
         let has_more = self.shared.catch_up()? || has_closed;
         let next_release = self.shared.with_state(|state, _| state.held_views.tick(now));
-        Ok([has_more.then_some(now), next_report, next_release]
+        let (next_shrink, _evicted) = self
+            .shared
+            .with_state(|state, _| state.ring.shrink(now, state.has_lag()));
+        Ok([has_more.then_some(now), next_report, next_release, next_shrink]
             .into_iter()
             .flatten()
             .min())
@@ -144,6 +157,7 @@ impl Hub {
         let queue = Arc::new(Queue::new(
             self.shared.options.queue_responses_max,
             self.shared.options.queue_bytes_max,
+            self.shared.reserve_bytes > 0,
             self.shared.counters.clone(),
             memory,
         ));
@@ -191,6 +205,12 @@ impl Hub {
         self.shared.with_state(|state, _| state.check_invariants());
     }
 
+    /// Returns how many revisions have been read from the store for watchers that the ring could not serve.
+    #[doc(hidden)]
+    pub fn history_revisions(&self) -> u64 {
+        self.shared.counters.history_revisions.load(Ordering::Relaxed)
+    }
+
     /// Returns the hub's statistics.
     pub fn stats(&self) -> Stats {
         Stats {
@@ -210,7 +230,10 @@ impl Shared {
             let result = update(&mut state, &mut wakers);
             (
                 result,
-                !state.unsynced.is_empty() || state.has_closed() || state.progress_timer.has_unscheduled(),
+                !state.unsynced.is_empty()
+                    || state.has_closed()
+                    || state.ring.has_grown()
+                    || state.progress_timer.has_unscheduled(),
             )
         };
         if has_work {

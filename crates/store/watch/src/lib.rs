@@ -51,6 +51,7 @@
 //! Watchers with `progress_notify` also get one after each compaction. A client that reconnects then resumes from a
 //! revision that still exists, however long its keys have been idle.
 
+mod bugs;
 mod catch_up;
 mod error;
 mod hub;
@@ -62,6 +63,8 @@ mod stats;
 mod stream;
 mod sync;
 
+#[doc(hidden)]
+pub use bugs::WatchBug;
 pub use error::Error;
 pub use hub::Hub;
 pub use options::{Options, StreamOptions};

@@ -22,6 +22,7 @@ pub struct Stats {
 pub(crate) struct EventCounters {
     dequeued: AtomicU64,
     queued: AtomicU64,
+    pub(crate) history_revisions: AtomicU64,
 }
 
 impl EventCounters {

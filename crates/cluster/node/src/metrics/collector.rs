@@ -47,6 +47,8 @@ metrics! {
         pending_events: IntGauge = "etcd_debugging_mvcc_pending_events_total";
         /// Unsynced watchers.
         slow_watchers: IntGauge = "etcd_debugging_mvcc_slow_watcher_total";
+        /// Revisions that were read from the store for watchers, because they were no longer in memory.
+        history_revisions: IntCounter = "quorate_watch_history_revisions_total";
         /// Open watch streams.
         watch_streams: IntGauge = "etcd_debugging_mvcc_watch_stream_total";
         /// Watchers.
@@ -164,6 +166,8 @@ impl NodeCollector {
         gauges
             .events
             .inc_by(watch_stats.events.saturating_sub(gauges.events.get()));
+        let history = &gauges.history_revisions;
+        history.inc_by(node.hub.history_revisions().saturating_sub(history.get()));
         gauges.auth_revision.set(number(node.state.auth().revision()));
 
         if let Some(version) = node.state.cluster().version() {

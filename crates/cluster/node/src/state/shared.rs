@@ -14,6 +14,7 @@ use crate::options::environment::Clock;
 use crate::requests::pending::{AppliedIndexWaiters, PendingRequests};
 use crate::requests::stats::ApplyTimes;
 use crate::requests::traces::EntryTraces;
+use crate::space::log_retention::MeasureDisk;
 use crate::space::quotas::{QuotaUsage, StoreSpace};
 use crate::space::recovery::Compactor;
 use crate::space::store_quota::StoreQuota;
@@ -53,6 +54,8 @@ pub(crate) struct Shared {
     pub integrity: Integrity,
     pub revocations: crate::leases::revocations::Revocations,
     pub fitness: parking_lot::Mutex<Fitness>,
+    /// Set if the log is retained for followers that return.
+    pub log_disk: OnceLock<MeasureDisk>,
     pub quota: StoreQuota,
     pub quota_usage: QuotaUsage,
     pub compactor: Compactor,
@@ -98,7 +101,8 @@ impl Shared {
     ) -> prometheus::Result<Shared> {
         let clock = Clock::start(options.environment.clone());
         let wakeups = Wakeups::default();
-        let hub = ::watch::Hub::new(state.store.clone(), options.watch.clone());
+        let reserve_bytes = watch_reserve_bytes(options.environment.memory_bytes());
+        let hub = ::watch::Hub::with_reserve(state.store.clone(), options.watch.clone(), reserve_bytes);
         hub.set_waker(wakeups.watch.clone().into());
         Ok(Shared {
             metrics: Metrics::register(&options, member)?,
@@ -119,6 +123,7 @@ impl Shared {
             store,
             revocations: Default::default(),
             fitness: parking_lot::Mutex::default(),
+            log_disk: OnceLock::new(),
             quota: StoreQuota::new(options.quota_bytes),
             quota_usage: QuotaUsage::default(),
             compactor: Compactor::default(),
@@ -260,5 +265,14 @@ impl Shared {
     /// Resolves when the background tasks must stop.
     pub async fn stopping(&self) {
         self.notifiers.stopping.wait().await;
+    }
+}
+
+/// Returns the memory for revisions that lagging watchers need. The smallest members have none to spare, and without a known
+/// limit, the embedding program's options apply as they are.
+fn watch_reserve_bytes(memory_bytes: u64) -> usize {
+    match memory_bytes {
+        u64::MAX => 0,
+        bytes => (bytes.saturating_sub(256 << 20) / 16) as usize,
     }
 }

@@ -89,7 +89,7 @@ mod tests {
     fn state() -> State {
         let (store, mut writer) =
             mvcc::Store::open(Arc::new(MemoryBackend::new()), mvcc::Options::default()).unwrap();
-        let mut state = State::new(store, &Options::default());
+        let mut state = State::new(store, &Options::default(), 0);
         for value in ["1", "2"] {
             let mut tx = writer.begin();
             tx.put("a".into(), value.into(), 0).unwrap();
@@ -98,7 +98,7 @@ mod tests {
                 state.publish(changes, &mut Vec::new());
             }
         }
-        let queue = Queue::new(10, 1000, Arc::new(EventCounters::default()), None);
+        let queue = Queue::new(10, 1000, false, Arc::new(EventCounters::default()), None);
         let stream = state.open(Arc::new(queue));
         for start_revision in [0, 2] {
             let request = WatchCreateRequest {
@@ -126,7 +126,7 @@ mod tests {
             }),
             ("follows 3 in the ring", |state| {
                 let newest = state.ring.read(Revision(3), 1, 1).remove(0);
-                state.ring.push(newest);
+                state.ring.push(newest, false);
             }),
             ("does not belong to stream", |state| {
                 state.watchers.get_mut(0).unwrap().stream = 9

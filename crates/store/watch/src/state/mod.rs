@@ -11,6 +11,7 @@ mod invariants;
 mod large;
 pub(crate) mod progress;
 mod requests;
+mod reserve;
 pub(crate) mod ring;
 pub(crate) mod watcher;
 
@@ -69,12 +70,17 @@ pub(crate) struct Stream {
 pub(crate) const WATCHERS_PER_STEP: usize = 1000;
 
 impl State {
-    pub fn new(store: Store, options: &Options) -> State {
+    pub fn new(store: Store, options: &Options, reserve_bytes: usize) -> State {
         let revision = store.view().revision();
         let mut progress_timer = ProgressTimer::new(options.progress_interval);
         progress_timer.take_compacted(store.view().compacted());
         State {
-            ring: Ring::new(revision, options.ring_revisions_max, options.ring_bytes_max),
+            ring: Ring::new(
+                revision,
+                options.ring_revisions_max,
+                options.ring_bytes_max,
+                reserve_bytes,
+            ),
             revision,
             store,
             watchers: WatcherSlab::default(),
@@ -95,6 +101,11 @@ impl State {
     /// Returns the revision for response headers. The store may be slightly ahead of the hub.
     pub fn current(&self) -> Revision {
         self.revision.max(self.store.view().revision())
+    }
+
+    /// Returns whether some watcher is not synced.
+    pub(crate) fn has_lag(&self) -> bool {
+        self.synced < self.watchers.len()
     }
 
     pub fn open(&mut self, queue: Arc<Queue>) -> u64 {
@@ -159,7 +170,7 @@ impl State {
         }
         let revision_events = Arc::new(RevisionEvents::new(changes));
         self.revision = revision;
-        self.ring.push(revision_events.clone());
+        self.ring.push(revision_events.clone(), self.has_lag());
         if self.synced > 0 {
             self.deliver(&revision_events, wakers);
         }

@@ -1,10 +1,17 @@
 //! Keeps the newest revisions in memory, for watchers that lag slightly.
 
+use super::reserve::Ages;
+use crate::WatchBug;
 use bytes::Bytes;
 use model::{KeyRange, Revision};
 use mvcc::RevisionChanges;
+use seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// Maximum number of revisions that leave the reserve without releasing the hub's lock.
+const REVISIONS_PER_STEP: usize = 4096;
 
 /// The changes of one revision. Their events are encoded once for all watchers.
 pub(crate) struct RevisionEvents {
@@ -56,16 +63,26 @@ pub(crate) struct Ring {
     evicted_up_to: Revision,
     revisions_max: usize,
     bytes_max: usize,
+    reserve_bytes: usize,
+    /// Present while the reserve is in use.
+    ages: Option<Ages>,
 }
 
 impl Ring {
-    pub fn new(evicted_up_to: Revision, revisions_max: usize, bytes_max: usize) -> Ring {
+    pub fn new(
+        evicted_up_to: Revision,
+        revisions_max: usize,
+        bytes_max: usize,
+        reserve_bytes: usize,
+    ) -> Ring {
         Ring {
             revisions: VecDeque::new(),
             bytes: 0,
             evicted_up_to,
             revisions_max,
             bytes_max,
+            reserve_bytes,
+            ages: None,
         }
     }
 
@@ -74,16 +91,62 @@ impl Ring {
         self.evicted_up_to
     }
 
-    pub fn push(&mut self, revision_events: Arc<RevisionEvents>) {
+    /// Adds the next revision. `has_lag` says that some watcher is not synced.
+    pub fn push(&mut self, revision_events: Arc<RevisionEvents>, has_lag: bool) {
         self.bytes += revision_events.bytes();
         self.revisions.push_back(revision_events);
-        while self.revisions.len() > self.revisions_max || self.bytes > self.bytes_max {
-            let Some(oldest) = self.revisions.pop_front() else {
-                break;
-            };
-            self.bytes -= oldest.bytes();
-            self.evicted_up_to = oldest.revision();
+        if has_lag && self.reserve_bytes > 0 && self.exceeds_usual_size() {
+            self.ages.get_or_insert_default();
         }
+        let is_too_large = |ring: &Ring| match ring.ages {
+            Some(_) => ring.bytes > ring.bytes_max.saturating_add(ring.reserve_bytes),
+            None => ring.exceeds_usual_size(),
+        };
+        while is_too_large(self) && self.evict().is_some() {}
+    }
+
+    fn exceeds_usual_size(&self) -> bool {
+        self.revisions.len() > self.revisions_max || self.bytes > self.bytes_max
+    }
+
+    fn evict(&mut self) -> Option<Arc<RevisionEvents>> {
+        let oldest = self.revisions.pop_front()?;
+        self.bytes -= oldest.bytes();
+        self.evicted_up_to = oldest.revision();
+        Some(oldest)
+    }
+
+    /// Returns whether the reserve has come into use since the last [`Ring::shrink`].
+    pub(crate) fn has_grown(&self) -> bool {
+        self.ages.as_ref().is_some_and(|ages| ages.next_tick().is_none())
+    }
+
+    /// Frees the part of the reserve that is no longer useful. Returns when to call again, and the evicted revisions, to
+    /// be dropped without the hub's lock.
+    #[seeded_bug(WatchBug::ShrunkSilently, self.evict() => self.revisions.pop_front())]
+    pub(crate) fn shrink(
+        &mut self,
+        now: Duration,
+        has_lag: bool,
+    ) -> (Option<Duration>, Vec<Arc<RevisionEvents>>) {
+        let mut evicted = Vec::new();
+        let Some(ages) = &mut self.ages else {
+            return (None, evicted);
+        };
+        let newest = Revision(self.evicted_up_to.0 + self.revisions.len() as i64);
+        let (expired, next_tick) = (ages.tick(now, newest), ages.next_tick());
+        while self.exceeds_usual_size() {
+            if has_lag && self.evicted_up_to >= expired {
+                return (next_tick, evicted);
+            }
+            if evicted.len() == REVISIONS_PER_STEP {
+                return (Some(now), evicted);
+            }
+            let Some(oldest) = self.evict() else { break };
+            evicted.push(oldest);
+        }
+        self.ages = None;
+        (None, evicted)
     }
 
     /// Checks that the ring has every revision up to `newest` that it did not evict.

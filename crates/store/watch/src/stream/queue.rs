@@ -6,12 +6,14 @@
 
 use super::response::{EncodedEvents, Response};
 use super::stored::StoredResponse;
+use crate::WatchBug;
 use crate::state::watcher::Watcher;
 use crate::stats::EventCounters;
 use crate::sync::Mutex;
 use model::pb::etcdserverpb::{ResponseHeader, WatchResponse};
 use model::{Revision, pb};
 use mvcc::LargeRevision;
+use seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -22,6 +24,13 @@ const CONTROL_RESPONSES_PAUSE: usize = 256;
 /// Maximum number of queued control responses. A client that keeps sending requests without reading responses loses the
 /// stream.
 const CONTROL_RESPONSES_MAX: usize = 1 << 16;
+
+/// Limits for a response to which events are appended. A watcher that catches up gets responses of this size too.
+const JOINED_BYTES_MAX: usize = 1 << 20;
+const JOINED_EVENTS_MAX: usize = 1000;
+
+/// Number of responses that are searched for a watcher's last one, on the apply thread.
+const SEARCHED_RESPONSES_MAX: usize = 16;
 
 /// A queue can hold this much without asking its [`QueueMemory`].
 const UNCHARGED_BYTES: usize = if cfg!(debug_assertions) { 64 } else { 2 << 10 };
@@ -43,6 +52,7 @@ pub(crate) struct Queue {
     counters: Arc<EventCounters>,
     responses_max: usize,
     bytes_max: usize,
+    joins_responses: bool,
 }
 
 #[derive(Default)]
@@ -136,6 +146,7 @@ impl Queue {
     pub fn new(
         responses_max: usize,
         bytes_max: usize,
+        joins_responses: bool,
         counters: Arc<EventCounters>,
         memory: Option<Arc<dyn QueueMemory>>,
     ) -> Queue {
@@ -145,6 +156,7 @@ impl Queue {
             counters,
             responses_max,
             bytes_max,
+            joins_responses,
         }
     }
 
@@ -176,6 +188,9 @@ impl Queue {
         let shares_last = encoded.as_ref().is_some_and(|encoded| inner.ends_with(encoded));
         let bytes = if shares_last { size_of::<Item>() } else { bytes };
         if !shares_last && !inner.has_room(self, bytes) {
+            if encoded.is_none() && inner.join(self, watcher, revision, events, bytes) {
+                return EnqueueResult::Queued;
+            }
             inner.rejected = true;
             return EnqueueResult::Full;
         }
@@ -423,6 +438,51 @@ impl Inner {
             self.is_charged = bytes.is_some();
         }
         has_memory
+    }
+
+    /// Appends events to their watcher's last response, because one applied batch can have more revisions than the queue
+    /// has places. Returns whether that was possible.
+    fn join(
+        &mut self,
+        queue: &Queue,
+        watcher: &Watcher,
+        revision: Revision,
+        events: Vec<bytes::Bytes>,
+        bytes: usize,
+    ) -> bool {
+        if !queue.joins_responses || self.bytes + bytes > queue.bytes_max {
+            return false;
+        }
+        let fits = |position: &usize| {
+            let last = &self.items[*position];
+            last.bytes + bytes <= JOINED_BYTES_MAX
+                && last.response.events() + events.len() <= JOINED_EVENTS_MAX
+        };
+        let Some(position) = self.last_response_of(watcher).filter(fits) else {
+            return false;
+        };
+        if !self.charge(queue, bytes) {
+            return false;
+        }
+        queue.counters.queued(events.len());
+        self.events += events.len();
+        self.bytes += bytes;
+        let last = &mut self.items[position];
+        last.bytes += bytes;
+        last.response.message.header = header(revision);
+        last.response.message.events.extend(events);
+        true
+    }
+
+    /// Returns the position of a watcher's last response, if only the plain events of other watchers follow it.
+    #[seeded_bug(WatchBug::JoinedBeforeProgress, item.response.message.events.is_empty() => _ && !item.is_progress(crate::NO_WATCH))]
+    #[seeded_bug(WatchBug::JoinedToOtherWatcher, item.response.message.watch_id == watcher.watch_id => true)]
+    fn last_response_of(&self, watcher: &Watcher) -> Option<usize> {
+        let newest = self.items.iter().enumerate().rev().take(SEARCHED_RESPONSES_MAX);
+        newest
+            .take_while(|(_, item)| !item.response.message.events.is_empty())
+            .find(|(_, item)| item.response.message.watch_id == watcher.watch_id)
+            .map(|(position, _)| position)
     }
 
     /// Returns whether the last response shares these events.

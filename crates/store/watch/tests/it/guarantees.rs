@@ -352,6 +352,11 @@ impl Watcher {
             self.watch.start.is_none_or(|start| revision >= start),
             "progress before the start"
         );
+        let newest = self.responses.last().and_then(|last| world::events(last).pop());
+        assert!(
+            newest.is_none_or(|event| event.kv.mod_revision <= revision),
+            "progress is older than an event"
+        );
         self.bookmark = revision;
     }
 
@@ -436,3 +441,33 @@ proptest! {
         run.finish();
     }
 }
+
+/// Runs the same cases every time, so that each seeded bug is found reliably.
+fn check_guarantees_with_reserve() {
+    use proptest::strategy::ValueTree;
+    let mut runner = proptest::test_runner::TestRunner::deterministic();
+    let cases = (options(), 1..20_000usize, prop::collection::vec(step(), 1..150));
+    for case in 0..300 {
+        let (options, reserve_bytes, steps) = cases.new_tree(&mut runner).unwrap().current();
+        let mut run = Run::new(options.clone());
+        run.world = World::with_reserve(options, reserve_bytes);
+        if case % 4 == 0 {
+            run.memory = Some(Arc::new(ScarceMemory::default()));
+        }
+        run.step(Step::Open);
+        for step in steps {
+            run.step(step);
+            run.world.hub.check_invariants();
+        }
+        run.finish();
+    }
+}
+
+#[test]
+fn the_guarantees_hold_with_a_reserve() {
+    check_guarantees_with_reserve();
+}
+
+seeded_bugs::test_detection!(the_guarantees_find_each_seeded_bug, watch::WatchBug, || {
+    std::panic::catch_unwind(check_guarantees_with_reserve).is_err()
+});

@@ -2,6 +2,7 @@
 
 mod guarantees;
 mod many;
+mod reserve;
 mod script;
 mod together;
 mod traffic;

@@ -28,10 +28,14 @@ pub enum Op {
 
 impl World {
     pub fn new(options: Options) -> World {
+        World::with_reserve(options, 0)
+    }
+
+    pub fn with_reserve(options: Options, reserve_bytes: usize) -> World {
         let backend = Arc::new(MemoryBackend::new());
         let (store, writer) = Store::open(backend, mvcc::Options::default()).unwrap();
         World {
-            hub: Hub::new(store.clone(), options),
+            hub: Hub::with_reserve(store.clone(), options, reserve_bytes),
             store,
             writer,
             now: Duration::ZERO,
