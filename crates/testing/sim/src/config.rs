@@ -75,6 +75,8 @@ pub struct SimConfig {
     pub corruption_checks: bool,
     /// The memory by which members size the buffers of their logs.
     pub memory_bytes: u64,
+    /// Members retain their log on disk for followers that return.
+    pub retains_log: bool,
     /// Members on odd hosts neither offer bound proposals nor save round trips, like etcd and older versions.
     pub older_members: bool,
     /// All faults hit this member. No request at the others may fail.
@@ -202,6 +204,7 @@ impl SimConfig {
             alarms: rng.percent(15),
             corruption_checks: rng.percent(30),
             memory_bytes: u64::MAX,
+            retains_log: false,
             older_members: rng.percent(20),
             faulty_member: None,
             priorities: false,

@@ -69,6 +69,7 @@ pub struct Host {
     pub requests: Requests,
     pub clock: Arc<SkewedClock>,
     pub delays: Delays,
+    pub raft_bytes_received: u64,
     pub priority: u16,
     /// Disk faults were injected: the process may stop, or fail to start.
     pub may_fail: bool,
@@ -129,6 +130,7 @@ impl Host {
             requests: Requests::default(),
             clock: Arc::new(SkewedClock::new(0, rng)),
             delays: Delays::default(),
+            raft_bytes_received: 0,
             priority: raft_engine::DEFAULT_LEADER_PRIORITY,
             may_fail: false,
             incarnation: 0,

@@ -77,10 +77,12 @@ pub enum Scenario {
     Switch,
     /// A replica, and then a voter beside etcd, has too small a quota. The cluster keeps its history, and takes writes.
     SmallQuotas,
+    /// Members return after many writes. They get a snapshot only if the leader's log on disk is damaged.
+    ReturningMembers,
 }
 
 impl Scenario {
-    /// Returns all scenarios.
+    /// Returns the scenarios from which ordinary seeds choose.
     pub fn all() -> Vec<Scenario> {
         use Scenario::*;
         let mut all = vec![
@@ -160,6 +162,21 @@ impl Scenario {
                 watchers: 0,
                 lease_clients: 0,
                 compactor: false,
+                ..self.nearby(seed).with_replicas(1)
+            },
+            Scenario::ReturningMembers => SimConfig {
+                members: 3,
+                faulty_member: None,
+                clients: 1,
+                lease_clients: 0,
+                compactor: true,
+                duplicate_ppm: 0,
+                retains_log: true,
+                catch_up_entries: 100_000,
+                memory_bytes: 1 << 20,
+                segment_bytes: 16 << 10,
+                snapshot_count: 10,
+                flush_age: 200 * MILLI,
                 ..self.nearby(seed).with_replicas(1)
             },
             Scenario::Switch => distant(3).with_replicas(3),

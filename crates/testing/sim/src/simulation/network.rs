@@ -174,6 +174,7 @@ impl Simulation {
         }
         if let Message::Raft(messages) = &envelope.message {
             let bytes: usize = messages.iter().map(|message| message.len()).sum();
+            host.raft_bytes_received += bytes as u64;
             self.trace
                 .lock()
                 .add_to_hash(now ^ ((number as u64) << 32) ^ bytes as u64);

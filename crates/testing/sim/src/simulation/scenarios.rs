@@ -3,6 +3,7 @@
 mod delays;
 mod guests;
 mod requests;
+mod returns;
 mod round_trips;
 mod sites;
 
@@ -89,6 +90,7 @@ impl Simulation {
             Scenario::DeposedLeaderWithFollower => self.play_deposed_leader(leader, follower),
             Scenario::CutOffReplica => self.play_cut_off_replica(leader, true),
             Scenario::SmallQuotas => self.play_small_quotas(leader),
+            Scenario::ReturningMembers => self.play_returning_members(leader, follower),
             Scenario::Switch => self.play_switch(leader),
             Scenario::MuteReplica => self.play_cut_off_replica(leader, false),
             Scenario::StalledReplicas(part) => self.play_stalled_replicas(leader, part),

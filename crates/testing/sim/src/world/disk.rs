@@ -38,6 +38,8 @@ pub type Observer = Arc<dyn Fn() + Send + Sync>;
 pub struct Faults {
     /// Writes fail with ENOSPC.
     pub full: bool,
+    /// The disk reports little free space.
+    pub is_nearly_full: bool,
     /// The next operation that changes something fails with EIO.
     pub fail_next: bool,
     /// Operations left until the power fails. At 0, every operation fails.
@@ -84,6 +86,15 @@ impl Disk {
     /// Returns whether the power has failed (see [`Faults::power_fails_after`]).
     pub fn has_lost_power(&self) -> bool {
         self.state.faults.lock().power_fails_after == Some(0)
+    }
+
+    pub(crate) fn space(&self) -> node::DiskSpace {
+        let is_nearly_full = self.state.faults.lock().is_nearly_full;
+        node::DiskSpace {
+            free_bytes: if is_nearly_full { 100 << 20 } else { 100 << 30 },
+            used_bytes: 1 << 30,
+            has_store: true,
+        }
     }
 
     /// Registers a callback for every operation that changes something.

@@ -137,6 +137,10 @@ impl NodeSetup {
         };
         let (node, parts) = started?;
         node.raft().set_one_round_trip(!config.is_older(self.host));
+        if config.retains_log {
+            let disk = self.disk.clone();
+            node.retain_log(move || disk.space());
+        }
         // Most requests of several keys are then written in pieces, but not on all members, whose hashes must still agree.
         if config.plot == Plot::Faults && config.keys.is_multiple_of(2) && self.host != 1 {
             node.limit_revision_bytes(600 * (self.host % 3));

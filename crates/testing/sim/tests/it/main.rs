@@ -21,6 +21,7 @@ mod exemptions;
 mod failover;
 mod leases;
 mod operator;
+mod retention;
 #[cfg(feature = "bugs")]
 mod seeded_bugs;
 mod seeds;
