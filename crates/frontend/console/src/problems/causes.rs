@@ -1,8 +1,8 @@
 //! Merges the symptoms of one cause into one problem, so that the cause gets one banner.
 
-use crate::pb::Problem;
-use crate::pb::finding::Kind;
-use crate::pb::problem::Severity::Critical;
+use model::pb::quorate::console::v1::Problem;
+use model::pb::quorate::console::v1::finding::Kind;
+use model::pb::quorate::console::v1::problem::Severity::Critical;
 
 /// What a symptom points to.
 #[derive(Clone, Copy, PartialEq, Eq)]
