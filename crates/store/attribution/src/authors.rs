@@ -3,7 +3,8 @@
 //! Each author has its own list, and the longest list is trimmed first. A busy application therefore cannot push out the
 //! setting that someone changed last week.
 
-use crate::{LedgerBug, shorten};
+use crate::bugs::LedgerBug;
+use crate::names::shorten;
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
 //! The revisions at which claims reached the front of their lock's queue. The store has only the revisions at which they
 //! joined it, and compaction removes the deletions of their predecessors.
 
-use crate::LedgerBug;
+use crate::bugs::LedgerBug;
+use crate::names::KEY_BYTES_MAX;
 use lease::lock::Queue;
 use model::{KeyRange, LeaseId};
 use seeded_bugs::seeded_bug;
@@ -14,7 +15,7 @@ const CLAIM_BYTES: usize = 96;
 pub fn lock_name(key: &[u8], lease: i64) -> Option<&[u8]> {
     // The last digit rules out most other keys without formatting the ID.
     let digit = char::from(*key.last()?).to_digit(16)?;
-    if key.len() > crate::ledger::KEY_BYTES_MAX || (lease > 0 && i64::from(digit) != lease % 16) {
+    if key.len() > KEY_BYTES_MAX || (lease > 0 && i64::from(digit) != lease % 16) {
         return None;
     }
     Queue::name_of(key, LeaseId(lease))

@@ -1,19 +1,20 @@
 //! What a member remembers of the commands that it has applied, and of the lease requests that it has served.
 
 use crate::authors::Authors;
+use crate::bugs::LedgerBug;
 use crate::claims::{Claim, Claims, lock_name};
+use crate::leased_version::LeasedVersion;
+use crate::names::KEY_BYTES_MAX;
 use crate::owners::{Entry, LeaseClient, Owners};
-use crate::pb::leased_key_event::Kind;
-use crate::{LedgerBug, pb};
+use model::pb::quorate::attribution::v1 as pb;
+use model::pb::quorate::attribution::v1::leased_key_event::Kind;
 use model::{Command, KeyRange, LeaseId, Request, Revision};
-use mvcc::{KeyChange, Kv, RevisionChanges};
+use mvcc::{KeyChange, RevisionChanges};
 use seeded_bugs::seeded_bug;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Longer keys are skipped rather than cut, because a permission check needs the whole key.
-pub(crate) const KEY_BYTES_MAX: usize = 512;
 const VALUE_BYTES_MAX: usize = 256;
 
 /// Limits of a [`Ledger`].
@@ -193,17 +194,13 @@ impl Ledger {
     }
 
     fn changed(&mut self, revision: i64, change: &KeyChange) {
-        let [old, new] = [&change.prev_kv, &change.kv].map(|kv| {
-            if kv.is_empty() {
-                return None;
-            }
-            Kv::decode(kv.clone()).ok().filter(|kv| kv.lease != 0)
-        });
+        let old = LeasedVersion::parse(&change.prev_kv);
+        let new = LeasedVersion::parse(&change.kv);
         if old.as_ref().map(|kv| kv.lease) == new.as_ref().map(|kv| kv.lease) {
             return;
         }
         if let Some(old) = &old {
-            let claim = claim(&old.key, old.create, old.lease);
+            let claim = claim(old.key, old.create, old.lease);
             if let Some(claim) = &claim {
                 self.claims.leave(claim, revision);
             }
@@ -217,7 +214,7 @@ impl Ledger {
             }
         }
         if let Some(new) = &new {
-            let claim = claim(&new.key, new.create, new.lease);
+            let claim = claim(new.key, new.create, new.lease);
             self.add_event(Kind::Arrived, revision, new, claim.is_some());
             if let Some(claim) = claim.filter(|_| new.create == revision) {
                 self.claims.join(claim);
@@ -225,7 +222,7 @@ impl Ledger {
         }
     }
 
-    fn add_event(&mut self, kind: Kind, revision: i64, kv: &Kv, is_claim: bool) {
+    fn add_event(&mut self, kind: Kind, revision: i64, kv: &LeasedVersion<'_>, is_claim: bool) {
         // A busy lock would push out all other events. A service instance can be named like a claim, but has a value.
         if kv.key.len() > KEY_BYTES_MAX || (is_claim && kv.value.is_empty()) {
             return;
@@ -238,7 +235,7 @@ impl Ledger {
             lease: kv.lease,
             revision,
             key_len: kv.key.len(),
-            key_and_value: [&kv.key[..], &kv.value[..kv.value.len().min(VALUE_BYTES_MAX)]].concat(),
+            key_and_value: [kv.key, &kv.value[..kv.value.len().min(VALUE_BYTES_MAX)]].concat(),
         });
     }
 }

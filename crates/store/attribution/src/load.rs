@@ -1,7 +1,8 @@
 //! The load that clients put on this member, by user and by prefix.
 
+use crate::names::{NAME_BYTES_MAX, shorten};
 use crate::ranking::{Ranking, Usage};
-use crate::{NAME_BYTES_MAX, pb, shorten};
+use model::pb::quorate::attribution::v1 as pb;
 use std::time::Duration;
 
 const LEVELS_MAX: usize = 4;

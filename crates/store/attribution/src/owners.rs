@@ -3,8 +3,10 @@
 //! Renewals reach the leader without their clients, so a query asks all members and takes the latest request. That costs
 //! nothing while nobody asks, and survives an election.
 
-use crate::{LedgerBug, pb, shorten};
+use crate::bugs::LedgerBug;
+use crate::names::shorten;
 use model::LeaseId;
+use model::pb::quorate::attribution::v1 as pb;
 use seeded_bugs::seeded_bug;
 use std::collections::BTreeMap;
 use std::sync::Arc;

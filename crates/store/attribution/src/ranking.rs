@@ -1,6 +1,7 @@
 //! The heavy hitters among any number of names: a Misra-Gries summary for each figure, in one table.
 
-use crate::{LoadBug, pb};
+use crate::bugs::LoadBug;
+use model::pb::quorate::attribution::v1 as pb;
 use seeded_bugs::seeded_bug;
 use std::collections::HashMap;
 
@@ -91,7 +92,7 @@ impl Ranking {
         })
     }
 
-    #[seeded_bug(LoadBug::CreditNeverSpent, credit.saturating_sub(threshold) => if *credit >= threshold.max(2) { *credit } else { 0 })]
+    #[seeded_bug(LoadBug::CreditNeverSpent, credit.saturating_sub(threshold) => if *credit >= threshold.max(20) { *credit } else { 0 })]
     fn prune(&mut self) {
         for position in 0..FIGURES {
             let mut credits: Vec<u64> = self.0.values().map(|row| row.credit[position]).collect();

@@ -1,6 +1,6 @@
 //! Combines the load of several members into one ranking.
 
-use crate::pb::LoadRow;
+use model::pb::quorate::attribution::v1::LoadRow;
 
 /// Share of a prefix's load at which a longer prefix replaces it.
 const DOMINANT_SHARE: f64 = 0.9;

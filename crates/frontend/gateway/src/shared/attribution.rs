@@ -133,10 +133,12 @@ fn random() -> u32 {
 
 /// Returns an address without its port. IPv4 clients of an IPv6 socket get their usual form.
 fn host(address: &str) -> &str {
-    let host = address
-        .rsplit_once(':')
-        .map_or(address, |(host, _)| host)
-        .trim_matches(['[', ']']);
+    let end = address.bytes().rposition(|byte| byte == b':');
+    let host = &address[..end.unwrap_or(address.len())];
+    if host.as_bytes().first() != Some(&b'[') {
+        return host;
+    }
+    let host = host.trim_matches(['[', ']']);
     host.strip_prefix("::ffff:")
         .filter(|rest| rest.contains('.'))
         .unwrap_or(host)

@@ -1,0 +1,15 @@
+//! Limits on the names and keys that clients choose.
+
+/// Longer keys are skipped rather than cut, because a permission check needs the whole key.
+pub(crate) const KEY_BYTES_MAX: usize = 512;
+/// Longest name of a user, certificate, library or prefix that is kept in full.
+pub(crate) const NAME_BYTES_MAX: usize = 128;
+
+/// Cuts a long name, and marks the cut so that the rest is not mistaken for another name.
+pub(crate) fn shorten(name: &str) -> std::borrow::Cow<'_, str> {
+    if name.len() <= NAME_BYTES_MAX {
+        return name.into();
+    }
+    let start = (0..=NAME_BYTES_MAX).rev().find_map(|end| name.get(..end));
+    format!("{}…", start.unwrap_or_default()).into()
+}
