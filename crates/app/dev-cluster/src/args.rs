@@ -3,40 +3,40 @@
 use clap::{CommandFactory, FromArgMatches, Parser};
 use std::path::PathBuf;
 
-/// Runs a throwaway cluster of three members on this machine, with a prompt for commands.
+/// Run a temporary three-member cluster on this machine, with an interactive prompt.
 ///
-/// The data is deleted when the cluster ends. Lines from a pipe are executed without a prompt; the first one that fails
-/// ends the run with its exit code.
+/// The data is deleted on exit. You can also pipe in commands. If one fails, the cluster stops and
+/// returns that command's exit code.
 #[derive(Parser, PartialEq, Eq, Debug)]
 #[command(
     name = "quorate dev",
     bin_name = "quorate dev",
     max_term_width = 100,
     after_help = "Examples:
-  quorate dev                           A cluster and a prompt; type \"help\" there
-  quorate dev --sample                  The same, with some keys to explore
-  quorate dev --load                    The same, with some traffic
-  echo 'put a b' | quorate dev          Execute lines and exit
-  quorate dev -- go test ./...          Run a program that finds the cluster in ETCDCTL_ENDPOINTS
-  quorate dev --keep                    Keep the data; the next --keep continues with it"
+  quorate dev                     # Start a cluster, then type \"help\" at the prompt
+  quorate dev --sample            # Start with some keys to explore
+  quorate dev --load              # Start with background traffic
+  echo 'put a b' | quorate dev    # Run commands and exit
+  quorate dev -- go test ./...    # Run a program with ETCDCTL_ENDPOINTS set
+  quorate dev --keep              # Keep the data for the next run with --keep"
 )]
 pub struct Args {
-    /// First of the three ports for clients. By default the first free ones from 23790 on
+    /// First of the three client ports [default: the first free ports from 23790]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=65533))]
     pub port: Option<u16>,
-    /// Generate some traffic: puts, gets, watches and leases
+    /// Generate background traffic: puts, gets, watches and leases
     #[arg(long)]
     pub load: bool,
-    /// Begin with sample data: configuration with a history, services with leases, and an election
+    /// Start with sample data: configuration with a history, services with leases, and an election
     #[arg(long)]
     pub sample: bool,
-    /// Keep the data, and continue with what is there. DIR is ~/.local/share/quorate/dev by default
+    /// Keep the data between runs, in DIR or ~/.local/share/quorate/dev
     #[arg(long, value_name = "DIR", num_args = 0..=1, require_equals = true)]
     pub keep: Option<Option<PathBuf>>,
-    /// Write the members' log to the terminal as well
+    /// Also print the members' logs to the terminal
     #[arg(long)]
     pub verbose: bool,
-    /// Program to run instead of the prompt, with its arguments. The cluster ends with it
+    /// Program to run instead of the prompt, with its arguments. The cluster stops when it exits
     #[arg(last = true, value_name = "PROGRAM")]
     pub program: Vec<String>,
 }

@@ -30,14 +30,14 @@ Example:
 ";
 
 config::flags! {
-    "Flags, with defaults in brackets" {
+    "Flags" {
         "listen-addr" Text, "HOST:PORT", "127.0.0.1:23790" => Full, "Address to listen on";
         "endpoints" List, "URLS", "127.0.0.1:2379" => Full, "Client URLs of the members";
-        "retry-delay" Duration, "TIME", "1m0s" => Full, "Time until a failed member is tried again";
-        "discovery-srv" Text, "DOMAIN", "" => Full, "Find the members in DNS SRV records of this domain instead";
-        "discovery-srv-name" Text, "TEXT", "" => Full, "Suffix of the service: _etcd-client-TEXT._tcp";
-        "trusted-ca-file" Text, "FILE", "" => Full, "CA certificates that must have signed those of found members";
-        "insecure-discovery" Bool, "", "false" => Full, "Accept found members without TLS or with an unknown certificate";
+        "retry-delay" Duration, "TIME", "1m0s" => Full, "How long to wait before retrying a failed member";
+        "discovery-srv" Text, "DOMAIN", "" => Full, "Find the members in this domain's DNS SRV records";
+        "discovery-srv-name" Text, "TEXT", "" => Full, "Suffix for the SRV service name, as in _etcd-client-TEXT._tcp";
+        "trusted-ca-file" Text, "FILE", "" => Full, "CA certificates for verifying discovered members";
+        "insecure-discovery" Bool, "", "false" => Full, "Accept discovered members that lack TLS or a trusted certificate";
     }
 }
 

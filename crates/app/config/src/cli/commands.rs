@@ -21,13 +21,13 @@ pub const COMMANDS: &[Command] = &[
         name: "dev",
         arguments: "[--load] [--keep]",
         words: &["--sample", "--load", "--keep", "--port", "--verbose", "--help"],
-        help: "Run a throwaway cluster of three, with a prompt",
+        help: "Run a temporary three-member cluster with a prompt",
     },
     Command {
         name: "check",
         arguments: "[FLAGS | --pid PID]",
         words: &["--pid", "--config-file", "--strict-config", "--help"],
-        help: "Check settings and certificates, also of a running etcd",
+        help: "Check settings and certificates without starting a member",
     },
     Command {
         name: "gateway",
@@ -39,18 +39,18 @@ pub const COMMANDS: &[Command] = &[
         name: "grpc-proxy",
         arguments: "start",
         words: &["start"],
-        help: "Run a proxy that joins the watches of many clients",
+        help: "Run a proxy that coalesces watches and caches reads",
     },
     Command {
         name: "completion",
         arguments: "bash|zsh|fish",
         words: SHELLS,
-        help: "Print a completion script for this shell",
+        help: "Print a shell completion script",
     },
     Command {
         name: "man",
         arguments: "",
         words: &[],
-        help: "Print the manual page: quorate man | man -l -",
+        help: "Print the man page. View it with `quorate man | man -l -`",
     },
 ];

@@ -12,12 +12,12 @@ const COLUMN: usize = 42;
 
 /// Example commands with explanations, for the help text and the manual page.
 pub const EXAMPLES: &[(&str, &str)] = &[
-    ("quorate", "Start a member, with its data in default.etcd"),
+    ("quorate", "Start a member that stores its data in default.etcd"),
     (
         "quoratectl put greeting hello",
-        "Write a key, from another terminal",
+        "Write a key from another terminal",
     ),
-    ("quoratectl get greeting", "Read it"),
+    ("quoratectl get greeting", "Read it back"),
     (
         "quorate --config-file FILE",
         "Start a member with the settings in a YAML file",
@@ -38,7 +38,7 @@ pub fn short() -> String {
     if let Some(group) = groups().next() {
         write_group(&mut text, group);
     }
-    text.push_str("\nAll flags: quorate --help\n");
+    text.push_str("\nRun 'quorate --help' to see all flags.\n");
     text
 }
 
@@ -46,19 +46,16 @@ pub fn short() -> String {
 pub fn long() -> String {
     let mut text = start();
     text.push_str(
-        "\nWrite --flag VALUE or --flag=VALUE; --flag=false switches a flag off. Defaults are in brackets.\n\
-         TIME is 300ms, 10s or 1h30m. BYTES is 1048576, 8GiB, 8Gi or 1.5GB.\n\
-         Variables set flags too: ETCD_DATA_DIR is --data-dir.\n",
+        "\nUse --flag VALUE or --flag=VALUE, and --flag=false to turn a flag off. Defaults are in brackets.\n\
+         TIME is a duration such as 300ms or 1h30m. BYTES is a size such as 1048576, 8GiB, 8Gi or 1.5GB.\n\
+         You can also set flags with environment variables, such as ETCD_DATA_DIR for --data-dir.\n",
     );
     for group in groups() {
         write_group(&mut text, group);
     }
     for (title, support) in [
-        ("Accepted for etcd's sake, without effect", Support::NoEffect),
-        (
-            "Not available in Quorate: an error unless left at the default",
-            Support::Missing,
-        ),
+        ("Accepted for etcd compatibility, but ignored", Support::NoEffect),
+        ("Not supported (setting one is an error)", Support::Missing),
     ] {
         let _ = writeln!(text, "\n{title}:");
         for line in wrap(&names(support).join(" "), WIDTH - 2) {
@@ -66,7 +63,7 @@ pub fn long() -> String {
         }
     }
     // After a long text, only its end is visible in a terminal.
-    text.push_str("\nHow to start, on one screen: quorate -h\n");
+    text.push_str("\nRun 'quorate -h' for a short introduction.\n");
     text
 }
 
@@ -85,12 +82,12 @@ pub fn names(support: Support) -> Vec<String> {
 
 fn start() -> String {
     let mut text = format!(
-        "Quorate {VERSION}: a distributed key-value store with etcd's v3 API ({ETCD_VERSION})\n\nStart:\n"
+        "Quorate {VERSION}: a distributed key-value store with etcd's v3 API ({ETCD_VERSION})\n\nGet started:\n"
     );
     for (command, explanation) in EXAMPLES {
         write_entry(&mut text, command, explanation);
     }
-    text.push_str("\nStart a cluster of three, here its first member:\n");
+    text.push_str("\nStart the first member of a three-member cluster:\n");
     for line in CLUSTER {
         let _ = writeln!(text, "  {line}");
     }

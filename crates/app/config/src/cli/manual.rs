@@ -11,30 +11,30 @@ use clap_mangen::roff::{Roff, bold, roman};
 const ENVIRONMENT: &[(&str, &str)] = &[
     (
         "ETCD_*",
-        "Every flag can be set as a variable: ETCD_DATA_DIR is --data-dir. A flag must not be set in both ways.",
+        "Every flag has an environment variable, such as ETCD_DATA_DIR for --data-dir. Setting both is an error.",
     ),
     (
         "NOTIFY_SOCKET, WATCHDOG_USEC",
-        "Set by systemd. A unit can have Type=notify: the member reports when it serves clients and when it stops. With \
-         WatchdogSec= it also reports regularly that it still processes requests.",
+        "Set by systemd. With Type=notify, the member reports when it is ready and when it is stopping. With \
+         WatchdogSec=, it also confirms periodically that it is still processing requests.",
     ),
 ];
 
 const SIGNALS: &[(&str, &str)] = &[(
     "SIGTERM, SIGINT",
-    "Transfer leadership to another member, let running requests finish, and exit.",
+    "Transfer leadership to another member, let in-flight requests finish, and exit.",
 )];
 
 const STATUS: &[(&str, &str)] = &[
     (
         "0",
-        "The member was removed from its cluster, or a text was printed.",
+        "The member was removed from its cluster, or a command such as --help succeeded.",
     ),
     (
         "1",
-        "The member could not start, or stopped because of a fault. The last log line has the reason.",
+        "The member could not start, or stopped because of an error. The last log line gives the reason.",
     ),
-    ("2", "The command line has an unknown flag or a wrong value."),
+    ("2", "The command line has an unknown flag or an invalid value."),
 ];
 
 const FILES: &[(&str, &str)] = &[
@@ -48,11 +48,11 @@ const FILES: &[(&str, &str)] = &[
 /// Returns the page in roff, for `man -l` and for packages.
 pub fn page() -> String {
     let description = format!(
-        "quorate runs one member of a cluster. A cluster has one member, or usually three or five, and works as long as \
-         more than half of them do.\n\n\
-         Flags, environment variables and configuration files are those of etcd {ETCD_VERSION}. Files and units written \
+        "quorate runs one member of a cluster. A cluster usually has three or five members, and is available while \
+         a majority of them are running. A single member also works.\n\n\
+         Flags, environment variables and configuration files match etcd {ETCD_VERSION}. Files and systemd units written \
          for etcd work unchanged.\n\n\
-         Write --flag VALUE or --flag=VALUE, and --flag or --flag=false. Defaults are in brackets."
+         Use --flag VALUE or --flag=VALUE, and --flag=false to turn a flag off. Defaults are in brackets."
     );
     let command = with_flags(&[])
         .about("distributed key-value store with etcd's v3 API")
@@ -67,7 +67,7 @@ pub fn page() -> String {
     let mut roff = Roff::new();
     section(&mut roff, "EXAMPLES", EXAMPLES.iter().copied());
     roff.control("PP", [])
-        .text([roman("The first member of a cluster of three:")]);
+        .text([roman("Start the first member of a three-member cluster:")]);
     roff.control("PP", [])
         .control("nf", [])
         .text([roman(CLUSTER.join("\n"))])
@@ -86,8 +86,8 @@ pub fn page() -> String {
 
     let mut roff = Roff::new();
     for (title, support) in [
-        ("Flags of etcd without effect", Support::NoEffect),
-        ("Flags of etcd that are not available", Support::Missing),
+        ("Ignored etcd flags", Support::NoEffect),
+        ("Unsupported etcd flags", Support::Missing),
     ] {
         roff.control("SS", [title])
             .text([roman(names(support).join(", "))]);

@@ -4,341 +4,341 @@
 flags! {
     "Member" {
         "name" Text, "NAME", "default" => Full,
-            "Name of this member, also in --initial-cluster";
+            "Member name, as used in --initial-cluster";
         "data-dir" Text, "DIR", "" => Full,
-            "Directory for all data; created if missing [NAME.etcd]";
+            "Data directory, created if it is missing [NAME.etcd]";
         "listen-client-urls" List, "URLS", "http://localhost:2379" => Full,
             "URLs to listen on for clients";
         "advertise-client-urls" List, "URLS", "http://localhost:2379" => Full,
-            "URLs that clients should use";
+            "URLs to advertise to clients";
         "listen-peer-urls" List, "URLS", "http://localhost:2380" => Full,
-            "URLs to listen on for members";
+            "URLs to listen on for peers";
         "initial-advertise-peer-urls" List, "URLS", "http://localhost:2380" => Full,
-            "URLs that members should use";
+            "URLs to advertise to peers";
         "config-file" Text, "FILE", "" at "" => Full,
             "Read settings from this YAML file instead of flags";
         "strict-config" Bool, "", "false" => Full,
-            "Do not start if a setting causes a warning";
+            "Treat configuration warnings as errors";
         "version" Bool, "", "false" at "" => Full,
             "Print the version and exit";
     }
 
-    "Cluster (--initial-* flags are used only while the data directory is empty)" {
+    "Cluster (--initial-cluster* flags are used only while the data directory is empty)" {
         "initial-cluster" Text, "NAME=URL,...", "" => Full,
-            "Peer URLs of all first members [only this one]";
+            "Names and peer URLs of all initial members [this member only]";
         "initial-cluster-state" Word(&["new", "existing"]), "", "new" => Full,
-            "Create a cluster, or join one after `member add`";
+            "Whether to create a cluster or join one after `quoratectl member add`";
         "initial-cluster-token" Text, "TEXT", "etcd-cluster" => Full,
-            "Text that keeps two clusters apart";
+            "Unique token that keeps separate clusters from mixing by accident";
         "strict-reconfig-check" Bool, "", "true" => Full,
-            "Reject member changes that risk the quorum";
+            "Reject membership changes that could cause a loss of quorum";
         "max-learners" Signed, "N", "1" => Full,
-            "Most learners at the same time";
+            "Maximum number of learners in the cluster";
         "replica" Bool, "", "false" => Full,
-            "Join as a learner that serves all requests";
+            "Join as a replica: a non-voting member that serves the full API";
         "target-voters" Unsigned, "N", "0" => Full,
-            "Replace lost members to keep N voters; 0: never";
+            "Replace lost members automatically to maintain this many voters (0 disables)";
         "replace-after" Duration, "TIME", "5m" => Full,
-            "Replace a member that is absent this long";
+            "With --target-voters, how long a voter can be unreachable before it is replaced";
         "keep-cluster-version" Bool, "", "false" => Full,
-            "Do not raise it, so that an older etcd can return";
+            "Keep the current cluster version and store format, so that you can roll back";
         "heartbeat-interval" Unsigned, "MS", "100" => Full,
-            "Milliseconds between the leader's heartbeats";
+            "Interval between leader heartbeats, in milliseconds";
         "election-timeout" Unsigned, "MS", "1000" => Full,
-            "Milliseconds without heartbeats before an election";
+            "How long to wait for a heartbeat before starting an election, in milliseconds";
         "leader-priority" Unsigned, "N", "100" => Full,
-            "Hand leadership to a member with a higher number";
+            "Leadership moves to the healthy member with the highest priority, from 0 to 65535";
         "auto-handover" Bool, "", "true" => Full,
-            "Let a leader hand over to a faster or preferred member";
+            "Transfer leadership automatically to a member with a faster disk or a higher priority";
         "one-round-trip" Bool, "", "true" => Full,
-            "Save a round trip for requests at followers";
+            "Let followers complete requests in one round trip to the leader instead of two";
         "pre-vote" Bool, "", "true" => Full,
-            "Start an election only if it can be won";
+            "Check that an election can be won before starting it";
         "initial-election-tick-advance" Bool, "", "true" => Full,
-            "Wait less for the first election after a start";
+            "Shorten the first election timeout after startup";
     }
 
-    "Discovery (instead of --initial-cluster)" {
+    "Discovery (use these flags instead of --initial-cluster)" {
         "discovery-srv" Text, "DOMAIN", "" => Full,
-            "Find the members in DNS SRV records of this domain";
+            "Domain whose DNS SRV records list the initial members";
         "discovery-srv-name" Text, "TEXT", "" => Full,
-            "Suffix of the service: _etcd-server-TEXT._tcp";
+            "Suffix for the SRV service name, as in _etcd-server-TEXT._tcp";
         "discovery-token" Text, "TOKEN", "" at "discovery-config.token" => Full,
-            "Find the members through another, running cluster";
+            "Token under which the initial members register in a separate discovery cluster";
         "discovery-endpoints" List, "URLS", "" at "discovery-config.client.endpoints" => Full,
-            "Client URLs of that cluster";
+            "Client URLs of the discovery cluster";
         "discovery-user" Text, "USER[:PASSWORD]", "" at "discovery-config.client.auth.username" => Full,
-            "User name there";
+            "User name for the discovery cluster";
         "discovery-password" Text, "PASSWORD", "" at "discovery-config.client.auth.password" => Full,
-            "Password there, if not in --discovery-user";
+            "Password, unless it is included in --discovery-user";
         "discovery-cacert" Text, "FILE", "" at "discovery-config.client.secure.cacert" => Full,
-            "CA certificates that sign its certificate";
+            "CA certificates for verifying the discovery cluster";
         "discovery-cert" Text, "FILE", "" at "discovery-config.client.secure.cert" => Full,
-            "Client certificate to present to it";
+            "Client certificate for the discovery cluster";
         "discovery-key" Text, "FILE", "" at "discovery-config.client.secure.key" => Full,
-            "Key of --discovery-cert";
+            "Private key for --discovery-cert";
         "discovery-insecure-transport" Bool, "", "true" at "discovery-config.client.secure.insecure-transport" => Full,
-            "No TLS, unless certificates are given";
+            "Connect without TLS unless certificates are configured";
         "discovery-insecure-skip-tls-verify" Bool, "", "false" at "discovery-config.client.secure.insecure-skip-tls-verify" => Full,
-            "Do not verify its certificate; for tests only";
+            "Accept any server certificate (for testing only)";
         "discovery-dial-timeout" Duration, "TIME", "2s" at "discovery-config.client.dial-timeout" => Full,
-            "Time limit for connecting";
+            "Connection timeout";
         "discovery-request-timeout" Duration, "TIME", "5s" at "discovery-config.client.request-timeout" => Full,
-            "Time limit for a request";
+            "Request timeout";
         "discovery-keepalive-time" Duration, "TIME", "2s" at "discovery-config.client.keepalive-time" => Full,
-            "Time between pings";
+            "Interval between keepalive pings";
         "discovery-keepalive-timeout" Duration, "TIME", "6s" at "discovery-config.client.keepalive-timeout" => Full,
-            "Time limit for the response to a ping";
+            "How long to wait for a keepalive response";
         "discovery" Text, "URL", "" => Full,
-            "Find the members through a discovery URL (etcd 3.6)";
+            "Discovery URL for finding the initial members, as in etcd 3.6";
         "discovery-proxy" Text, "URL", "" => Missing, "";
         "discovery-fallback" Word(&["exit", "proxy"]), "", "exit" at "" => NoEffect, "";
     }
 
-    "TLS for clients (files are PEM, and are read again when they change)" {
+    "TLS for clients (files are in PEM format and are reloaded when they change)" {
         "cert-file" Text, "FILE", "" at "client-transport-security.cert-file" => Full,
-            "Server certificate; required for https:// URLs";
+            "Server certificate, required for HTTPS client URLs";
         "key-file" Text, "FILE", "" at "client-transport-security.key-file" => Full,
-            "Key of --cert-file";
+            "Private key for --cert-file";
         "trusted-ca-file" Text, "FILE", "" at "client-transport-security.trusted-ca-file" => Full,
-            "CA certificates that must have signed a client's";
+            "Require client certificates signed by one of these CAs";
         "client-cert-auth" Bool, "", "false" at "client-transport-security.client-cert-auth" => Full,
-            "Require client certificates; common name is the user";
+            "Require client certificates, and use the common name as the user name";
         "client-cert-allowed-cn" List, "NAMES", "" at "client-transport-security.allowed-cn" => Full,
             "Accept only certificates with these common names";
         "client-cert-allowed-hostname" List, "NAMES", "" at "client-transport-security.allowed-hostname" => Full,
             "Accept only certificates for these host names";
         "client-crl-file" Text, "FILE", "" at "client-transport-security.crl-file" => Full,
-            "Revoked client certificates (CRL in PEM or DER)";
+            "Revocation list for client certificates (PEM or DER)";
         "auto-tls" Bool, "", "false" at "client-transport-security.auto-tls" => Full,
-            "Self-signed certificate: encrypts, proves no identity";
+            "Use a self-signed certificate, which encrypts traffic but doesn't authenticate the server";
         "client-cert-file" Text, "FILE", "" at "client-transport-security.client-cert-file" => NoEffect, "";
         "client-key-file" Text, "FILE", "" at "client-transport-security.client-key-file" => NoEffect, "";
     }
 
-    "TLS between members" {
+    "TLS for peers" {
         "peer-cert-file" Text, "FILE", "" at "peer-transport-security.cert-file" => Full,
-            "Certificate of this member; for https:// peer URLs";
+            "Peer certificate, required for HTTPS peer URLs";
         "peer-key-file" Text, "FILE", "" at "peer-transport-security.key-file" => Full,
-            "Key of --peer-cert-file";
+            "Private key for --peer-cert-file";
         "peer-trusted-ca-file" Text, "FILE", "" at "peer-transport-security.trusted-ca-file" => Full,
-            "CA certificates that must have signed a member's";
+            "Require peer certificates signed by one of these CAs";
         "peer-client-cert-auth" Bool, "", "false" at "peer-transport-security.client-cert-auth" => Full,
-            "Require certificates from members that connect";
+            "Require certificates on incoming peer connections";
         "peer-client-cert-file" Text, "FILE", "" at "peer-transport-security.client-cert-file" => Full,
             "Certificate for outgoing connections [--peer-cert-file]";
         "peer-client-key-file" Text, "FILE", "" at "peer-transport-security.client-key-file" => Full,
-            "Key of --peer-client-cert-file";
+            "Private key for --peer-client-cert-file";
         "peer-cert-allowed-cn" List, "NAMES", "" at "peer-transport-security.allowed-cn" => Full,
             "Accept only certificates with these common names";
         "peer-cert-allowed-hostname" List, "NAMES", "" at "peer-transport-security.allowed-hostname" => Full,
             "Accept only certificates for these host names";
         "peer-skip-client-san-verification" Bool, "", "false" at "peer-transport-security.skip-client-san-verification" => Full,
-            "Do not compare a member's address and certificate";
+            "Don't check a peer's address against its certificate";
         "peer-crl-file" Text, "FILE", "" at "peer-transport-security.crl-file" => Full,
-            "Revoked members' certificates (CRL in PEM or DER)";
+            "Revocation list for peer certificates (PEM or DER)";
         "peer-auto-tls" Bool, "", "false" at "peer-transport-security.auto-tls" => Full,
-            "Self-signed: encrypts, but anyone can be a member";
+            "Use a self-signed certificate, which encrypts traffic but lets anyone connect as a peer";
     }
 
-    "TLS for both" {
+    "TLS for clients and peers" {
         "tls-min-version" Text, "VERSION", "TLS1.2" => Full,
-            "Oldest version to accept: TLS1.2 or TLS1.3";
+            "Minimum TLS version: TLS1.2 or TLS1.3";
         "tls-max-version" Text, "VERSION", "" => Full,
-            "Newest version to accept [TLS1.3]";
+            "Maximum TLS version [TLS1.3]";
         "cipher-suites" List, "NAMES", "" => Full,
-            "Go's names of suites for TLS 1.2 [all secure ones]";
+            "Allowed TLS 1.2 cipher suites, using Go's names [all secure suites]";
         "self-signed-cert-validity" Unsigned, "YEARS", "1" => Full,
-            "Validity of self-signed certificates";
+            "Lifetime of self-signed certificates";
     }
 
     "Authentication" {
         "auth-token" Text, "TYPE", "simple" => Full,
-            "simple, or jwt,pub-key=FILE,sign-method=RS256 [simple]";
+            "Token type: `simple`, or jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256";
         "auth-token-ttl" Unsigned, "SECONDS", "300" => Full,
-            "An unused simple token expires after this time";
+            "Idle time before a simple token expires";
         "bcrypt-cost" Unsigned, "N", "10" => Full,
-            "Cost of hashing a password, 4 to 31; +1 doubles it";
+            "Password hashing cost, from 4 to 31. Each step doubles the time";
         "max-password-checks" Unsigned, "N", "0" => Full,
-            "Passwords checked at once; 0 is half the cores";
+            "Maximum number of concurrent password checks [half the cores, from 2 to 16]";
         "password-cache-size" Unsigned, "N", "10000" => Full,
-            "Users whose verified password is cached; 0 for none";
+            "Number of users whose verified passwords are cached as keyed hashes (0 disables)";
     }
 
     "Logging" {
         "log-level" Word(&["debug", "info", "warn", "error", "dpanic", "panic", "fatal"]), "LEVEL", "info" => Full,
-            "debug, info, warn or error";
+            "Minimum level to log: debug, info, warn or error";
         "log-format" Word(&["json", "console"]), "", "json" => Full,
-            "JSON lines, or text for people";
+            "Whether to log JSON lines or human-readable text";
         "log-outputs" List, "OUTPUTS", "default" => Full,
-            "File names, stderr or stdout [stderr]";
+            "Where to write logs: stderr, stdout or file paths [stderr]";
         "enable-log-rotation" Bool, "", "false" => Full,
             "Rotate the file in --log-outputs";
         "log-rotation-config-json" Text, "JSON", r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"# => Full,
-            "Size in MB, age in days, 0: no limit [100 MB, keep all]";
+            "Rotation options: `maxsize` (MB), `maxage` (days), `maxbackups`, `localtime` and `compress` [100 MB, keep all files]";
         "warning-apply-duration" Duration, "TIME", "100ms" => Full,
-            "Log requests that take longer to apply";
+            "Warn about requests that take longer than this to apply";
         "warning-unary-request-duration" Duration, "TIME", "300ms" => Full,
-            "Log requests that take longer overall";
+            "Warn about requests that take longer than this in total";
         "logger" Word(&["zap"]), "", "zap" => NoEffect, "";
     }
 
     "Monitoring and HTTP" {
         "listen-metrics-urls" List, "URLS", "" => Full,
-            "More URLs for /metrics, /health, /livez, /readyz";
+            "Additional URLs that serve /metrics, /health, /livez and /readyz";
         "metrics" Word(&["basic", "extensive"]), "", "basic" => Full,
-            "extensive adds histograms of request times";
+            "Level of detail. `extensive` adds request latency histograms";
         "listen-client-http-urls" List, "URLS", "" => Full,
-            "URLs for HTTP; the client URLs then serve only gRPC";
+            "Separate URLs for HTTP. If set, the client URLs serve only gRPC";
         "enable-grpc-gateway" Bool, "", "true" => Full,
             "Serve the JSON API under /v3/";
         "cors" List, "ORIGINS", "" => Full,
-            "Web origins that may call the JSON API; *: all [none]";
+            "Origins allowed to call the JSON API from a browser, or * for any [same origin only]";
         "host-whitelist" List, "HOSTS", "*" => Full,
-            "Host names allowed in HTTP requests without TLS";
+            "Host names allowed in plain HTTP requests, to prevent DNS rebinding";
         "enable-discovery-service" Bool, "", "true" => Full,
-            "Serve discovery URLs to the members of new clusters";
+            "Serve discovery URLs for bootstrapping other clusters";
         "enable-console" Bool, "", "true" => Full,
-            "Serve the console, with search and history of keys";
+            "Serve the web console and its API, including key search and history";
         "console-descriptors" Text, "FILE", "" => Full,
-            "Types of Kubernetes objects, for the console";
+            "Protobuf FileDescriptorSet that the console uses to decode Kubernetes objects";
     }
 
     "Tracing" {
         "enable-distributed-tracing" Bool, "", "false" => Full,
-            "Send spans of requests to an OpenTelemetry collector";
+            "Send request traces to an OpenTelemetry collector";
         "distributed-tracing-address" Text, "HOST:PORT", "localhost:4317" => Full,
-            "Collector, which must accept OTLP over gRPC";
+            "Address of the collector, which must accept OTLP over gRPC";
         "distributed-tracing-sampling-rate" Signed, "N", "0" => Full,
-            "Requests to trace per million [as clients decide]";
+            "Requests to sample per million, unless the client makes the sampling decision";
         "distributed-tracing-service-name" Text, "NAME", "etcd" => Full,
-            "Service name, the same for all members";
+            "Service name in traces. Use the same name on all members";
         "distributed-tracing-instance-id" Text, "ID", "" => Full,
-            "Name of this member in traces [member ID]";
+            "Instance ID in traces [member ID]";
     }
 
     "Limits" {
         "quota-backend-bytes" Signed, "BYTES", "0" => Full,
-            "Reject writes above this size; -1: no limit [2 GiB]";
+            "Reject writes when the store exceeds this size (-1 for no limit) [2 GiB]";
         "quota-alarm-clear-delay" Duration, "TIME", "1m0s" => Full,
-            "Clear alarm NOSPACE after free space for this time";
+            "Clear the NOSPACE alarm once 10% of the quota has been free for this long (0s disables)";
         "quota-warning-percent" Unsigned, "N", "80" => Full,
-            "Log a warning at this share of the quota; 0: never";
+            "Warn when the store reaches this percentage of the quota (0 disables)";
         "quota-prefixes" List, "PREFIX=LIMIT,...", "" => Full,
-            "Quotas for prefixes: /apps/=2GiB,/apps/=1000keys";
+            "Per-prefix quotas, such as /apps/=2GiB,/apps/=1000keys";
         "quota-users" List, "USER=LIMIT,...", "" => Full,
-            "Quotas for all keys that a user can write: alice=2GiB";
+            "Per-user quotas, such as alice=2GiB. Each covers all keys that the user can write";
         "max-request-bytes" Unsigned, "BYTES", "1572864" => Full,
-            "Largest write request [1.5 MiB]";
+            "Maximum size of a write request [1.5 MiB]";
         "max-txn-ops" Unsigned, "N", "128" => Full,
-            "Most operations in a transaction";
+            "Maximum number of operations in a transaction";
         "max-txn-keys" Unsigned, "N", "1000000" => Full,
-            "Most keys that a transaction may visit";
+            "Maximum number of keys that a transaction can scan. One full scan is always allowed";
         "leader-loss-timeout" Text, "TIME", "" => Full,
-            "Send clients away after this time without a leader [3s]";
+            "After this long without a leader, disconnect clients that fail over automatically (0 disables) [3 election timeouts]";
         "leader-loss-all-clients" Bool, "", "false" => Full,
-            "Send all clients away then, as version 0.2 did";
+            "Disconnect all clients after --leader-loss-timeout, even those that don't fail over";
         "max-concurrent-streams" Unsigned, "N", "4294967295" => Full,
-            "Most calls at a time on a connection [10000]";
+            "Maximum number of concurrent calls per connection [10000]";
         "grpc-keepalive-interval" Duration, "TIME", "2h" => Full,
-            "Ping clients that are silent this long; 0s: never";
+            "Ping clients that have been idle for this long (0s disables)";
         "grpc-keepalive-timeout" Duration, "TIME", "20s" => Full,
-            "Disconnect clients that do not answer the ping";
+            "Disconnect clients that don't answer a ping within this time";
         "grpc-keepalive-min-time" Duration, "TIME", "5s" => Full,
-            "Disconnect clients that ping more often";
+            "Disconnect clients that ping more often than this";
     }
 
-    "Limits per client (0: no limit; a configuration file can set others for some clients)" {
+    "Per-client limits (0 means no limit, and a configuration file can override them by client)" {
         "limits-requests-per-second" Unsigned, "N", "0" at "limits.requests-per-second" => Full,
-            "Requests; further ones fail and can be repeated";
+            "Request rate limit. Rejected requests are safe to retry";
         "limits-burst" Unsigned, "N", "0" at "limits.burst" => Full,
-            "Requests at once after a pause [those of a second]";
+            "Number of requests allowed in a burst [one second's worth]";
         "limits-bytes-per-second" Unsigned, "BYTES", "0" at "limits.bytes-per-second" => Full,
-            "Requests and responses together";
+            "Bandwidth limit for requests and responses combined";
         "limits-watches" Unsigned, "N", "0" at "limits.watches" => Full,
-            "Open watches";
+            "Maximum number of open watches";
     }
 
-    "Audit log (a configuration file can have rules for it)" {
+    "Audit log (audit rules can only be set in a configuration file)" {
         "audit-output" Text, "FILE", "" at "audit.output" => Full,
-            "File, stdout or otlp://HOST:PORT for records";
+            "Where to write audit records: a file, stdout or otlp://HOST:PORT [disabled]";
         "audit-max-file-megabytes" Unsigned, "MB", "100" at "audit.max-file-megabytes" => Full,
-            "Size at which a new file begins";
+            "Rotate the file when it reaches this size";
         "audit-max-files" Unsigned, "N", "10" at "audit.max-files" => Full,
-            "Old files to keep; 0: all";
+            "Number of rotated files to keep (0 keeps all)";
     }
 
     "Compaction" {
         "auto-compaction-retention" Text, "VALUE", "0" => Full,
-            "History to keep: 8 (hours), 30m, or revisions [all]";
+            "How much history to keep: a duration such as 30m or 8 (hours), or a number of revisions [keep everything]";
         "auto-compaction-mode" Word(&["periodic", "revision"]), "", "periodic" => Full,
-            "Keep a time, or a number of revisions";
+            "Whether the retention is a duration or a number of revisions";
         "compaction-batch-limit" Signed, "N", "0" => Full,
-            "Revisions to delete between pauses, up to 16 times as many during writes [1000]";
+            "Revisions to delete per batch. Batches grow up to 16 times larger under write load [1000]";
         "compaction-sleep-interval" Duration, "TIME", "0s" => Full,
-            "Length of a pause [10ms]";
+            "Pause between batches [10ms]";
         "bootstrap-defrag-threshold-megabytes" Unsigned, "MB", "0" => Full,
-            "Defragment at start if it frees this much [never]";
+            "Defragment at startup if that would free at least this much space [disabled]";
     }
 
     "Continuous backup" {
         "backup-destination" Text, "DIR|URL", "" at "backup.destination" => Full,
-            "Directory, or s3://, gs:// or az:// URL [no backup]";
+            "Directory to back up to, or an s3://, gs:// or az:// URL [disabled]";
         "backup-interval" Duration, "TIME", "1s" at "backup.interval" => Full,
-            "Time between uploads of new writes";
+            "How often to upload new writes";
         "backup-snapshot-interval" Duration, "TIME", "6h" at "backup.snapshot-interval" => Full,
-            "Time between base snapshots";
+            "How often to upload a base snapshot";
         "backup-retention" Duration, "TIME", "168h" at "backup.retention" => Full,
-            "Keep every point of this time restorable";
+            "How far back you can restore. Older objects are deleted";
         "backup-encryption-key-file" Text, "FILE", "" at "backup.encryption-key-file" => Full,
-            "Encrypt with the key that openssl rand -hex 32 printed";
+            "Encrypt the backup with this key. Generate one with `openssl rand -hex 32`";
         "backup-restore-on-start" Bool, "", "false" at "backup.restore-on-start" => Full,
-            "Restore the backup if all members start empty";
+            "Restore the latest backup if all initial members start without data";
     }
 
     "Storage and tuning" {
         "storage-memory-bytes" Unsigned, "BYTES", "0" at "storage.memory-bytes" => Full,
-            "Limit of caches and unflushed writes [a quarter]";
+            "Memory limit for caches and unflushed writes [up to 25% of memory]";
         "storage-backend" Word(&["rocksdb", "fjall", "memory"]), "", "rocksdb" at "storage.backend" => Full,
-            "Storage engine; memory keeps nothing on disk";
+            "Storage engine. `memory` loses all data when the process exits";
         "wal-dir" Text, "DIR", "" => Full,
             "Directory for the Raft log [DATA-DIR/member/wal]";
         "rpc-threads" Unsigned, "N", "0" => Full,
-            "Threads that serve clients [one per CPU, at most 4]";
+            "Number of threads that serve clients [one per core, up to 4]";
         "client-memory-bytes" Unsigned, "BYTES", "0" => Full,
-            "Memory for requests and unread responses [a quarter]";
+            "Memory limit for requests, unread responses and watch queues [25% of memory]";
         "snapshot-count" Unsigned, "N", "10000" => Full,
-            "Applied entries between trims of the Raft log";
+            "Number of entries to apply between Raft log truncations";
         "snapshot-catchup-entries" Unsigned, "N", "5000" => Full,
-            "Log entries to keep for members that lag behind";
+            "Log entries to keep for lagging members. At 5000 or above, voters also keep older entries while the disk has room";
         "watch-progress-notify-interval" Duration, "TIME", "0s" => Full,
-            "Time between progress notifications [10m]";
+            "How often to send progress notifications on idle watches [10m]";
         "socket-reuse-port" Bool, "", "false" at "socket-options.reuse-port" => Full,
-            "Let several processes listen on one port";
+            "Let multiple processes listen on the same port";
         "feature-gates" Text, "GATE=BOOL,...", "" => Full,
-            "etcd's gates, for example CompactHashCheck=true";
+            "Feature gates to enable or disable, such as CompactHashCheck=true";
     }
 
     "Consistency checks and recovery" {
         "corrupt-check-time" Duration, "TIME", "0s" => Full,
-            "Time between comparisons of all members [never]";
+            "How often to compare data across members [disabled]";
         "compact-hash-check-time" Duration, "TIME", "1m0s" => Full,
-            "Time between checks of gate CompactHashCheck";
+            "How often to compare compacted data, if the CompactHashCheck feature gate is enabled";
         "verify-files-interval" Duration, "TIME", "24h0m0s" => Full,
-            "Time between checks of all files; 0 turns them off";
+            "How often to verify the checksums of all store and log files (0s disables)";
         "auto-repair" Bool, "", "true" => Full,
-            "Replace corrupt files with the data of another member";
+            "Replace corrupt files with data from another member";
         "force-new-cluster" Bool, "", "false" => Full,
-            "Drop all other members after losing the quorum for good";
+            "Remove all other members and continue alone. Use only after a permanent loss of quorum";
         "unsafe-accept-log-loss" Unsigned, "INDEX", "0" => Full,
-            "Vote without lost entries up to INDEX; can lose writes";
+            "Vote even though log entries up to INDEX were lost. Can lose acknowledged writes";
         "unsafe-no-fsync" Bool, "", "false" => Full,
-            "Do not sync to disk; a crash loses data; for tests only";
+            "Don't sync writes to disk, so a crash can lose data (for testing only)";
         "unsafe-unused-member-id" Text, "ID", "" => Full,
-            "Join with this ID without proof; can lose writes";
+            "Join without a quorum confirming that this ID is unused. Can lose acknowledged writes";
     }
 
-    "Other flags of etcd" {
+    "Other etcd flags" {
         "max-snapshots" Unsigned, "N", "5" => NoEffect, "";
         "max-wals" Unsigned, "N", "5" => NoEffect, "";
         "memory-mlock" Bool, "", "false" => NoEffect, "";

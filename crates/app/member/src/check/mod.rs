@@ -20,12 +20,17 @@ use config::settings::{Settings, UsageError};
 use std::process::ExitCode;
 
 const HELP: &str = "\
-Check the settings, files and certificates of a member without starting it. Changes nothing, and works while
-etcd or Quorate runs on the same directory and ports. Compares the settings of a new replica with its cluster.
+Check a member's settings, files and certificates without starting it. This changes nothing, so it is
+safe to run while etcd or Quorate is using the same directory and ports. For a new replica, it also
+compares the settings with the cluster's.
 
 Usage:
-  quorate check FLAGS        Check these flags of a member, and the ETCD_* variables
-  quorate check --pid PID    Check the flags, variables and files of a running etcd, also in a container
+  quorate check FLAGS
+  quorate check --pid PID
+
+Arguments:
+  FLAGS        Server flags to check, along with any ETCD_* environment variables
+  --pid PID    Check a running etcd or Quorate process instead, even one in a container
 
 Examples:
   quorate check --config-file /etc/quorate/node.yaml

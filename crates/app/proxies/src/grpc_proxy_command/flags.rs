@@ -7,59 +7,59 @@ config::flags! {
     "Addresses" {
         "endpoints" List, "URLS", "127.0.0.1:2379" => Full, "Client URLs of the members";
         "listen-addr" Text, "HOST:PORT", "127.0.0.1:23790" => Full, "Address to listen on";
-        "metrics-addr" Text, "URL", "" => Full, "Also serve metrics and health there";
-        "endpoints-auto-sync-interval" Duration, "TIME", "0s" => Full, "Update --endpoints from the member list; 0s for never";
-        "discovery-srv" Text, "DOMAIN", "" => Full, "Find the members in DNS SRV records of this domain instead";
-        "discovery-srv-name" Text, "TEXT", "" => Full, "Suffix of the service: _etcd-client-TEXT._tcp";
-        "insecure-discovery" Bool, "", "false" => Full, "Accept found members without TLS or with an unknown certificate";
+        "metrics-addr" Text, "URL", "" => Full, "Additional URL that serves metrics and health checks";
+        "endpoints-auto-sync-interval" Duration, "TIME", "0s" => Full, "How often to refresh --endpoints from the member list (0s disables)";
+        "discovery-srv" Text, "DOMAIN", "" => Full, "Find the members in this domain's DNS SRV records";
+        "discovery-srv-name" Text, "TEXT", "" => Full, "Suffix for the SRV service name, as in _etcd-client-TEXT._tcp";
+        "insecure-discovery" Bool, "", "false" => Full, "Accept discovered members that lack TLS or a trusted certificate";
     }
     "Keys" {
-        "namespace" Text, "PREFIX", "" => Full, "Prefix for all keys of the clients";
+        "namespace" Text, "PREFIX", "" => Full, "Prefix to add to every key that clients use";
     }
     "Member list that clients see" {
-        "advertise-client-url" Text, "ADDRESS", "127.0.0.1:23790" => Full, "Address of this proxy; empty to show the members of the cluster";
-        "resolver-prefix" Text, "PREFIX", "" => Full, "Show all proxies that register under this prefix";
-        "resolver-ttl" Signed, "SECONDS", "0" => Full, "Time until a stopped proxy disappears";
+        "advertise-client-url" Text, "ADDRESS", "127.0.0.1:23790" => Full, "Address of this proxy. If empty, clients see the cluster's members";
+        "resolver-prefix" Text, "PREFIX", "" => Full, "List all proxies that register under this prefix";
+        "resolver-ttl" Signed, "SECONDS", "0" => Full, "How long a stopped proxy stays in the list";
     }
     "TLS to the cluster" {
-        "cacert" Text, "FILE", "" => Full, "CA certificates that must have signed those of the members";
-        "cert" Text, "FILE", "" => Full, "Certificate of this proxy, without a common name";
-        "key" Text, "FILE", "" => Full, "Its private key";
-        "insecure-skip-tls-verify" Bool, "", "false" => Full, "Accept any certificate of a member; only for tests";
+        "cacert" Text, "FILE", "" => Full, "CA certificates for verifying the members";
+        "cert" Text, "FILE", "" => Full, "Client certificate for this proxy, without a common name";
+        "key" Text, "FILE", "" => Full, "Private key for --cert";
+        "insecure-skip-tls-verify" Bool, "", "false" => Full, "Accept any server certificate (for testing only)";
     }
     "TLS for clients" {
-        "cert-file" Text, "FILE", "" => Full, "Certificate";
-        "key-file" Text, "FILE", "" => Full, "Its private key";
-        "trusted-ca-file" Text, "FILE", "" => Full, "Require client certificates that these CA certificates signed";
-        "client-crl-file" Text, "FILE", "" => Full, "Revoked client certificates";
-        "auto-tls" Bool, "", "false" => Full, "Generate a certificate";
-        "self-signed-cert-validity" Unsigned, "YEARS", "1" => Full, "Validity of a generated certificate";
-        "data-dir" Text, "DIR", "default.proxy" => Full, "Directory for a generated certificate";
-        "tls-min-version" Word(&["TLS1.2", "TLS1.3", ""]), "VERSION", "TLS1.2" => Full, "Oldest TLS version";
-        "tls-max-version" Word(&["TLS1.2", "TLS1.3", ""]), "VERSION", "" => Full, "Newest TLS version [TLS1.3]";
-        "listen-cipher-suites" List, "NAMES", "" => Full, "Cipher suites of TLS 1.2 [all secure ones]";
+        "cert-file" Text, "FILE", "" => Full, "Server certificate";
+        "key-file" Text, "FILE", "" => Full, "Private key for --cert-file";
+        "trusted-ca-file" Text, "FILE", "" => Full, "Require client certificates signed by one of these CAs";
+        "client-crl-file" Text, "FILE", "" => Full, "Revocation list for client certificates";
+        "auto-tls" Bool, "", "false" => Full, "Use a self-signed certificate";
+        "self-signed-cert-validity" Unsigned, "YEARS", "1" => Full, "Lifetime of the self-signed certificate";
+        "data-dir" Text, "DIR", "default.proxy" => Full, "Directory for the self-signed certificate";
+        "tls-min-version" Word(&["TLS1.2", "TLS1.3", ""]), "VERSION", "TLS1.2" => Full, "Minimum TLS version";
+        "tls-max-version" Word(&["TLS1.2", "TLS1.3", ""]), "VERSION", "" => Full, "Maximum TLS version [TLS1.3]";
+        "listen-cipher-suites" List, "NAMES", "" => Full, "Allowed TLS 1.2 cipher suites [all secure suites]";
     }
-    "Limits and pings" {
-        "max-send-bytes" Signed, "BYTES", "1572864" => Full, "Largest request to the cluster";
-        "max-recv-bytes" Signed, "BYTES", "2147483647" => Full, "Largest response of the cluster to requests for keys";
-        "max-concurrent-streams" Unsigned, "N", "4294967295" => Full, "Concurrent calls of one connection";
-        "client-memory-bytes" Unsigned, "BYTES", "0" => Full, "Memory for requests, responses and watches; 0 for a quarter of all";
-        "dial-keepalive-time" Duration, "TIME", "0s" => Full, "Idle time before a ping to the cluster; 0s for none";
-        "dial-keepalive-timeout" Duration, "TIME", "20s" => Full, "Time for its response";
-        "permit-without-stream" Bool, "", "false" => Full, "Also ping while there are no calls";
-        "grpc-keepalive-interval" Duration, "TIME", "2h0m0s" => Full, "Idle time before a ping to a client; 0s for none";
-        "grpc-keepalive-timeout" Duration, "TIME", "20s" => Full, "Time for its response";
+    "Limits and keepalives" {
+        "max-send-bytes" Signed, "BYTES", "1572864" => Full, "Maximum size of a request to the cluster";
+        "max-recv-bytes" Signed, "BYTES", "2147483647" => Full, "Maximum size of a key-value response from the cluster";
+        "max-concurrent-streams" Unsigned, "N", "4294967295" => Full, "Maximum number of concurrent calls per connection";
+        "client-memory-bytes" Unsigned, "BYTES", "0" => Full, "Memory limit for requests, responses and watches [25% of memory]";
+        "dial-keepalive-time" Duration, "TIME", "0s" => Full, "Idle time before pinging the cluster (0s disables)";
+        "dial-keepalive-timeout" Duration, "TIME", "20s" => Full, "How long to wait for the cluster to answer a ping";
+        "permit-without-stream" Bool, "", "false" => Full, "Ping the cluster even when no calls are active";
+        "grpc-keepalive-interval" Duration, "TIME", "2h0m0s" => Full, "Idle time before pinging a client (0s disables)";
+        "grpc-keepalive-timeout" Duration, "TIME", "20s" => Full, "How long to wait for a client to answer a ping";
     }
     "Other" {
-        "debug" Bool, "", "false" => Full, "Log more";
+        "debug" Bool, "", "false" => Full, "Enable debug logging";
         "experimental-enable-grpc-logging" Bool, "", "false" => Full, "Log every call";
-        "experimental-serializable-ordering" Bool, "", "false" => Full, "Never read an older revision than before; turns the cache off";
+        "experimental-serializable-ordering" Bool, "", "false" => Full, "Keep reads from going back to an older revision. Disables the cache";
     }
-    "Accepted for etcd's sake, without effect" {
+    "Accepted for etcd compatibility, but ignored" {
         "enable-pprof" Bool, "", "false" => NoEffect, "";
         "grpc-keepalive-min-time" Duration, "TIME", "5s" => NoEffect, "";
     }
-    "Not available in Quorate: an error unless left empty" {
+    "Not supported (setting one is an error)" {
         "experimental-leasing-prefix" Text, "PREFIX", "" => Missing, "";
     }
 }
@@ -73,7 +73,7 @@ pub fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Values>, S
 /// Returns the help text.
 pub fn help() -> String {
     let mut text = "\
-Serve many clients with few requests and watches at the cluster.
+Reduce the load on a cluster by coalescing watches and caching serializable reads.
 
 Usage:
   quorate grpc-proxy start [FLAGS]
