@@ -14,6 +14,8 @@ mod readings;
 mod reference;
 mod sections;
 pub mod settings;
+#[cfg(test)]
+mod settings_page;
 pub mod sources;
 pub mod value;
 

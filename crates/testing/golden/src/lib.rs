@@ -2,6 +2,9 @@
 //!
 //! `UPDATE_GOLDENFILES=1 cargo test -p CRATE` records the output again. Review the difference before committing it.
 
+#[doc(hidden)]
+pub mod markdown;
+
 use std::fmt::Write;
 use std::path::Path;
 

@@ -1,6 +1,7 @@
 //! End-to-end tests with clusters of real processes.
 
 mod applications;
+mod attribution;
 mod audit;
 mod backup;
 mod backup_uploader;
@@ -19,6 +20,7 @@ mod containers;
 mod crash_loop;
 mod crash_or_stop;
 mod ctl;
+mod ctl_attribution;
 mod ctl_outages;
 mod ctl_spellings;
 mod ctl_targets;
@@ -62,6 +64,7 @@ mod proxy;
 mod quorum_loss;
 mod quotas;
 mod recovery;
+mod reference;
 mod repair;
 mod replacement;
 mod replicas;

@@ -1,0 +1,90 @@
+//! Generates docs/settings-reference.md from the flag table.
+
+use crate::cli::help::{groups, names};
+use crate::flag::{Flag, Kind, Support};
+use golden::markdown::{code, description_and_default, prose, table};
+
+const INTRODUCTION: &str = "\
+# Settings reference
+
+<!-- Generated from the flag table. To update: UPDATE_GOLDENFILES=1 cargo test -p config settings_page -->
+
+This page lists the settings of the `quorate` server. You can specify a setting in three ways:
+
+- **As a flag,** such as `--data-dir /var/lib/quorate`. To turn a boolean off, use an equals sign: `--pre-vote=false`.
+- **As an environment variable** named after the flag, such as `ETCD_DATA_DIR`.
+- **In a configuration file.** The key is the flag's name without the leading dashes, unless the table shows a different one.
+  Dots indicate nesting, so `backup.interval` is the `interval` key in the `backup` section.
+
+`TIME` is a duration such as `300ms` or `1h30m`, and `BYTES` is a size such as `1048576` or `8GiB`. See
+[Configure a member](configuration.md) for the full syntax, and [Server commands](quorate-reference.md) for the subcommands.";
+
+/// The pages that explain each group of settings.
+const GUIDES: &[(&str, &str)] = &[
+    ("Member", "[Addresses](configuration.md#addresses)"),
+    ("Cluster", "[Membership and failover](membership.md)"),
+    ("Discovery", "[Cluster discovery](discovery.md)"),
+    ("TLS for clients", "[TLS](tls.md)"),
+    ("Authentication", "[Users and roles](auth.md)"),
+    ("Monitoring and HTTP", "[Metrics and alerts](monitoring.md)"),
+    ("Tracing", "[Tracing](tracing.md)"),
+    ("Limits", "[Limits and quotas](limits.md)"),
+    ("Per-client limits", "[Limits and quotas](limits.md)"),
+    ("Audit log", "[Audit log](audit.md)"),
+    ("Compaction", "[Data model](data-model.md)"),
+    ("Continuous backup", "[Backup and restore](backup.md)"),
+    ("Storage and tuning", "[Sizing and tuning](sizing.md)"),
+    (
+        "Consistency checks and recovery",
+        "[Data corruption](corruption.md) and [Disaster recovery](emergency.md)",
+    ),
+];
+
+/// Fault: a setting was added or changed, and the manual still describes the old one.
+#[test]
+fn the_settings_reference_is_current() {
+    let mut blocks = vec![INTRODUCTION.to_owned()];
+    for group in groups() {
+        blocks.push(heading(group[0].group));
+        let flags = group.iter().filter(|flag| flag.support == Support::Full);
+        let rows: Vec<_> = flags.map(row).collect();
+        blocks.push(table(["Flag", "Description", "Default", "File key"], &rows));
+    }
+    blocks.push("## Other etcd flags".to_owned());
+    for (text, support) in [
+        ("Accepted for compatibility, but ignored:", Support::NoEffect),
+        ("Not supported (setting one is an error):", Support::Missing),
+    ] {
+        let items: Vec<_> = names(support).iter().map(|name| format!("- `{name}`")).collect();
+        blocks.extend([text.to_owned(), items.join("\n")]);
+    }
+    golden::check(
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/settings-reference.md"),
+        &(blocks.join("\n\n") + "\n"),
+    );
+}
+
+/// Moves a group's parenthetical note out of its heading, so that rewording the note doesn't change the anchor.
+fn heading(group: &str) -> String {
+    let (title, note) = group.split_once(" (").unwrap_or((group, ""));
+    let mut text = format!("## {title}\n\n");
+    if let Some((first, rest)) = note.trim_end_matches(')').split_at_checked(1) {
+        text += &prose(&format!("{}{rest}. ", first.to_uppercase()));
+    }
+    if let Some((_, links)) = GUIDES.iter().find(|(name, _)| *name == title) {
+        text += &format!("See {links}.");
+    }
+    text.trim_end().to_owned()
+}
+
+fn row(flag: &Flag) -> [String; 4] {
+    let usage = format!("--{} {}", flag.name, flag.placeholder());
+    let (mut description, mut default) = description_and_default(&flag.description());
+    if flag.key.is_empty() {
+        description += " (not available in a file)";
+    } else if flag.kind == Kind::Bool {
+        default = code(flag.default);
+    }
+    let key = if flag.key == flag.name { "" } else { flag.key };
+    [code(usage.trim_end()), description, default, code(key)]
+}
