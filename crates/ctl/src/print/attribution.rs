@@ -244,6 +244,9 @@ pub(crate) fn load(load: &LoadResponse, totals: bool) -> String {
     let users = table(&format!("{titles},USER"), 4, load.users.iter().map(row));
     let prefixes = table(&format!("{titles},PREFIX"), 4, load.prefixes.iter().map(row));
     let mut out = format!("{users}\n{prefixes}");
+    if totals {
+        out += "A member's share of these totals is lost when it restarts. `du` shows what is in the store now.\n";
+    }
     if load.restricted {
         out += "Only your own user and the prefixes that you may read are shown.\n";
     }
@@ -335,6 +338,11 @@ job   waiting  unknown  unknown  unknown  unknown   unknown    0000000000000003
 job   2 more
 ";
         assert_eq!(locks(&[lock], &owners), expected.trim_start());
+    }
+
+    #[test]
+    fn a_name_cannot_reverse_its_line() {
+        assert_eq!(printable("root\u{202e}z".as_bytes()), r"root\u{202e}z");
     }
 
     #[test]

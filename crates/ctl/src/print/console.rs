@@ -98,7 +98,8 @@ pub fn event(event: &ClusterEvent, members: &[MemberOverview]) -> String {
 fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
-        match c.is_control() {
+        // Bidirectional overrides and isolates would reorder the rest of the line.
+        match c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
             true => out.extend(c.escape_default()),
             false => out.push(c),
         }

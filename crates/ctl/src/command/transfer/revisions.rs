@@ -11,6 +11,7 @@ use crate::{go, progress};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use client::pb::mvccpb::KeyValue;
+use client::pb::quorate::console::v1::RevisionTime;
 use client::{Client, kv};
 use model::KeyRange;
 use serde_json::json;
@@ -23,7 +24,7 @@ const FIRST_WINDOW: i64 = 1000;
 #[derive(Default)]
 struct Row {
     revision: i64,
-    time_ms: Option<i64>,
+    time: Option<RevisionTime>,
     created: u64,
     changed: u64,
     deleted: u64,
@@ -42,18 +43,23 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
         let Ok(change) = history.newest(prefix, row.revision, row.revision).await else {
             break;
         };
-        row.time_ms = change.and_then(|change| change.time).map(|time| time.time_ms);
+        row.time = change.and_then(|change| change.time);
     }
     if is_json {
         return print_line(json!({ "revisions": rows.iter().map(Row::json).collect::<Vec<_>>() }));
     }
     if let Some(newest) = rows.first() {
         let width = newest.revision.to_string().len().max("REVISION".len());
+        let time_width = rows
+            .iter()
+            .map(|row| row.time().chars().count())
+            .fold(20, usize::max);
         print_line(format!(
-            "{:>width$}  {:<20}  CREATED  CHANGED  DELETED  FIRST KEY",
+            "{:>width$}  {:<time_width$}  CREATED  CHANGED  DELETED  FIRST KEY",
             "REVISION", "TIME"
         ))?;
-        rows.iter().try_for_each(|row| print_line(row.line(width)))?;
+        rows.iter()
+            .try_for_each(|row| print_line(row.line(width, time_width)))?;
         let command = rollback_command(&context.program, prefix, newest.revision - 1);
         print_line(format!(
             "\nTo undo revision {}, return to the one before it:\n  {command}",
@@ -128,7 +134,16 @@ impl Row {
         }
     }
 
-    fn line(&self, width: usize) -> String {
+    /// A member that was paused or cut off knows the time only roughly.
+    fn time(&self) -> String {
+        match self.time {
+            None => "unknown".to_owned(),
+            Some(known) if known.error_ms < 2000 => time(known.time_ms),
+            Some(known) => format!("{} ±{} s", time(known.time_ms), known.error_ms / 1000),
+        }
+    }
+
+    fn line(&self, width: usize, time_width: usize) -> String {
         let Row {
             revision,
             created,
@@ -136,19 +151,43 @@ impl Row {
             deleted,
             ..
         } = self;
-        let time = self.time_ms.map_or_else(|| "unknown".to_owned(), time);
+        let time = self.time();
         let key = go::quote(&self.first_key);
-        format!("{revision:>width$}  {time:<20}  {created:>7}  {changed:>7}  {deleted:>7}  {key}")
+        format!("{revision:>width$}  {time:<time_width$}  {created:>7}  {changed:>7}  {deleted:>7}  {key}")
     }
 
     fn json(&self) -> serde_json::Value {
         json!({
             "revision": self.revision,
-            "time_ms": self.time_ms,
+            "time_ms": self.time.map(|time| time.time_ms),
+            "error_ms": self.time.map(|time| time.error_ms),
             "created": self.created,
             "changed": self.changed,
             "deleted": self.deleted,
             "first_key": BASE64_STANDARD.encode(&self.first_key),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rough_time_shows_its_error() {
+        let shown = |error_ms| {
+            let time = Some(RevisionTime {
+                revision: 2,
+                time_ms: 60_000,
+                error_ms,
+            });
+            Row {
+                time,
+                ..Row::default()
+            }
+            .time()
+        };
+        assert_eq!(shown(500), "1970-01-01T00:01:00Z");
+        assert_eq!(shown(10_000), "1970-01-01T00:01:00Z ±10 s");
     }
 }

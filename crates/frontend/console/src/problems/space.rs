@@ -9,6 +9,7 @@ pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth
     let compact = format!("`quoratectl compaction --physical {revision}`, then {defrag}");
     let (used, quota) = status.map_or((0, 0), |status| (status.db_in_use_bytes, status.db_quota_bytes));
     let size = |bytes: i64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
+    let warning = "Compacted changes can no longer be rolled back.";
     match health.map(|health| health.history_bytes.min(used)) {
         _ if used < quota / 4 * 3 => format!(
             "Only {} of the quota of {} are in use. Run {defrag}.",
@@ -17,18 +18,20 @@ pub(super) fn advice(status: Option<&MemberStatus>, health: Option<&MemberHealth
         ),
         Some(history @ 0..) if history >= used / 4 => format!(
             "Old revisions take {} of {}. Remove them with {compact}. Set `auto-compaction-retention` to keep them small. \
-             `quoratectl du` shows which prefixes they belong to.",
+             `quoratectl du` shows which prefixes they belong to. {warning}",
             size(history),
             size(used)
         ),
         Some(history @ 0..) => format!(
             "Old revisions take only {} of {}. Delete keys that are not needed: `quoratectl du` shows their sizes. Run \
-             `quoratectl compaction --physical` with the new revision, then {defrag}.",
+             `quoratectl compaction --physical` with the new revision, then {defrag}. {warning}",
             size(history),
             size(used)
         ),
         _ => {
-            format!("Remove old revisions with {compact}. If that is not enough, delete keys and repeat it.")
+            format!(
+                "Remove old revisions with {compact}. If that is not enough, delete keys and repeat it. {warning}"
+            )
         }
     }
 }
