@@ -162,7 +162,7 @@ impl ReplayState {
             }
             _ => {
                 self.entries.clear();
-                self.index.forget_entries(marker.index + 1);
+                self.index.reset(marker.index);
             }
         }
         if marker.term <= 1 {

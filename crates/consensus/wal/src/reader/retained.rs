@@ -61,6 +61,7 @@ pub struct RetainedReader {
 /// The locations of the entries in a retained segment.
 struct Layout {
     sequence: u64,
+    /// `u64::MAX` if the segment has no entries.
     first: u64,
     offsets: Vec<u32>,
     /// The seed of a segment that continues this one.
@@ -106,10 +107,9 @@ impl RetainedReader {
 
             let segment = self.open(sequence)?;
             let layout = self.layout(&segment)?;
-            let (first, end) = (layout.first, layout.end());
+            let (first, end) = (layout.first.min(next.first_index), layout.end());
             // A directory that was copied over another one can have incomplete files, and those of another log.
-            let continues =
-                layout.next_seed == next.seed && first < next.first_index && next.first_index <= end;
+            let continues = layout.next_seed == next.seed && next.first_index <= end;
             let Some(seed) = segment.seed.filter(|_| continues) else {
                 return Err(Error::corrupt(
                     &segment.name,

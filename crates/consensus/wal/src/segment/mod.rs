@@ -80,6 +80,8 @@ pub(crate) struct Index {
     locations: VecDeque<EntryLocation>,
     /// Index of a marker from before the first election. The data of a restore begins there, and no entry has it.
     pub(crate) restored_at: u64,
+    /// Number of the segment in which a snapshot last replaced the log.
+    reset_sequence: u64,
     /// Under the same lock, so that a reader always finds a segment that moves there.
     pub(crate) retained: Retained,
 }
@@ -106,6 +108,7 @@ impl Index {
             first,
             locations: VecDeque::new(),
             restored_at: 0,
+            reset_sequence: 0,
             retained: Retained::default(),
         }
     }
@@ -198,9 +201,21 @@ impl Index {
     }
 
     /// Removes all entries. The next one has index `next`.
-    pub(crate) fn forget_entries(&mut self, next: u64) {
+    fn forget_entries(&mut self, next: u64) {
         self.locations.clear();
         self.first = next;
+    }
+
+    /// Removes all entries, because a snapshot at `index` replaces the log from the tail on.
+    pub(crate) fn reset(&mut self, index: u64) {
+        self.forget_entries(index + 1);
+        self.reset_sequence = self.tail().map_or(0, |tail| tail.sequence);
+    }
+
+    /// Returns whether the log continues the entries of a segment. In etcd's segments, a snapshot can be anywhere.
+    #[seeded_bugs::seeded_bug(crate::RetentionBug::GapIgnored, self.reset_sequence => 0)]
+    pub(crate) fn continues(&self, segment: &Segment) -> bool {
+        segment.sequence >= self.reset_sequence && !segment.ends_with_etcd_frame()
     }
 
     /// Returns the segments, oldest first, each with its entries that were not replaced later.

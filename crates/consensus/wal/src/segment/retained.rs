@@ -104,13 +104,8 @@ impl Retained {
         self.segments.get_mut(position)
     }
 
-    /// Adds the next released segment. Returns the numbers of the segments that this drops.
-    #[seeded_bug(RetentionBug::GapIgnored, entries.is_empty() => false)]
-    pub(crate) fn push(&mut self, segment: &Arc<Segment>, bytes: u64, entries: Range<u64>) -> Vec<u64> {
-        // A snapshot may have replaced the log after a segment without entries, or anywhere in a segment of etcd.
-        if entries.is_empty() || segment.ends_with_etcd_frame() {
-            return self.clear();
-        }
+    /// Adds the next released segment. It may have only hard states, markers and replaced entries.
+    pub(crate) fn push(&mut self, segment: &Arc<Segment>, bytes: u64, entries: Range<u64>) {
         self.bytes += bytes;
         self.segments.push_back(RetainedSegment {
             sequence: segment.sequence,
@@ -118,7 +113,6 @@ impl Retained {
             open: Arc::downgrade(segment),
             entries: Some(entries),
         });
-        Vec::new()
     }
 
     /// Drops all segments, and returns their numbers.

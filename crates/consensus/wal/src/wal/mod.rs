@@ -284,7 +284,7 @@ impl Wal {
             wal.marker = marker;
             wal.rotate(0)?;
             failpoint::point!("walAfterReset");
-            wal.index.write().forget_entries(wal.marker.index + 1);
+            wal.index.write().reset(wal.marker.index);
             let released = wal.release_segments(u64::MAX)?;
             wal.debug_check();
             wal.segment_pool.dispose(released)

@@ -48,7 +48,11 @@ impl Wal {
         };
         let mut dropped = Vec::new();
         for ((segment, entries), bytes) in releasable.into_iter().zip(sizes) {
-            dropped.extend(index.retained.push(&segment, bytes, entries));
+            if index.continues(&segment) {
+                index.retained.push(&segment, bytes, entries);
+            } else {
+                dropped.extend(index.retained.clear());
+            }
         }
         dropped.extend(index.trim_retained());
         dropped.retain(|sequence| *sequence < oldest.sequence);
@@ -72,7 +76,7 @@ impl Wal {
 /// Returns the retained segments that lead up to the log without a gap, and takes them out of `names`.
 pub(super) fn find_retained(dir: &dyn Dir, index: &Index, names: &mut Vec<String>) -> Retained {
     let oldest = index.segments_with_entries().next();
-    let oldest = oldest.filter(|(segment, entries)| !entries.is_empty() && !segment.ends_with_etcd_frame());
+    let oldest = oldest.filter(|(segment, _)| index.continues(segment));
     let Some((sequence, Some(seed))) = oldest.map(|(segment, _)| (segment.sequence, segment.seed)) else {
         return Retained::default();
     };

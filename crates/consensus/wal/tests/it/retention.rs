@@ -66,7 +66,13 @@ fn matches_the_model(seed: u64) -> bool {
             _ => {
                 let replaced = random.below(4).min(last - marked);
                 term += u64::from(replaced > 0);
-                let written = entries(last + 1 - replaced, last + 5, term);
+                // Between two groups that are larger than a segment, a segment can end up without entries.
+                let count = if seed % 2 == 1 && step % 50 < 6 {
+                    random.pick(&[0, 70])
+                } else {
+                    5
+                };
+                let written = entries(last + 1 - replaced, last + count, term);
                 commit(&mut wal, &written, b"state").expect("commit");
                 model.extend(written.into_iter().map(|entry| (entry.index, entry)));
             }
