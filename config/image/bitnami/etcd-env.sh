@@ -12,6 +12,10 @@ for variable in ALLOW_NONE_AUTHENTICATION ETCD_{ROOT_PASSWORD,NAME,LOG_LEVEL,ON_
         echo "cannot read ${!source_variable}, which $source_variable names" >&2
         exit 1
     fi
+    if [ "$variable" = ETCD_ROOT_PASSWORD ] && [ -z "$file_value" ]; then
+        echo "WARNING: ignoring $source_variable, because ${!source_variable} is empty" >&2
+        file_value=${ETCD_ROOT_PASSWORD:-}
+    fi
     export "$variable=$file_value"
     unset "$source_variable"
 done

@@ -3,7 +3,9 @@
 set -euo pipefail
 . "$(dirname "$0")/../etcd-env.sh"
 
-if [[ -n ${ETCD_ROOT_PASSWORD:-} && ${1:-} =~ (^|/)(etcd|quorate)$ ]]; then
-    echo "WARNING: the command $1 ignores ETCD_ROOT_PASSWORD; to enable authentication, run ${0%/*}/run.sh instead" >&2
+# Also within a command for a shell.
+server_command='(^|[[:space:]/;&])(etcd|quorate)([[:space:];&]|$)'
+if [[ -n ${ETCD_ROOT_PASSWORD:-} && $* =~ $server_command && $* != *run.sh* ]]; then
+    echo "WARNING: the command ${BASH_REMATCH[2]} ignores ETCD_ROOT_PASSWORD; to enable authentication, run ${0%/*}/run.sh instead" >&2
 fi
 exec "$@"

@@ -2,13 +2,13 @@
 
 use config::Config;
 use rustix::fs::{Access, access};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use tracing::{info, warn};
 
-/// Levels below a mount point that are searched. A volume on `/bitnami` has its data in `etcd/data`.
-const DEPTH: usize = 2;
+/// Entries that are searched on one volume, nearest first.
+const SEARCHED_MAX: usize = 4096;
 /// Entries that are read from one directory, so that a large volume does not delay the start.
 const ENTRIES_MAX: usize = 64;
 
@@ -81,7 +81,7 @@ pub(super) fn warn_of_other_data(config: &Config) {
     let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
     let mut found = BTreeSet::new();
     for dir in mount_points(&String::from_utf8_lossy(&mounts)).chain(std::env::current_dir()) {
-        search(dir, DEPTH, &mut found);
+        search(dir, &mut found);
     }
     for dir in found {
         warn!(
@@ -95,20 +95,25 @@ pub(super) fn warn_of_other_data(config: &Config) {
 /// Returns the mount points that can be volumes.
 fn mount_points(table: &str) -> impl Iterator<Item = PathBuf> {
     let points = table.lines().filter_map(|line| line.split(' ').nth(1));
-    let is_system = |dir: &Path| ["/proc", "/sys", "/dev"].iter().any(|top| dir.starts_with(top));
     points
         .map(|point| PathBuf::from(point.replace(r"\040", " ")))
-        .filter(move |dir| dir.parent().is_some() && !is_system(dir))
+        .filter(|dir| dir.parent().is_some() && !is_system(dir))
 }
 
-fn search(dir: PathBuf, depth: usize, found: &mut BTreeSet<PathBuf>) {
-    if dir.join("member").is_dir() {
-        found.insert(dir);
-    } else if depth > 0 {
-        for entry in entries(&dir).filter(|entry| !entry.is_symlink()) {
-            search(entry, depth - 1, found);
+fn search(top: PathBuf, found: &mut BTreeSet<PathBuf>) {
+    let mut pending = VecDeque::from([top]);
+    for searched in 0..SEARCHED_MAX {
+        let Some(dir) = pending.pop_front() else { return };
+        if dir.join("member").is_dir() {
+            found.insert(dir);
+        } else if searched + pending.len() < SEARCHED_MAX {
+            pending.extend(entries(&dir).filter(|entry| !entry.is_symlink() && !is_system(entry)));
         }
     }
+}
+
+fn is_system(dir: &Path) -> bool {
+    ["/proc", "/sys", "/dev"].iter().any(|top| dir.starts_with(top))
 }
 
 #[cfg(test)]
@@ -145,6 +150,16 @@ mod tests {
     #[test]
     fn a_member_keeps_its_data_and_its_volume() {
         assert_eq!(violation(prefers_root), None);
+    }
+
+    #[test]
+    fn data_is_found_deep_in_a_volume() {
+        let volume = tempfile::tempdir().unwrap();
+        let data = volume.path().join("srv/etcd/node1/data");
+        std::fs::create_dir_all(data.join("member")).unwrap();
+        let mut found = BTreeSet::new();
+        search(volume.path().into(), &mut found);
+        assert_eq!(found, BTreeSet::from([data]));
     }
 
     #[test]

@@ -155,6 +155,22 @@ impl Release {
     }
 }
 
+/// Fault: the store is open although a password is set, and nothing says so.
+#[test]
+fn a_password_survives_an_empty_file_and_a_direct_command_warns() {
+    let release = Release::new(1);
+    fs::write(release.path("password"), "\n").unwrap();
+    let mut command = release.script(0, "/bin/sh");
+    command.args(["-c", "etcd --version >&2; printenv ETCD_ROOT_PASSWORD"]);
+    let output = command.env("ETCD_ROOT_PASSWORD", "secret").output().unwrap();
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.stdout, b"secret\n", "{log}");
+    assert!(
+        log.contains("is empty") && log.contains("the command etcd ignores"),
+        "{log}"
+    );
+}
+
 /// Fault: a setting that the user relies on is ignored.
 #[test]
 fn a_start_stops_at_variables_that_it_cannot_carry_out() {
