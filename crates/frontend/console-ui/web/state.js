@@ -108,6 +108,6 @@ export function clientsCard(members, hasUsers) {
     h('div', { class: 'page-head' }, h('h2', {}, 'Busiest clients'), h('a', { href: '#/load' }, 'By user and prefix')),
     rows.length > 0
       ? table('Busiest clients', columns, rows, undefined)
-      : h('p', { class: 'muted' }, 'None in the last ten seconds.', hasUsers && ' Only root sees them.'),
+      : h('p', { class: 'muted' }, hasUsers ? 'Clients active in the last ten seconds are listed here for root only.' : 'None in the last ten seconds.'),
   );
 }

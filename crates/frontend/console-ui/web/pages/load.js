@@ -84,6 +84,7 @@ function view(load) {
   });
   return [
     h('div', { class: 'choice actions', role: 'group', 'aria-label': 'Sort by' }, 'Sort by', choices),
+    showsTotals && h('p', { class: 'muted small' }, 'When a member restarts, its share of these totals is lost.'),
     ranking('Top users', 'User or client', load.users ?? [], (name) => h('b', { class: 'key' }, bytesText(name, 120))),
     ranking('Top prefixes', 'Prefix', load.prefixes ?? [], prefixLink),
     missingNote(load.missing_members, 'some load is not counted'),
