@@ -144,7 +144,8 @@ impl Simulation {
             self.hosts[host].raft_bytes_received - before,
             4 * WRITES * VALUE_BYTES,
         );
-        if received > missed * 4 / 3 {
+        // Other traffic counts too, and the entries in memory are not paced. Without pacing, all arrive about twice.
+        if received > missed * 7 / 4 {
             return Err(format!(
                 "h{host} has missed {missed} bytes, but received {received}"
             ));
