@@ -74,6 +74,7 @@ service:
   annotations: {}
   labels: {}
 
+# If you set a memory limit below 1Gi, lower the request too.
 resources:
   requests:
     cpu: 100m
