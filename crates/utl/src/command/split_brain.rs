@@ -12,7 +12,7 @@ use std::path::PathBuf;
 /// Age from which a record is not that of a running member, which renews it every two seconds.
 const OLD_MS: u64 = 10_000;
 
-pub const PAGES: &[Page] = &[
+pub(crate) const PAGES: &[Page] = &[
     Page {
         path: "split-brain show",
         args: &[],
@@ -32,7 +32,7 @@ pub const PAGES: &[Page] = &[
 ];
 
 #[derive(Subcommand, Debug)]
-pub enum SplitBrain {
+pub(crate) enum SplitBrain {
     /// Compare this member's side with the diverged sides it has seen. The member can be running or stopped
     Show(Member),
     /// Keep this member's side. Members on the other side shut down with their data intact
@@ -40,13 +40,13 @@ pub enum SplitBrain {
 }
 
 #[derive(Args, Debug)]
-pub struct Member {
+pub(crate) struct Member {
     /// Path to the Quorate data directory
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     data_dir: PathBuf,
 }
 
-pub fn run(command: &SplitBrain, format: Format) -> Result<(), Failure> {
+pub(crate) fn run(command: &SplitBrain, format: Format) -> Result<(), Failure> {
     if !matches!(format, Format::Simple | Format::Table) {
         return Err(Failure::arguments("history prints only a table"));
     }
