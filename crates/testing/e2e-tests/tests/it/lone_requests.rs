@@ -3,11 +3,12 @@
 
 use e2e_tests::{Cluster, Setup, eventually};
 use prerequisites::needs;
-use std::fs;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader};
 use std::process::Command;
 use std::time::Duration;
 
-/// For a put, and for a get: about a fifth above the counts.
+/// For a put, and for a get: a little above the counts.
 const WAKE_UPS_MAX: [usize; 2] = [13, 9];
 const SYSTEM_CALLS_MAX: [usize; 2] = [54, 31];
 
@@ -16,7 +17,7 @@ const REQUESTS: usize = 100;
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Returns by how much a put and a get raise a counter. The lower quartile leaves out heartbeats and other timers.
-async fn costs(cluster: &mut Cluster, counter: impl Fn(&Cluster) -> usize) -> [usize; 2] {
+async fn costs(cluster: &mut Cluster, mut counter: impl FnMut(&Cluster) -> usize) -> [usize; 2] {
     let leader = cluster.leader().await;
     let mut client = cluster.client_of(leader).await;
     let mut samples = [Vec::new(), Vec::new()];
@@ -63,9 +64,12 @@ fn assert_within(found: [usize; 2], ceilings: [usize; 2]) {
     );
 }
 
-/// Grants would add messages, depending on the machine's speed.
+/// Grants would add messages, depending on the machine's speed. Heartbeats are rare, so that most samples have none.
 fn setup() -> Setup {
-    Setup::default().flag("--one-round-trip=false")
+    Setup::default()
+        .flag("--one-round-trip=false")
+        .flag("--heartbeat-interval=300")
+        .flag("--election-timeout=3000")
 }
 
 /// Catches: a request passes through one more thread at each member.
@@ -112,9 +116,14 @@ async fn system_calls_stay_below_their_ceilings() {
         Ok(())
     })
     .await;
+    // Reads only new lines, because the members' timers keep firing while it counts.
+    let (mut trace, mut line, mut count) = (BufReader::new(File::open(&file).unwrap()), String::new(), 0);
     let calls = |_: &Cluster| {
-        let trace = fs::read_to_string(&file).unwrap();
-        trace.lines().filter(|line| !line.contains("resumed>")).count()
+        while trace.read_line(&mut line).unwrap() > 0 && line.ends_with('\n') {
+            count += usize::from(!line.contains("resumed>"));
+            line.clear();
+        }
+        count
     };
     let found = costs(&mut cluster, calls).await;
     strace.kill().unwrap();
