@@ -6,7 +6,13 @@ use bytes::Bytes;
 use model::Rejection;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
 use tonic::Status;
+
+/// Growth by this much counts as progress. A client cannot keep its memory by sending a trickle.
+const PROGRESS_BYTES: usize = 64 << 10;
+/// Longer than a write takes to time out with the default settings, but finite, because a lock can wait for ever.
+const HANDLING_TIME: Duration = Duration::from_secs(10);
 
 /// A number of bytes that a connection is charged until this is dropped.
 pub struct Charge {
@@ -27,6 +33,9 @@ impl Charge {
 
     /// Changes the number of bytes. If there is no memory for more, fails and keeps the old number.
     pub fn resize(&self, bytes: usize) -> Result<(), Status> {
+        if bytes / PROGRESS_BYTES > self.bytes() / PROGRESS_BYTES {
+            self.note_progress();
+        }
         self.resize_by_claim(bytes, Claim::Urgent)
     }
 
@@ -37,8 +46,18 @@ impl Charge {
     /// Notes that the data is on the move, so that its connection does not count as stalled.
     #[doc(hidden)]
     pub fn note_progress(&self) {
-        self.connection
-            .end(self.number.swap(self.connection.begin(), Ordering::Relaxed));
+        self.restart_in(Duration::ZERO);
+    }
+
+    /// Notes that a request has arrived in full. Its client now waits for the member, and has not stalled.
+    #[doc(hidden)]
+    pub fn note_complete(&self) {
+        self.restart_in(HANDLING_TIME);
+    }
+
+    fn restart_in(&self, delay: Duration) {
+        let number = self.connection.begin_in(delay);
+        self.connection.end(self.number.swap(number, Ordering::Relaxed));
     }
 
     pub(super) fn resize_by_claim(&self, bytes: usize, claim: Claim) -> Result<(), Status> {

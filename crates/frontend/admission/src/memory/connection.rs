@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tonic::Status;
 
 /// A connection takes memory from the account in steps of this size.
@@ -169,11 +169,16 @@ impl ConnectionMemory {
     }
 
     pub(super) fn begin(&self) -> u64 {
-        self.activity.begin(now())
+        self.begin_in(Duration::ZERO)
+    }
+
+    /// Registers a charge that starts to age after `delay`.
+    pub(super) fn begin_in(&self, delay: Duration) -> u64 {
+        self.activity.begin(now() + delay)
     }
 
     /// Returns for how long some data of this connection has not moved.
-    pub(super) fn oldest_charge(&self) -> std::time::Duration {
+    pub(super) fn oldest_charge(&self) -> Duration {
         self.activity.oldest_charge(now())
     }
 
@@ -319,6 +324,32 @@ mod tests {
         assert!((3 * MIB - FREE_BYTES..=3 * MIB).contains(&account.reserved()));
         drop(charge);
         assert_eq!(account.reserved(), 0);
+    }
+
+    #[test]
+    fn a_client_that_waits_for_the_member_keeps_its_connection() {
+        let account = MemoryAccount::new(4 * MIB);
+        let (writer, other) = (account.connect(None), account.connect(None));
+        let request = writer.charge(4 * MIB).unwrap();
+        let start = now();
+        request.note_complete();
+        let reserve = |at| account.reserve(other.id, MIB, Claim::Urgent, at);
+        assert!(reserve(start + Duration::from_secs(7)).is_err());
+        assert!(!writer.activity.is_evicted());
+        assert!(reserve(now() + Duration::from_secs(60)).is_ok());
+        assert!(writer.activity.is_evicted());
+    }
+
+    #[test]
+    fn an_upload_is_progress_but_a_trickle_is_not() {
+        let connection = MemoryAccount::new(4 * MIB).connect(None);
+        let request = connection.charge(100_000).unwrap();
+        std::thread::sleep(Duration::from_millis(1));
+        let before = now();
+        request.resize(100_100).unwrap();
+        assert!(!connection.activity.stalled(before).is_zero());
+        request.resize(200_000).unwrap();
+        assert!(connection.activity.stalled(before).is_zero());
     }
 
     #[test]

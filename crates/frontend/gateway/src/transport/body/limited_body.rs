@@ -70,7 +70,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
 
     /// Returns the charge for the request, to be held until it has been handled.
     pub fn take_charge(&mut self) -> Option<Charge> {
-        self.charge.take()
+        self.charge.take().inspect(Charge::note_complete)
     }
 
     /// Returns the account of the connection that the request came from.
