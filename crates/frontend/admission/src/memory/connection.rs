@@ -344,7 +344,9 @@ mod tests {
     fn an_upload_is_progress_but_a_trickle_is_not() {
         let connection = MemoryAccount::new(4 * MIB).connect(None);
         let request = connection.charge(100_000).unwrap();
-        std::thread::sleep(Duration::from_millis(1));
+        while connection.oldest_charge().is_zero() {
+            std::hint::spin_loop();
+        }
         let before = now();
         request.resize(100_100).unwrap();
         assert!(!connection.activity.stalled(before).is_zero());
