@@ -210,7 +210,10 @@ impl<'a> WriteRequest<'a> {
 impl Client<'_> {
     /// Charges previous values to the client. Returns whether the response may contain them.
     fn charge(self, bytes: usize, response_dropped: &mut bool) -> bool {
-        if let Client::Waits(Some(memory)) = self {
+        let Client::Waits(memory) = self else {
+            return false;
+        };
+        if let Some(memory) = memory {
             *response_dropped = *response_dropped || memory.grow(bytes).is_err();
         }
         !*response_dropped

@@ -126,6 +126,15 @@ proptest! {
         single.applied_state().store.verify().unwrap();
     }
 
+    /// Nobody could be charged for their memory, and a short transaction can replace gigabytes.
+    #[test]
+    fn responses_without_a_client_hold_no_previous_values(log in log()) {
+        let mut machine = machine::open(Arc::new(MemoryBackend::new()));
+        for result in apply(&mut machine, &log, &[1], false) {
+            prop_assert!(!result.contains(", before "), "{result}");
+        }
+    }
+
     #[test]
     fn replay_restores_the_state_after_a_crash(
         log in log(),

@@ -173,7 +173,7 @@ impl Load {
                         Some(PutOptions::new().with_ignore_value().with_prev_key()),
                     )
                 };
-                let txn = Txn::new().and_then(Vec::from_iter((0..self.keys(LARGEST).min(128)).map(rewrite)));
+                let txn = Txn::new().and_then(Vec::from_iter((0..self.keys(LARGEST).min(300)).map(rewrite)));
                 self.note(action, [own_kv(endpoint).await.txn(txn).await]);
             }
             Action::LargePuts => {
