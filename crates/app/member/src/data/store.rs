@@ -8,9 +8,6 @@ use std::sync::Arc;
 /// Default memory limit of the engines that always take all of it.
 const FIXED_MEMORY_BYTES: u64 = 96 << 20;
 
-/// What even the smallest member can need for its clients, its log and itself.
-const OTHER_MEMORY_BYTES: u64 = 192 << 20;
-
 /// Returns an opener for the configured engine, which keeps at most `open_files_max` files open. Fails early if this
 /// build does not contain the engine.
 pub fn opener(storage: Storage, open_files_max: u16) -> anyhow::Result<StoreOpener> {
@@ -84,10 +81,7 @@ pub fn row_cache_bytes(storage: Storage) -> usize {
 
 /// Returns the configured limit, or its default. Only RocksDB takes less than its limit while the store is small.
 fn memory_bytes(storage: Storage) -> u64 {
-    let available = system_memory::available() as u64;
-    let share = (available / 4)
-        .min(available.saturating_sub(OTHER_MEMORY_BYTES) / 2)
-        .max(32 << 20);
+    let share = (system_memory::available() as u64 / 4).max(32 << 20);
     match (storage.memory_bytes, storage.engine) {
         (0, Engine::RocksDb) => share,
         (0, Engine::Fjall | Engine::Memory) => FIXED_MEMORY_BYTES.min(share),
