@@ -1,6 +1,7 @@
 //! Elections. The candidates form a queue, and the first one is the leader.
 
-use super::queue::{self, Events, LeaveOnDrop, WaitQueue, as_client};
+use super::queue::{self, LeaveOnDrop, WaitQueue, as_client};
+use super::queue_events::Events;
 use crate::messages::responses::Responses;
 use crate::shared::Shared;
 use api::v3electionpb::election_server;
@@ -9,24 +10,18 @@ use futures::stream;
 use lease::lock::Entry;
 use model::LeaseId;
 use model::pb::etcdserverpb as pb;
+use model::pb::etcdserverpb::watch_create_request::FilterType;
 use model::pb::mvccpb::KeyValue;
 use model::pb::mvccpb::event::EventType;
 use model::pb::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ProclaimResponse, ResignRequest, ResignResponse,
 };
-use node::Caller;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tonic::{Request, Response, Status, async_trait};
 
 pub(crate) struct Election(pub Arc<Shared>);
-
-impl Election {
-    fn queue(&self, caller: Caller, name: &[u8]) -> Arc<WaitQueue> {
-        Arc::new(WaitQueue::new(Arc::clone(&self.0), caller, name))
-    }
-}
 
 #[async_trait]
 impl election_server::Election for Election {
@@ -34,10 +29,8 @@ impl election_server::Election for Election {
         &self,
         request: Request<CampaignRequest>,
     ) -> Result<Response<CampaignResponse>, Status> {
-        let caller = queue::caller(&self.0, &request).await?;
-        let request = request.into_inner();
-        let queue = self.queue(caller, &request.name);
-        campaign(queue, request)
+        let queue = WaitQueue::open(&self.0, &request, &request.get_ref().name).await?;
+        campaign(queue, request.into_inner())
             .await
             .map_err(as_client)
             .map(Response::new)
@@ -47,10 +40,9 @@ impl election_server::Election for Election {
         &self,
         request: Request<ProclaimRequest>,
     ) -> Result<Response<ProclaimResponse>, Status> {
-        let caller = queue::caller(&self.0, &request).await?;
+        let queue = WaitQueue::open(&self.0, &request, name_of(&request.get_ref().leader)).await?;
         let ProclaimRequest { leader, value } = request.into_inner();
         let leader = leader.ok_or_else(missing_leader)?;
-        let queue = self.queue(caller, &leader.name);
         let lease = queue.lease(leader.lease).await.map_err(as_client)?;
         let entry = Entry {
             key: leader.key,
@@ -61,8 +53,7 @@ impl election_server::Election for Election {
     }
 
     async fn leader(&self, request: Request<LeaderRequest>) -> Result<Response<LeaderResponse>, Status> {
-        let caller = queue::caller(&self.0, &request).await?;
-        let queue = self.queue(caller, &request.get_ref().name);
+        let queue = WaitQueue::open(&self.0, &request, &request.get_ref().name).await?;
         match queue.first().await.map_err(as_client)? {
             (header, Some(kv)) => Ok(Response::new(response(header, kv))),
             (_, None) => Err(Status::unknown("election: no leader")),
@@ -75,9 +66,9 @@ impl election_server::Election for Election {
         &self,
         request: Request<LeaderRequest>,
     ) -> Result<Response<Self::ObserveStream>, Status> {
-        let caller = queue::caller(&self.0, &request).await?;
+        let queue = WaitQueue::open(&self.0, &request, &request.get_ref().name).await?;
         let observer = Observer {
-            queue: self.queue(caller, &request.get_ref().name),
+            queue,
             leader: None,
             ready: VecDeque::new(),
         };
@@ -89,9 +80,8 @@ impl election_server::Election for Election {
     }
 
     async fn resign(&self, request: Request<ResignRequest>) -> Result<Response<ResignResponse>, Status> {
-        let caller = queue::caller(&self.0, &request).await?;
+        let queue = WaitQueue::open(&self.0, &request, name_of(&request.get_ref().leader)).await?;
         let leader = request.into_inner().leader.ok_or_else(missing_leader)?;
-        let queue = self.queue(caller, &leader.name);
         let entry = Entry {
             key: leader.key,
             created: leader.rev,
@@ -99,6 +89,10 @@ impl election_server::Election for Election {
         let header = queue.txn(entry.leave()).await.map_err(as_client)?.header;
         Ok(Response::new(ResignResponse { header }))
     }
+}
+
+fn name_of(leader: &Option<LeaderKey>) -> &[u8] {
+    leader.as_ref().map_or(&[], |leader| &leader.name)
 }
 
 fn missing_leader() -> Status {
@@ -226,21 +220,16 @@ impl Observer {
     }
 
     /// Returns the first key put into the queue; `None` if the watch start was compacted.
-    async fn first_put(&self, from_revision: i64) -> Result<Option<KeyValue>, Status> {
+    async fn first_put(&mut self, from_revision: i64) -> Result<Option<KeyValue>, Status> {
         let keys = self.queue.rules.keys();
         let mut events = self.queue.watch(pb::WatchCreateRequest {
             key: keys.start().clone(),
             range_end: keys.range_end(),
             start_revision: from_revision,
+            filters: vec![FilterType::Nodelete.into()],
             ..Default::default()
         });
-        while let Some((_, events)) = events.next().await? {
-            for event in events {
-                if event.r#type() == EventType::Put {
-                    return queue::decode(event.kv).map(Some);
-                }
-            }
-        }
-        Ok(None)
+        let first = events.next().await?.and_then(|(_, puts)| puts.into_iter().next());
+        first.map(|put| queue::decode(put.kv)).transpose()
     }
 }

@@ -1,6 +1,6 @@
 //! Lock service.
 
-use super::queue::{LeaveOnDrop, WaitQueue, as_client, caller, malformed};
+use super::queue::{LeaveOnDrop, WaitQueue, as_client, malformed};
 use crate::shared::Shared;
 use api::v3lockpb::lock_server;
 use model::pb::etcdserverpb as pb;
@@ -13,24 +13,19 @@ pub(crate) struct Lock(pub Arc<Shared>);
 #[async_trait]
 impl lock_server::Lock for Lock {
     async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
-        let caller = caller(&self.0, &request).await?;
-        let LockRequest { name, lease } = request.into_inner();
-        let queue = WaitQueue::new(Arc::clone(&self.0), caller, &name);
-        lock(Arc::new(queue), lease)
-            .await
-            .map_err(as_client)
-            .map(Response::new)
+        let queue = WaitQueue::open(&self.0, &request, &request.get_ref().name).await?;
+        let lease = request.into_inner().lease;
+        lock(queue, lease).await.map_err(as_client).map(Response::new)
     }
 
     async fn unlock(&self, request: Request<UnlockRequest>) -> Result<Response<UnlockResponse>, Status> {
-        let caller = caller(&self.0, &request).await?;
+        let queue = WaitQueue::open(&self.0, &request, b"").await?;
         let key = request.into_inner().key;
         let delete = pb::DeleteRangeRequest {
             key,
             ..Default::default()
         };
         apply::validate::delete_range(&delete).map_err(|error| as_client(crate::rejected(error)))?;
-        let queue = WaitQueue::new(Arc::clone(&self.0), caller, b"");
         let response = queue.leave(delete.key).await.map_err(as_client)?;
         Ok(Response::new(UnlockResponse {
             header: response.header,
@@ -41,6 +36,8 @@ impl lock_server::Lock for Lock {
 async fn lock(queue: Arc<WaitQueue>, lease: i64) -> Result<LockResponse, Status> {
     let lease = queue.lease(lease).await?;
     let (joined, header) = queue.join(lease, Default::default()).await?;
+    // The value of an earlier campaign can be large, and the wait long.
+    drop(joined.existing);
     let entry = joined.entry;
     if joined.is_first {
         return Ok(LockResponse {

@@ -11,6 +11,7 @@ mod lease;
 mod lock;
 mod maintenance;
 mod queue;
+mod queue_events;
 mod range_stream;
 
 mod snapshot;
@@ -86,7 +87,7 @@ macro_rules! unary {
     }};
 }
 
-/// Handles a unary query of the console.
+/// Handles a unary call, such as a query of the console, whose handler needs the account of the connection.
 macro_rules! query {
     ($service:expr, $request:ident, $method:ident) => {{
         let request = with_memory($request);
@@ -197,12 +198,12 @@ impl Services {
             Method::RoleDelete => unary!(self.auth, request, role_delete),
             Method::RoleGrantPermission => unary!(self.auth, request, role_grant_permission),
             Method::RoleRevokePermission => unary!(self.auth, request, role_revoke_permission),
-            Method::Lock => unary!(self.lock, request, lock),
+            Method::Lock => query!(self.lock, request, lock),
             Method::Unlock => unary!(self.lock, request, unlock),
-            Method::Campaign => unary!(self.election, request, campaign),
+            Method::Campaign => query!(self.election, request, campaign),
             Method::Proclaim => unary!(self.election, request, proclaim),
-            Method::Leader => unary!(self.election, request, leader),
-            Method::Observe => streaming!(self.election, request, ElectionServer),
+            Method::Leader => query!(self.election, request, leader),
+            Method::Observe => streaming!(self.election, with_memory(request), ElectionServer),
             Method::Resign => unary!(self.election, request, resign),
             Method::ConsoleOverview => Box::pin(Arc::clone(&self.console).handle_overview(request)),
             Method::ConsoleTree => query!(self.console, request, tree),

@@ -1,21 +1,23 @@
 //! Waiting in the queue of a lock or an election. [`lease::lock`] has the rules.
 
+use super::queue_events::Events;
 use crate::shared::Shared;
 use crate::status::{rejected, status};
 use crate::transport::refusal::is_refusal;
+use admission::memory::ConnectionMemory;
 use bytes::Bytes;
-use futures::future::poll_fn;
 use lease::lock::{self, Entry, Joined, Malformed, Queue};
 use model::pb::etcdserverpb as pb;
-use model::pb::mvccpb::event::EventType;
-use model::pb::mvccpb::{Event, KeyValue};
+use model::pb::etcdserverpb::request_op::Request as Op;
+use model::pb::etcdserverpb::watch_create_request::FilterType;
+use model::pb::mvccpb::KeyValue;
 use model::{LeaseId, Rejection};
+use mvcc::ReadMemory;
 use node::Caller;
 use prost::Message;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tonic::{Code, Request, Status};
-use watch::Delivery;
 
 /// TTL in seconds of a lease granted for a caller without one. It is not kept alive.
 const LEASE_SECONDS: i64 = 60;
@@ -24,6 +26,8 @@ const LEASE_SECONDS: i64 = 60;
 pub(super) struct WaitQueue {
     pub shared: Arc<Shared>,
     caller: Caller,
+    /// Set for the calls that read values.
+    memory: Option<Arc<ConnectionMemory>>,
     /// A request has succeeded with the credentials of the call.
     is_admitted: AtomicBool,
     pub rules: Queue,
@@ -39,7 +43,7 @@ pub(super) fn as_client(status: Status) -> Status {
 }
 
 /// Returns the caller of a request. A refusal stays one, because no step has been taken yet.
-pub(super) async fn caller<T>(shared: &Shared, request: &Request<T>) -> Result<Caller, Status> {
+async fn caller<T>(shared: &Shared, request: &Request<T>) -> Result<Caller, Status> {
     shared
         .caller(request)
         .await
@@ -50,18 +54,27 @@ pub(super) async fn caller<T>(shared: &Shared, request: &Request<T>) -> Result<C
 }
 
 impl WaitQueue {
-    pub fn new(shared: Arc<Shared>, caller: Caller, name: &[u8]) -> WaitQueue {
-        WaitQueue {
-            shared,
-            caller,
+    pub async fn open<T>(
+        shared: &Arc<Shared>,
+        request: &Request<T>,
+        name: &[u8],
+    ) -> Result<Arc<WaitQueue>, Status> {
+        Ok(Arc::new(WaitQueue {
+            shared: Arc::clone(shared),
+            caller: caller(shared, request).await?,
+            memory: request.extensions().get().cloned(),
             is_admitted: AtomicBool::new(false),
             rules: Queue::new(name),
-        }
+        }))
     }
 
     /// Runs a request for the caller. A call that waits outlives its token, so after the first request only the current
     /// permissions of the user count.
-    async fn on_behalf<T, F>(&self, request: impl Fn(Caller) -> F) -> Result<T, Status>
+    async fn on_behalf<T, F>(
+        &self,
+        memory: Option<Arc<dyn ReadMemory>>,
+        request: impl Fn(Caller) -> F,
+    ) -> Result<T, Status>
     where
         F: Future<Output = Result<T, node::Error>>,
     {
@@ -69,6 +82,7 @@ impl WaitQueue {
         let current = || self.shared.node.auth().revision();
         loop {
             let mut caller = self.caller.clone();
+            caller.memory = memory.clone();
             if is_admitted {
                 caller.auth_revision = current();
             }
@@ -109,14 +123,22 @@ impl WaitQueue {
         lease: LeaseId,
         value: Bytes,
     ) -> Result<(Joined, Option<pb::ResponseHeader>), Status> {
-        let response = self.txn(self.rules.join(lease, value)).await?;
+        let mut request = self.rules.join(lease, value);
+        // Both branches end with a read of the first key, whose value every candidate would hold.
+        for branch in [&mut request.success, &mut request.failure] {
+            if let Some(Op::RequestRange(first)) = branch.last_mut().and_then(|op| op.request.as_mut()) {
+                first.keys_only = true;
+            }
+        }
+        let response = self.txn(request).await?;
         let joined = self.rules.joined(lease, &response).map_err(malformed)?;
         Ok((joined, response.header))
     }
 
     /// Waits until no earlier key exists.
     pub async fn wait_until_first(&self, entry: &Entry) -> Result<(), Status> {
-        while let Some(request) = self.rules.predecessor(entry) {
+        while let Some(mut request) = self.rules.predecessor(entry) {
+            request.keys_only = true;
             let (header, Some(predecessor)) = self.find(request).await? else {
                 break;
             };
@@ -127,28 +149,20 @@ impl WaitQueue {
 
     /// Waits until the key has been deleted. Can also return early, so the caller must check again.
     async fn wait_deleted(&self, key: Bytes, from_revision: i64) -> Result<(), Status> {
-        let mut events = self.watch(pb::WatchCreateRequest {
+        let request = pb::WatchCreateRequest {
             key,
             start_revision: from_revision,
+            filters: vec![FilterType::Noput.into()],
             ..Default::default()
-        });
-        loop {
-            match events.next().await? {
-                None => return Ok(()),
-                Some((_, events)) => {
-                    if events.iter().any(|event| event.r#type() == EventType::Delete) {
-                        return Ok(());
-                    }
-                }
-            }
-        }
+        };
+        // A deletion has no value, so passing a lock on need not wait for memory.
+        let mut deletions = Events::open(self.shared.node.watch_hub(), &request, None);
+        deletions.next().await.map(drop)
     }
 
-    /// Opens a watch without a client connection.
+    /// Opens a watch whose events are charged to the caller.
     pub fn watch(&self, request: pb::WatchCreateRequest) -> Events {
-        let (control, responses) = self.shared.node.watch_hub().open(watch::StreamOptions::default());
-        control.create(&request);
-        Events { responses }
+        Events::open(self.shared.node.watch_hub(), &request, self.memory.clone())
     }
 
     /// Returns the first key of the queue.
@@ -187,9 +201,15 @@ impl WaitQueue {
 
     pub async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
         let (node, request) = (&self.shared.node, &request);
-        let mut response = self
-            .on_behalf(|caller| async move { node.range(request.clone(), &caller).await })
-            .await?;
+        let read = |meter: Option<Arc<dyn ReadMemory>>| {
+            self.on_behalf(meter, move |caller| async move {
+                node.range(request.clone(), &caller).await
+            })
+        };
+        let mut response = match &self.memory {
+            Some(memory) => memory.read_in_turn(|meter| read(Some(meter))).await?,
+            None => read(None).await?,
+        };
         self.shared.fill(&mut response.header);
         Ok(response)
     }
@@ -197,8 +217,12 @@ impl WaitQueue {
     pub async fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
         apply::validate::txn(&request, self.shared.options.txn_ops_max).map_err(rejected)?;
         let (node, request) = (&self.shared.node, &request);
+        let meter = self.memory.as_ref().map(ConnectionMemory::meter);
         let mut response = self
-            .on_behalf(|caller| async move { node.txn(request.clone(), &caller).await })
+            .on_behalf(
+                meter,
+                |caller| async move { node.txn(request.clone(), &caller).await },
+            )
             .await?;
         self.shared.fill(&mut response.header);
         Ok(response)
@@ -235,47 +259,6 @@ impl Drop for LeaveOnDrop {
             // If this fails, the key expires with its lease.
             let _ = queue.txn(entry.leave()).await;
         });
-    }
-}
-
-/// Events of an internal watch.
-pub(super) struct Events {
-    responses: watch::WatchReceiver,
-}
-
-impl Events {
-    /// Returns the next events and their revision; `None` if the watch was canceled because its start is compacted.
-    pub async fn next(&mut self) -> Result<Option<(i64, Vec<Event>)>, Status> {
-        loop {
-            let response = match poll_fn(|cx| self.responses.poll_delivery(cx)).await {
-                Some(Delivery::Ready(response)) => response.into_message(),
-                Some(Delivery::Stored(mut stored)) => {
-                    let read = move || {
-                        Ok(pb::WatchResponse {
-                            events: stored.read(usize::MAX)?,
-                            ..stored.message
-                        })
-                    };
-                    super::watch_memory::read_stored(read).await?
-                }
-                // This queue is not charged.
-                Some(Delivery::NeedsMemory(_)) => continue,
-                None => return Err(rejected(Rejection::Stopped)),
-            };
-            if response.canceled {
-                return Ok(None);
-            }
-            if response.events.is_empty() {
-                continue;
-            }
-            let events = response
-                .events
-                .into_iter()
-                .map(decode)
-                .collect::<Result<_, _>>()?;
-            let revision = response.header.map_or(0, |header| header.revision);
-            return Ok(Some((revision, events)));
-        }
     }
 }
 

@@ -14,7 +14,7 @@ use tonic::Status;
 use watch::{QueueMemory, StoredResponse, StoredSize, WatchReceiver};
 
 /// A large revision is read and sent in pieces of this size, or of one larger event.
-const PIECE_BYTES: usize = 96 << 10;
+pub(super) const PIECE_BYTES: usize = 96 << 10;
 
 /// Thousands of watchers can get a large revision at once, and must leave threads for other work.
 static READERS: Semaphore = Semaphore::const_new(4);

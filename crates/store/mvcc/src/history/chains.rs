@@ -14,7 +14,7 @@ use super::index::HistoryIndex;
 use crate::format::kv::Fields;
 use crate::format::{ALL_ROWS, LANDMARK_INTERVAL, LogRow, PreviousVersion, Row, first_key_of, version_key};
 use crate::read::reader::Reader;
-use crate::read::version::missing_in_log;
+use crate::read::version::{LOG_LOOKUPS_MAX, missing_in_log};
 use crate::{Error, MvccBug, Result};
 use bytes::Bytes;
 use model::{Revision, RevisionKey};
@@ -90,10 +90,13 @@ impl<'a> KeyHistory<'a> {
                 let replaced = self.index.replaced_by(*at);
                 replaced.map(|replaced| follow(*chain, replaced)).is_none()
             });
-            read_records(self.snapshot, &step, |chain, at, record| {
-                follow(chain, replaced_in(at, record)?);
-                Ok(())
-            })?;
+            // The versions on the way can be large, even if the newest and the wanted one are small.
+            for part in step.chunks(LOG_LOOKUPS_MAX) {
+                read_records(self.snapshot, part, |chain, at, record| {
+                    follow(chain, replaced_in(at, record)?);
+                    Ok(())
+                })?;
+            }
         }
         Ok(found)
     }

@@ -109,12 +109,15 @@ impl Deref for VersionBytes<'_> {
 
 /// Buffer that copies many small byte strings into few allocations.
 #[derive(Default)]
-pub(crate) struct Arena(BytesMut);
+pub(crate) struct Arena {
+    chunk: BytesMut,
+    /// Chunks start at the size of the first string and double. A transaction can have thousands of small responses, each
+    /// of which keeps its chunks alive but is charged only for its length.
+    next_chunk_bytes: usize,
+}
 
 impl Arena {
     const CHUNK_BYTES: usize = 32 << 10;
-    /// The first chunk is small, because most responses are.
-    const FIRST_CHUNK_BYTES: usize = 1 << 10;
 
     pub fn copy(&mut self, bytes: &[u8]) -> Bytes {
         self.join([bytes])
@@ -122,21 +125,18 @@ impl Arena {
 
     pub fn join<const N: usize>(&mut self, parts: [&[u8]; N]) -> Bytes {
         let len = parts.iter().map(|part| part.len()).sum();
-        if self.0.capacity() < len {
+        if self.chunk.capacity() < len {
             if len >= Self::CHUNK_BYTES / 4 {
                 return parts.concat().into();
             }
-            let chunk = if self.0.is_empty() && self.0.capacity() == 0 {
-                Self::FIRST_CHUNK_BYTES
-            } else {
-                Self::CHUNK_BYTES
-            };
-            self.0 = BytesMut::with_capacity(chunk.max(len));
+            let bytes = self.next_chunk_bytes.max(len);
+            self.chunk = BytesMut::with_capacity(bytes);
+            self.next_chunk_bytes = (2 * bytes).min(Self::CHUNK_BYTES);
         }
         for part in parts {
-            self.0.extend_from_slice(part);
+            self.chunk.extend_from_slice(part);
         }
-        self.0.split().freeze()
+        self.chunk.split().freeze()
     }
 }
 
@@ -150,4 +150,16 @@ pub(crate) fn read_from_log(snapshot: &dyn Snapshot, at: RevisionKey) -> Result<
 /// Returns the error for a version that another row refers to.
 pub(crate) fn missing_in_log(RevisionKey { main, sub }: RevisionKey) -> Error {
     Error::Corrupt(format!("revision {main}/{sub} is missing in log"))
+}
+
+#[cfg(test)]
+#[test]
+fn an_arena_wastes_no_more_than_it_holds() {
+    for len in [1, 30, 600, 5000] {
+        let mut arena = Arena::default();
+        for count in 1..200 {
+            assert_eq!(arena.copy(&vec![count; len]), vec![count; len]);
+            assert!(arena.chunk.capacity() <= usize::from(count) * len);
+        }
+    }
 }

@@ -2,8 +2,8 @@
 
 use clap::ValueEnum;
 use etcd_client::{
-    Client, DeleteOptions, Error, GetOptions, KvClient, PutOptions, SortOrder, SortTarget, Txn, TxnOp,
-    WatchOptions,
+    Client, DeleteOptions, Error, GetOptions, KvClient, LockOptions, PutOptions, SortOrder, SortTarget, Txn,
+    TxnOp, WatchOptions,
 };
 use futures::future::join_all;
 use std::cell::RefCell;
@@ -30,6 +30,8 @@ pub(super) enum Action {
     Compact,
     Snapshot,
     Defragment,
+    Elections,
+    NestedReads,
 }
 
 pub(super) struct Load {
@@ -235,8 +237,47 @@ impl Load {
                 self.note(action, [client.hash_kv(0).await]);
             }
             Action::Defragment => self.note(action, [client.defragment().await]),
+            Action::Elections => self.election(endpoint).await?,
+            Action::NestedReads => {
+                let get = TxnOp::get(key(0, 0), Some(GetOptions::new().with_keys_only()));
+                let repeat = |op: TxnOp| Txn::new().and_then(vec![op; 170]);
+                self.note(
+                    action,
+                    [own_kv(endpoint).await.txn(repeat(TxnOp::txn(repeat(get)))).await],
+                );
+            }
         }
         Ok(())
+    }
+
+    /// Hundreds of clients ask for a leader with a large value, wait behind it, and observe it without reading.
+    async fn election(&self, endpoint: &str) -> Result<(), Error> {
+        let mut client = connect(endpoint).await;
+        let leader = client.lease_grant(3600, None).await?.id();
+        let follower = client.lease_grant(3600, None).await?.id();
+        let name = &*format!("election/{leader}");
+        let mut observers = Vec::new();
+        for round in 0..50 {
+            client.campaign(name, self.value(LARGEST, round), leader).await?;
+            observers.push(connect(endpoint).await.observe(name).await);
+        }
+        let ask = async |_| connect(endpoint).await.leader(name).await.map(drop);
+        self.note(Action::Elections, join_all((0..300).map(ask)).await);
+        let wait = async |_| {
+            connect(endpoint)
+                .await
+                .lock(name, Some(LockOptions::new().with_lease(follower)))
+                .await
+        };
+        let resign = async {
+            sleep(STALL).await;
+            connect(endpoint).await.lease_revoke(leader).await
+        };
+        let waiters = async { Ok(join_all((0..300).map(wait)).await) };
+        let (locked, _) = tokio::try_join!(waiters, resign)?;
+        self.note(Action::Elections, locked);
+        self.note(Action::Elections, observers);
+        client.lease_revoke(follower).await.map(drop)
     }
 
     async fn list(&self, endpoint: &str, prefix: usize, in_txn: bool, random: &mut SplitMix64) {
