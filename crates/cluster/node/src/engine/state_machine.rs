@@ -23,6 +23,8 @@ use std::time::Duration;
 const PREFETCH_ENTRIES_MIN: usize = 4;
 /// About as many cache misses as a processor can wait for at once.
 const DECODED_ENTRIES_MAX: usize = 16;
+/// Decoded, a transaction of small operations takes some 30 times the size of its entry.
+const DECODED_BYTES_MAX: usize = 256 << 10;
 
 /// The command of an entry, if it has one. An error is reported when the entry is applied.
 type DecodedEntry = Result<Option<Command>, apply::Error>;
@@ -73,12 +75,19 @@ impl NodeStateMachine {
 
     /// Decodes the first few commands of `entries`, and prepares their lookups.
     fn decode_ahead(&self, entries: &[CommittedEntry], decoded: &mut VecDeque<DecodedEntry>) {
-        decoded.extend(entries.iter().take(DECODED_ENTRIES_MAX).map(|entry| match entry {
-            CommittedEntry::Command { index, data, .. } => {
-                apply::decode_entry(LogIndex(*index), data.clone())
+        let mut bytes = 0;
+        for entry in entries.iter().take(DECODED_ENTRIES_MAX) {
+            decoded.push_back(match entry {
+                CommittedEntry::Command { index, data, .. } => {
+                    bytes += data.len();
+                    apply::decode_entry(LogIndex(*index), data.clone())
+                }
+                CommittedEntry::Empty { .. } | CommittedEntry::ConfChange { .. } => Ok(None),
+            });
+            if bytes >= DECODED_BYTES_MAX {
+                break;
             }
-            CommittedEntry::Empty { .. } | CommittedEntry::ConfChange { .. } => Ok(None),
-        }));
+        }
         self.machine.warm(decoded.iter().flatten().flatten());
     }
 

@@ -7,6 +7,7 @@ use super::guard::RpcMetricsGuard;
 use super::kv_responses::reject;
 use super::mobility::Library;
 use super::waiting_reads::WaitingReads;
+use crate::messages::large_txns::operations_if_large;
 use crate::services::{reads_one_key, returns_many_values, returns_values};
 use crate::shared::accounting::CallAccount;
 use crate::shared::caller::Credentials;
@@ -147,6 +148,7 @@ impl KvCalls {
                 let must_wait = range.serializable && shared.node.is_ahead(&range);
                 (reads_one_key(&range) && !must_wait).then_some(RequestMessage::Range(range))?
             }
+            RequestKind::Txn if operations_if_large(message).is_some() => return None,
             _ => {
                 // Without a valid caller, the request is rejected after its validation.
                 let anonymous = Caller::anonymous();

@@ -83,6 +83,11 @@ impl RequestBody {
         self.received = framed;
     }
 
+    /// Returns the message of [`set_received`](Self::set_received), without its gRPC header.
+    pub fn received_message(&self) -> &[u8] {
+        self.received.get(super::unary::HEADER..).unwrap_or_default()
+    }
+
     /// Returns the request of [`set_received`](Self::set_received).
     pub fn take_received(&mut self) -> Bytes {
         std::mem::take(&mut self.received)

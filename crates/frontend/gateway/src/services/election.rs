@@ -4,6 +4,7 @@ use super::queue::{self, LeaveOnDrop, WaitQueue, as_client};
 use super::queue_events::Events;
 use crate::messages::responses::Responses;
 use crate::shared::Shared;
+use admission::memory::{Charge, SMALL_BYTES};
 use api::v3electionpb::election_server;
 use bytes::Bytes;
 use futures::stream;
@@ -30,7 +31,8 @@ impl election_server::Election for Election {
         request: Request<CampaignRequest>,
     ) -> Result<Response<CampaignResponse>, Status> {
         let queue = WaitQueue::open(&self.0, &request, &request.get_ref().name).await?;
-        campaign(queue, request.into_inner())
+        let charge = request.extensions().get::<Arc<Charge>>().cloned();
+        campaign(queue, request.into_inner(), charge)
             .await
             .map_err(as_client)
             .map(Response::new)
@@ -110,15 +112,22 @@ fn response(header: pb::ResponseHeader, kv: KeyValue) -> LeaderResponse {
     }
 }
 
-async fn campaign(queue: Arc<WaitQueue>, request: CampaignRequest) -> Result<CampaignResponse, Status> {
+async fn campaign(
+    queue: Arc<WaitQueue>,
+    mut request: CampaignRequest,
+    mut charge: Option<Arc<Charge>>,
+) -> Result<CampaignResponse, Status> {
     let lease = queue.lease(request.lease).await?;
     let (joined, header) = queue.join(lease, request.value.clone()).await?;
     let entry = joined.entry;
     let leave = LeaveOnDrop::new(Arc::clone(&queue), entry.clone());
     if joined.existing.is_some_and(|value| value != request.value) {
         // On failure the key is deleted, as in etcd.
-        proclaim(&queue, &entry, lease, request.value).await?;
+        proclaim(&queue, &entry, lease, request.value.clone()).await?;
     }
+    // The value is stored now. Holding it for the whole wait would make the candidate look like a stalled client.
+    (request.name, request.value) = (Bytes::copy_from_slice(&request.name), Bytes::new());
+    charge.take_if(|_| request.name.len() < SMALL_BYTES);
     let result = queue.wait_until_first(&entry).await;
     leave.keep();
     result?;

@@ -27,6 +27,7 @@ pub(crate) use kv::{reads_one_key, returns_many_values, returns_values, unexpect
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 
 use crate::messages::grpc_body::GrpcBody;
+use crate::messages::large_txns::LargeTxns;
 use crate::messages::request_body::RequestBody;
 use crate::messages::unary;
 use crate::shared::Shared;
@@ -57,6 +58,7 @@ pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Response<GrpcBody>>
 /// All services. Each RPC thread has its own instance, so that threads do not share reference counts.
 pub(crate) struct Services {
     kv: Arc<kv::Kv>,
+    large_txns: Arc<LargeTxns>,
     watch: Arc<watch::Watch>,
     lease: Arc<lease::Lease>,
     cluster: Arc<cluster::Cluster>,
@@ -124,6 +126,7 @@ impl Services {
         let shared = || Arc::clone(shared);
         Services {
             kv: Arc::new(kv::Kv(shared())),
+            large_txns: Arc::new(LargeTxns::new()),
             watch: Arc::new(watch::Watch(shared())),
             lease: Arc::new(lease::Lease(shared())),
             cluster: Arc::new(cluster::Cluster(shared())),
@@ -135,6 +138,23 @@ impl Services {
             sites: Arc::new(cluster::Sites(shared())),
             health: Arc::new(health::Health(shared())),
         }
+    }
+
+    fn call_txn(&self, request: Request<RequestBody>) -> ResponseFuture {
+        let (kv, large_txns) = (Arc::clone(&self.kv), Arc::clone(&self.large_txns));
+        Box::pin(async move {
+            let turn = large_txns.turn(request.body().received_message());
+            let _turn = turn.await;
+            metered!(kv, request, handle_txn).await
+        })
+    }
+
+    /// Passes the charge for the request to the handler, which ends it before the candidate waits.
+    fn call_campaign(&self, mut request: Request<RequestBody>) -> ResponseFuture {
+        if let Some(charge) = request.body_mut().take_charge() {
+            request.extensions_mut().insert(Arc::new(charge));
+        }
+        query!(self.election, request, campaign)
     }
 
     /// Handles a call that has passed the checks.
@@ -151,7 +171,7 @@ impl Services {
         match method {
             Method::Range => metered!(self.kv, request, handle_range),
             Method::Put => metered!(self.kv, request, handle_put),
-            Method::Txn => metered!(self.kv, request, handle_txn),
+            Method::Txn => self.call_txn(request),
             Method::DeleteRange => metered!(self.kv, request, handle_delete_range),
             Method::Compact => unary!(self.kv, request, compact),
             Method::RangeStream => streaming!(self.kv, with_memory(request), KvServer),
@@ -200,7 +220,7 @@ impl Services {
             Method::RoleRevokePermission => unary!(self.auth, request, role_revoke_permission),
             Method::Lock => query!(self.lock, request, lock),
             Method::Unlock => unary!(self.lock, request, unlock),
-            Method::Campaign => query!(self.election, request, campaign),
+            Method::Campaign => self.call_campaign(request),
             Method::Proclaim => unary!(self.election, request, proclaim),
             Method::Leader => query!(self.election, request, leader),
             Method::Observe => streaming!(self.election, with_memory(request), ElectionServer),

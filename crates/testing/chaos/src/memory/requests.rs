@@ -238,16 +238,19 @@ impl Load {
             }
             Action::Defragment => self.note(action, [client.defragment().await]),
             Action::Elections => self.election(endpoint).await?,
-            Action::NestedReads => {
-                let get = TxnOp::get(key(0, 0), Some(GetOptions::new().with_keys_only()));
-                let repeat = |op: TxnOp| Txn::new().and_then(vec![op; 170]);
-                self.note(
-                    action,
-                    [own_kv(endpoint).await.txn(repeat(TxnOp::txn(repeat(get)))).await],
-                );
-            }
+            Action::NestedReads => self.nested_reads(endpoint).await,
         }
         Ok(())
+    }
+
+    /// Ten transactions with 160,000 operations each, which take far more memory decoded than on the wire.
+    async fn nested_reads(&self, endpoint: &str) {
+        let repeat = |op: TxnOp| Txn::new().and_then(vec![op; 400]);
+        let send = async |_| {
+            let txn = repeat(TxnOp::txn(repeat(TxnOp::get("n", None))));
+            own_kv(endpoint).await.txn(txn).await.map(drop)
+        };
+        self.note(Action::NestedReads, join_all((0..10).map(send)).await);
     }
 
     /// Hundreds of clients ask for a leader with a large value, wait behind it, and observe it without reading.
