@@ -133,7 +133,7 @@ async fn campaign(
     result?;
     // The lease may have ended during the wait. The next candidate leads then.
     if !joined.is_first {
-        let own = queue.range(entry.get()).await?;
+        let own = queue.get_key(&entry).await?;
         if !entry.is_in(&own).map_err(queue::malformed)? {
             return Err(not_leader());
         }

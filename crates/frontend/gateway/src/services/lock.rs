@@ -47,7 +47,7 @@ async fn lock(queue: Arc<WaitQueue>, lease: i64) -> Result<LockResponse, Status>
     }
     let leave = LeaveOnDrop::new(Arc::clone(&queue), entry.clone());
     queue.wait_until_first(&entry).await?;
-    let own = queue.range(entry.get()).await?;
+    let own = queue.get_key(&entry).await?;
     leave.keep();
     if !entry.is_in(&own).map_err(malformed)? {
         return Err(Status::unknown("mutex: session is expired"));

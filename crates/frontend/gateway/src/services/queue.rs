@@ -199,7 +199,14 @@ impl WaitQueue {
         }
     }
 
-    pub async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
+    /// Reads an entry without its value, so that a caller whose turn has come does not wait for memory.
+    pub async fn get_key(&self, entry: &Entry) -> Result<pb::RangeResponse, Status> {
+        let mut request = entry.get();
+        request.keys_only = true;
+        self.range(request).await
+    }
+
+    async fn range(&self, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
         let (node, request) = (&self.shared.node, &request);
         let read = |meter: Option<Arc<dyn ReadMemory>>| {
             self.on_behalf(meter, move |caller| async move {
