@@ -18,12 +18,15 @@ const SUCCESS: u32 = 2;
 const FAILURE: u32 = 3;
 const NESTED_TXN: u32 = 4;
 
-/// The line in which the large transactions of a member wait.
+/// Shared by all RPC threads, because the memory limit applies to the whole process.
+pub(crate) static LARGE_TXNS: LargeTxns = LargeTxns::new();
+
+/// The queue in which large transactions wait.
 pub(crate) struct LargeTxns(Semaphore);
 
 impl LargeTxns {
-    pub(crate) fn new() -> LargeTxns {
-        LargeTxns(Semaphore::new(RUNNING_OPERATIONS_MAX as usize))
+    const fn new() -> LargeTxns {
+        LargeTxns(Semaphore::const_new(RUNNING_OPERATIONS_MAX as usize))
     }
 
     /// Waits until an encoded `TxnRequest` may be decoded. Hold the result until its response is encoded.

@@ -27,7 +27,7 @@ pub(crate) use kv::{reads_one_key, returns_many_values, returns_values, unexpect
 pub(crate) use snapshot::SNAPSHOTS_MAX;
 
 use crate::messages::grpc_body::GrpcBody;
-use crate::messages::large_txns::LargeTxns;
+use crate::messages::large_txns::LARGE_TXNS;
 use crate::messages::request_body::RequestBody;
 use crate::messages::unary;
 use crate::shared::Shared;
@@ -58,7 +58,6 @@ pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Response<GrpcBody>>
 /// All services. Each RPC thread has its own instance, so that threads do not share reference counts.
 pub(crate) struct Services {
     kv: Arc<kv::Kv>,
-    large_txns: Arc<LargeTxns>,
     watch: Arc<watch::Watch>,
     lease: Arc<lease::Lease>,
     cluster: Arc<cluster::Cluster>,
@@ -126,7 +125,6 @@ impl Services {
         let shared = || Arc::clone(shared);
         Services {
             kv: Arc::new(kv::Kv(shared())),
-            large_txns: Arc::new(LargeTxns::new()),
             watch: Arc::new(watch::Watch(shared())),
             lease: Arc::new(lease::Lease(shared())),
             cluster: Arc::new(cluster::Cluster(shared())),
@@ -141,9 +139,9 @@ impl Services {
     }
 
     fn call_txn(&self, request: Request<RequestBody>) -> ResponseFuture {
-        let (kv, large_txns) = (Arc::clone(&self.kv), Arc::clone(&self.large_txns));
+        let kv = Arc::clone(&self.kv);
         Box::pin(async move {
-            let turn = large_txns.turn(request.body().received_message());
+            let turn = LARGE_TXNS.turn(request.body().received_message());
             let _turn = turn.await;
             metered!(kv, request, handle_txn).await
         })
