@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"math"
@@ -114,11 +113,10 @@ func (f *fleet) run(name string, phase func(*fleet)) {
 		}
 	}
 	round := func(value float64) float64 { return math.Round(value*100) / 100 }
-	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
-		"phase": name, "seconds": round(seconds), "cpu_seconds": round(after - before), "resident_mb": math.Round(megabytes),
+	report(name, map[string]any{
+		"seconds": round(seconds), "cpu_seconds": round(after - before), "resident_mb": math.Round(megabytes),
 		"renewal_gap_ms": gap, "client_cpu_seconds": round(own), "client_delay_ms": ownDelay,
-		"lost": map[string]int{"registrations": registrations, "locks": locks, "watches": watches, "sessions": sessions},
-	}))
+	}, map[string]int{"registrations": registrations, "locks": locks, "watches": watches, "sessions": sessions})
 	if registrations+locks+watches+sessions > 0 {
 		os.Exit(1)
 	}
