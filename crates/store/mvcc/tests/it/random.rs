@@ -58,7 +58,7 @@ fn the_store_behaves_like_the_model() {
 /// The fault: errors that only the production engine can have, in cursors, tombstones, batches and flushes.
 #[test]
 fn the_store_on_rocksdb_behaves_like_the_model() {
-    play::<RocksDb>(100, 400);
+    play::<RocksDb>(support::repetitions(24, 100), 400);
 }
 
 seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, MvccBug, || {

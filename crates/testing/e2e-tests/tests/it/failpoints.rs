@@ -2,6 +2,8 @@
 //! In a cluster of three, the leader and a lagging follower crash while members are added and removed, leases expire
 //! and history is compacted.
 //!
+//! Without `scripts/test --full`, the single member crashes only the first time, and the cluster at a sample of the points.
+//!
 //! Needs a server built with failpoints in `QUORATE_FAILPOINTS_BIN`.
 
 use e2e_tests::{Cluster, Setup, Writer, connect, put, reserve_port};
@@ -31,9 +33,10 @@ fn names() -> Vec<&'static str> {
 async fn crash_of_single_member_loses_no_acknowledged_write() {
     let binary = binary();
     let (mut crashes, mut never) = (0, Vec::new());
+    let rounds = support::repetitions(1, 2);
     for name in names() {
         let mut reached = false;
-        for before in [0, 9] {
+        for before in [0, 9].into_iter().take(rounds) {
             let setup = Setup::default().flag("--snapshot-count=20");
             let mut cluster = setup.prepare(1);
             let terms = format!("{name}={before}*off->panic");
@@ -67,7 +70,7 @@ async fn crash_of_single_member_loses_no_acknowledged_write() {
         }
     }
     println!("{crashes} crashes; not reached by a single writing member: {never:?}");
-    assert!(crashes >= 40, "only {crashes} crashes");
+    assert!(crashes >= 20 * rounds, "only {crashes} crashes");
 }
 
 /// Catches the same in steps that need a cluster: sending, receiving and installing snapshots, elections, and
@@ -76,7 +79,8 @@ async fn crash_of_single_member_loses_no_acknowledged_write() {
 #[tokio::test(flavor = "multi_thread")]
 async fn crash_in_cluster_loses_no_acknowledged_write() {
     let binary = binary();
-    let names = names();
+    let stride = support::repetitions(4, 1);
+    let names: Vec<_> = names().into_iter().step_by(stride).collect();
     // Two clusters at once, because they mostly wait.
     let halves = [0, 1].map(|half| {
         let names: Vec<_> = names.iter().copied().skip(half).step_by(2).collect();
@@ -94,7 +98,7 @@ async fn crash_in_cluster_loses_no_acknowledged_write() {
         reached.len()
     );
     assert!(
-        reached.len() >= 60,
+        reached.len() >= 60 / stride,
         "only {} failpoints reached; missing: {never:?}",
         reached.len()
     );

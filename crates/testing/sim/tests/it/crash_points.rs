@@ -65,7 +65,7 @@ fn check(seeds: std::ops::Range<u64>, members: usize, patterns: usize) -> Totals
 #[test]
 #[cfg_attr(not(feature = "bugs"), ignore = "needs the feature bugs")]
 fn single_member_recovers_all_acknowledged_writes() {
-    let report = check(support::seeds(1..2), 1, 3);
+    let report = check(support::seeds(1..2), 1, support::repetitions(1, 3));
     assert!(report["answered"] + report["rejected"] >= 1900, "{report:?}");
 }
 
