@@ -7,12 +7,14 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
 	"math/big"
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -30,6 +32,9 @@ type cluster struct {
 	tls       *tls.Config
 	members   [3]*exec.Cmd
 	endedCPU  float64
+	// Set by the scenarios that need them.
+	flags []string
+	relay *relay
 }
 
 func newCluster() *cluster {
@@ -43,6 +48,8 @@ func newCluster() *cluster {
 	}
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), IPAddresses: []net.IP{host}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour)}
+	// Java rejects a certificate whose issuer has no name.
+	template.Subject = pkix.Name{CommonName: "fleet"}
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))})
 	check(os.WriteFile(c.dir+"/cert.pem", certificate, 0o600))
 	check(os.WriteFile(c.dir+"/key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(key))}), 0o600))
@@ -54,17 +61,55 @@ func newCluster() *cluster {
 
 func (c *cluster) start(member int) {
 	name, clients, peers := fmt.Sprint("m", member), c.endpoints[member], c.peerURLs[member]
-	command := exec.Command(*server, append([]string{
+	listenPeers := peers
+	if c.relay != nil {
+		listenPeers = c.relay.memberURLs[member]
+	}
+	command := c.command(name, *server, slices.Concat([]string{
 		"--name", name, "--data-dir", c.dir + "/" + name, "--log-level", "warn",
 		"--cert-file", c.dir + "/cert.pem", "--key-file", c.dir + "/key.pem",
 		"--listen-client-urls", clients, "--advertise-client-urls", clients,
-		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers,
+		"--listen-peer-urls", listenPeers, "--initial-advertise-peer-urls", peers,
 		"--initial-cluster", fmt.Sprintf("m0=%s,m1=%s,m2=%s", c.peerURLs[0], c.peerURLs[1], c.peerURLs[2]),
-	}, strings.Fields(*serverFlags)...)...)
-	command.Stderr = must(os.OpenFile(c.dir+"/"+name+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600))
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	}, c.flags, strings.Fields(*serverFlags))...)
 	check(command.Start())
 	c.members[member] = command
+}
+
+// command prepares a process that logs to the cluster's directory and exits with this program.
+func (c *cluster) command(name, program string, arguments ...string) *exec.Cmd {
+	command := exec.Command(program, arguments...)
+	command.Stderr = must(os.OpenFile(c.dir+"/"+name+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600))
+	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return command
+}
+
+func kill(command *exec.Cmd) {
+	check(command.Process.Kill())
+	_ = command.Wait() // The status is that of the signal.
+}
+
+// startAll starts the members and waits for a leader.
+func (c *cluster) startAll() {
+	for member := range c.members {
+		c.start(member)
+	}
+	c.leader()
+}
+
+func (c *cluster) killAll() {
+	for member, command := range c.members {
+		if command != nil {
+			c.stop(member, syscall.SIGKILL)
+		}
+	}
+}
+
+func (c *cluster) close() {
+	c.killAll()
+	if c.relay != nil {
+		c.relay.close()
+	}
 }
 
 func (c *cluster) stop(member int, signal syscall.Signal) {
@@ -108,6 +153,10 @@ func (c *cluster) leader() int {
 			return member
 		}
 	}
+}
+
+func (c *cluster) follower() int {
+	return (c.leader() + 1) % len(c.members)
 }
 
 func (c *cluster) openFiles(member int) int {

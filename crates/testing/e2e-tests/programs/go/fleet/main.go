@@ -1,5 +1,6 @@
 // Runs a fleet of services against three members, through kills and restarts. Each instance has its own client, login,
 // lease and watches. Prints one JSON line for each phase, and fails if an instance loses anything.
+// With -libraries, the instances use the clients of other languages instead: see libraries.go.
 package main
 
 import (
@@ -43,7 +44,7 @@ var phases = map[string]func(*fleet){
 	"setting":       (*fleet).publishLargeSettings,
 	"lock":          (*fleet).passLock,
 	"kill-leader":   func(f *fleet) { f.interrupt(f.leader(), syscall.SIGKILL, *ttl) },
-	"kill-follower": func(f *fleet) { f.interrupt((f.leader()+1)%3, syscall.SIGKILL, *ttl) },
+	"kill-follower": func(f *fleet) { f.interrupt(f.follower(), syscall.SIGKILL, *ttl) },
 	"restart": func(f *fleet) {
 		for member := range f.members {
 			f.interrupt(member, syscall.SIGTERM, 0)
@@ -56,21 +57,33 @@ func main() {
 	// The members end with the thread that has started them.
 	runtime.LockOSThread()
 	flag.Parse()
+	if *libraryList == "" {
+		runPhases()
+	} else if !runLibraries() {
+		os.Exit(1)
+	}
+}
+
+// choose splits a comma-separated list, and rejects unknown names.
+func choose[T any](kind, list string, known map[string]T) []string {
+	names := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+	for _, name := range names {
+		if _, exists := known[name]; !exists {
+			check(fmt.Errorf("unknown %s %q", kind, name))
+		}
+	}
+	return names
+}
+
+// runPhases takes one fleet of Go clients through all phases.
+func runPhases() {
 	// Real instances do not share a garbage collector that scans all their stacks. So it runs between the phases.
 	debug.SetGCPercent(-1)
 	debug.SetMemoryLimit(int64(*size+250) << 21)
-	names := strings.FieldsFunc(*phaseList, func(r rune) bool { return r == ',' })
-	for _, name := range names {
-		if phases[name] == nil {
-			check(fmt.Errorf("unknown phase %q", name))
-		}
-	}
+	names := choose("phase", *phaseList, phases)
 	f := &fleet{cluster: newCluster(), instances: make([]*instance, *size)}
 	fmt.Fprintln(os.Stderr, "after a failure, the members' logs stay in", f.dir)
-	for member := range f.members {
-		f.start(member)
-	}
-	f.leader()
+	f.startAll()
 	if *users > 0 {
 		f.enableAuth()
 	}
@@ -81,9 +94,7 @@ func main() {
 	for _, name := range names {
 		f.run(name, phases[name])
 	}
-	for member := range f.members {
-		f.stop(member, syscall.SIGKILL)
-	}
+	f.close()
 	check(os.RemoveAll(f.dir))
 }
 

@@ -29,3 +29,14 @@ func report(phase string, figures map[string]any, lost map[string]int) {
 	}
 	check(json.NewEncoder(os.Stdout).Encode(line))
 }
+
+// reportScenario prints what one library has lost in a scenario as one line of JSON.
+func reportScenario(scenario, route, library string, writes int, lost losses) {
+	check(json.NewEncoder(os.Stdout).Encode(struct {
+		Scenario string `json:"scenario"`
+		Route    string `json:"route"`
+		Library  string `json:"library"`
+		Expected int    `json:"expected_events"`
+		losses
+	}{scenario, route, library, writes * *size, lost}))
+}

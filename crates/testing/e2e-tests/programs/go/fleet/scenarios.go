@@ -1,0 +1,60 @@
+package main
+
+import (
+	"syscall"
+	"time"
+)
+
+// scenario is a failure that the fleets of other libraries go through.
+type scenario struct {
+	// Whether a loss fails the run. In the other scenarios, the outcome depends on the clients' settings.
+	mustBeLossless bool
+	// Runs before the members start, if set.
+	prepare func(*cluster)
+	inject  func(*cluster)
+}
+
+var scenarios = map[string]scenario{
+	"kill-leader": {mustBeLossless: true, inject: func(c *cluster) { c.stop(c.leader(), syscall.SIGKILL) }},
+	"kill-follower": {
+		mustBeLossless: true,
+		prepare:        func(c *cluster) { c.flags = []string{"--auth-token-ttl", "10"} },
+		inject: func(c *cluster) {
+			// Until every token is older than its TTL.
+			sleep(12)
+			c.stop(c.follower(), syscall.SIGKILL)
+		},
+	},
+	"restart": {mustBeLossless: true, inject: func(c *cluster) {
+		for member := range c.members {
+			c.stop(member, syscall.SIGTERM)
+			c.start(member)
+			c.leads(member)
+			sleep(5)
+		}
+	}},
+	"freeze": {inject: func(c *cluster) {
+		process := c.members[c.follower()].Process
+		check(process.Signal(syscall.SIGSTOP))
+		sleep(*ttl + 10)
+		check(process.Signal(syscall.SIGCONT))
+	}},
+	"partition": {
+		prepare: func(c *cluster) { c.relay = startRelay(c.peerURLs) },
+		inject: func(c *cluster) {
+			leader := c.leader()
+			c.relay.isolated.Store(&isolation{member: leader, pid: c.members[leader].Process.Pid})
+			sleep(*ttl + 10)
+			c.relay.isolated.Store(nil)
+		},
+	},
+	"outage": {inject: func(c *cluster) {
+		c.killAll()
+		sleep(15)
+		c.startAll()
+	}},
+}
+
+func sleep(seconds int) {
+	time.Sleep(time.Duration(seconds) * time.Second)
+}
