@@ -9,8 +9,10 @@ const DOCS: &str = "../../../docs";
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed={DOCS}");
     let mut names = Vec::new();
-    for entry in std::fs::read_dir(DOCS)? {
-        names.push(entry?.file_name().to_string_lossy().into_owned());
+    for directory in ["", "tutorials/"] {
+        for entry in std::fs::read_dir(Path::new(DOCS).join(directory))? {
+            names.push(format!("{directory}{}", entry?.file_name().to_string_lossy()));
+        }
     }
     names.retain(|name| {
         name.ends_with(".md") && !["ARCHITECTURE.md", "README.md", "benchmarks.md"].contains(&&**name)
@@ -18,8 +20,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     names.sort();
     let mut pages = String::new();
     for name in &names {
-        let text = std::fs::read_to_string(Path::new(DOCS).join(name))?;
-        writeln!(pages, "({name:?}, {:?}),", render(&text, &names))?;
+        let mut text = std::fs::read_to_string(Path::new(DOCS).join(name))?;
+        if name == "SUMMARY.md" {
+            text = contents(&text, &names);
+        }
+        let title = text.lines().find_map(|line| line.strip_prefix("# "));
+        let title = title.unwrap_or(name).replace('`', "");
+        writeln!(pages, "({name:?}, {title:?}, {:?}),", render(name, &text, &names))?;
     }
     std::fs::write(
         Path::new(&std::env::var("OUT_DIR")?).join("manual.rs"),
@@ -28,8 +35,23 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
+/// Returns the table of contents with only the pages in `names`, and the sections that have any.
+fn contents(summary: &str, names: &[String]) -> String {
+    let mut text = String::from("# Manual\n");
+    let mut heading = None;
+    for line in summary.lines() {
+        if line.starts_with("# ") {
+            heading = Some(format!("\n#{line}\n\n"));
+        } else if names.iter().any(|name| line.ends_with(&format!("]({name})"))) {
+            text.extend(heading.take());
+            text.extend([line, "\n"]);
+        }
+    }
+    text
+}
+
 /// Leaves out markup and images, and keeps only the text of links to files that are not among `names`.
-fn render(text: &str, names: &[String]) -> String {
+fn render(page: &str, text: &str, names: &[String]) -> String {
     let (mut events, mut keeps_link) = (Vec::new(), true);
     for (mut event, range) in Parser::new_ext(text, Options::ENABLE_TABLES).into_offset_iter() {
         match &mut event {
@@ -44,8 +66,12 @@ fn render(text: &str, names: &[String]) -> String {
             Event::Start(Tag::Table(alignments)) => alignments.fill(Alignment::None),
             Event::Start(Tag::Link { dest_url, .. }) => {
                 let file = dest_url.split('#').next().unwrap_or_default();
-                keeps_link =
-                    file.is_empty() || file.starts_with("https:") || names.iter().any(|name| name == file);
+                let target = match (page.split_once('/'), file.strip_prefix("../")) {
+                    (None, _) => file.to_owned(),
+                    (Some(_), Some(outside)) => outside.to_owned(),
+                    (Some((directory, _)), None) => format!("{directory}/{file}"),
+                };
+                keeps_link = file.is_empty() || file.starts_with("https:") || names.contains(&target);
             }
             _ => {}
         }

@@ -57,13 +57,14 @@ files! {
     "cluster.js",
     "confirm.js",
     "connection.js",
+    "deleted.js",
     "dom.js",
     "edit.js",
     "editor.js",
     "failure.js",
     "format.js",
     "icon.svg",
-    "importfile.js",
+    "import.js",
     "instances.js",
     "jsoncheck.js",
     "linediff.js",
@@ -105,6 +106,7 @@ files! {
     "ui.js",
     "value.js",
     "watch.js",
+    "watchers.js",
 }
 
 /// The first page, in which the paths of all files are inserted.
@@ -118,7 +120,7 @@ static HASH: LazyLock<String> = LazyLock::new(|| {
         hash.update(path);
         hash.update(content);
     }
-    for (_, body) in manual::PAGES {
+    for (_, _, body) in manual::PAGES {
         hash.update(body);
     }
     let digest = hash.finalize();
@@ -214,7 +216,7 @@ mod tests {
     #[test]
     fn the_pages_stay_small() {
         let bytes: usize = FILES.iter().map(|(_, content)| content.len()).sum();
-        assert!(bytes < 300_000, "{bytes} bytes");
+        assert!(bytes < 320_000, "{bytes} bytes");
     }
 
     /// Fault: a key or value with markup is interpreted as a part of the page, or the page loads files of other hosts.

@@ -3,18 +3,19 @@
 use crate::{Page, version};
 use std::borrow::Cow;
 
-/// The name and the body of each page.
-pub(crate) const PAGES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/manual.rs"));
+/// The path, the title and the body of each page.
+pub(crate) const PAGES: &[(&str, &str, &str)] = include!(concat!(env!("OUT_DIR"), "/manual.rs"));
 
 pub(crate) fn find(name: &str) -> Option<Page> {
     let name = if name.is_empty() { "SUMMARY.md" } else { name };
-    let (name, body) = PAGES.iter().find(|(page, _)| *page == name)?;
+    let (_, title, body) = PAGES.iter().find(|(page, ..)| *page == name)?;
     let version = version();
+    let console = "../".repeat(name.split('/').count());
     let page = format!(
         r#"<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
-<title>{name} · Quorate</title><link rel="icon" href="../{version}/icon.svg"><link rel="stylesheet" href="../{version}/style.css"></head>
-<body class="manual"><nav><a href="../">Console</a> <a href="./">Manual</a></nav><article role="main">{body}</article></body></html>"#
+<title>{title} · Quorate</title><link rel="icon" href="{console}{version}/icon.svg"><link rel="stylesheet" href="{console}{version}/style.css"></head>
+<body class="manual"><nav><a href="{console}">Console</a> <a href="{console}docs/">Manual</a></nav><article role="main">{body}</article></body></html>"#
     );
     Some(Page {
         content_type: "text/html; charset=utf-8",
@@ -28,16 +29,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_front_page_has_a_title_and_links_every_entry() {
+        let page = String::from_utf8(find("").unwrap().content.into_owned()).unwrap();
+        assert!(page.contains("<title>Manual · Quorate</title>"));
+        assert!(page.contains("href=\"tutorials/locks.md\""));
+        assert_eq!(page.matches("<li>").count(), page.matches("<li><a ").count());
+    }
+
+    #[test]
     fn every_link_between_the_pages_finds_its_section() {
         assert!(crate::find("docs/").is_some() && crate::find("docs/emergency.md").is_some());
-        for (name, body) in PAGES {
+        for (name, _, body) in PAGES {
             let links = body
                 .split("href=\"")
                 .skip(1)
                 .map(|rest| rest.split('"').next().unwrap());
             for link in links.filter(|link| !link.starts_with("https:")) {
                 let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
-                let page = find(if file.is_empty() { name } else { file }).expect(link);
+                let directory = &name[..name.find('/').map_or(0, |slash| slash + 1)];
+                let path = format!("{directory}{file}").replace("tutorials/../", "");
+                let page = find(if file.is_empty() { name } else { &path }).expect(link);
                 let has_section =
                     String::from_utf8_lossy(&page.content).contains(&format!("id=\"{anchor}\""));
                 assert!(anchor.is_empty() || has_section, "{name}: {link}");

@@ -5,6 +5,7 @@ import * as connection from './connection.js';
 import * as session from './session.js';
 
 const TIMEOUT_MS = 10_000;
+const IMPORT_TIMEOUT_MS = 60_000;
 
 // Relative to this file, so that the console also works behind a proxy that serves the member under another path.
 export const BASE = new URL('../../v3/', import.meta.url);
@@ -28,11 +29,11 @@ export async function read(path, body, signal) {
  * Sends a change, once: it might have been executed although the response was lost. A failure has the `outcome`
  * `not-applied`, `applied` or `unknown`, or none if nothing was sent.
  */
-export async function write(path, body) {
+export async function write(path, body, signal) {
   for (;;) {
     const { token } = session.state;
     try {
-      return await once(path, body);
+      return await once(path, body, signal);
     } catch (failure) {
       // A request without a valid token was not executed.
       failure.outcome ??= failure.needsLogin || failure.blamesRequest ? 'not-applied' : 'unknown';
@@ -115,7 +116,8 @@ async function send(path, body, signal) {
   if (session.state.token) headers.Authorization = session.state.token;
   if (path === 'auth/authenticate') headers['Grpc-Metadata-Quorate-Status-Login'] = 'true';
   const timeout = new AbortController();
-  const timer = setTimeout(() => timeout.abort(), TIMEOUT_MS);
+  const limit = path === 'console/preview-import' ? IMPORT_TIMEOUT_MS : TIMEOUT_MS;
+  const timer = setTimeout(() => timeout.abort(), limit);
   let response;
   try {
     response = await fetch(new URL(path, BASE), {
@@ -127,7 +129,7 @@ async function send(path, body, signal) {
     });
   } catch (error) {
     if (signal?.aborted) throw error;
-    throw new Failure(null, timeout.signal.aborted ? 'no response within 10 seconds' : 'the connection failed');
+    throw new Failure(null, timeout.signal.aborted ? `no response within ${limit / 1000} seconds` : 'the connection failed');
   } finally {
     clearTimeout(timer);
   }

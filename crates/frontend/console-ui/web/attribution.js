@@ -91,13 +91,18 @@ export function remainingView({ id, granted_ttl: granted, remaining_ms: remainin
   return granted && Number(remaining) >= 0 ? ttlView(Number(remaining) / 1000, Number(granted)) : countdown(id);
 }
 
+/** @param {string} id */
+export function memberName(id) {
+  /** @type {{ id: string, name?: string }[]} */
+  const members = cluster.members();
+  return members.find((member) => member.id === id)?.name || hex(id);
+}
+
 /**
  * @param {string[] | undefined} ids Members that have not contributed to a response.
  * @param {string} consequence
  */
 export function missingNote(ids, consequence = 'owners may be out of date') {
-  /** @type {{ id: string, name?: string }[]} */
-  const members = cluster.members();
-  const names = ids?.map((id) => members.find((member) => member.id === id)?.name || hex(id));
+  const names = ids?.map(memberName);
   return names?.length > 0 && h('p', { class: 'muted small' }, `No data from ${names.join(', ')}, so ${consequence}.`);
 }

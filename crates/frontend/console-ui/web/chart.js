@@ -57,6 +57,7 @@ export function chart(title, samples, lines, format, { spanMax, marks }) {
   const events = marks
     .filter((time) => time >= now - span && time <= now)
     .map((time) => h('line', { class: 'event', x1: x({ time }), x2: x({ time }), y1: TOP, y2: HEIGHT - BOTTOM }));
+  const legend = events.length > 0 && h('a', { class: 'label event-legend', href: '#/events' }, 'Warning event');
   const times = [0, 1, 2, 3, 4].map((number) => {
     const time = (Math.floor(now / 1000 / step) - number) * step * 1000;
     const at = x({ time });
@@ -85,7 +86,7 @@ export function chart(title, samples, lines, format, { spanMax, marks }) {
   return h(
     'section',
     { class: 'card chart' },
-    h('h2', {}, title),
+    h('div', { class: 'page-head' }, h('h2', {}, title), legend),
     h('div', { class: 'chart-values' }, values, marked && h('span', { class: 'muted' }, time(marked.time))),
     h(
       'svg',

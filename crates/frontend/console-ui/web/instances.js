@@ -6,6 +6,7 @@ import { hex } from './format.js';
 
 const KEYS_MAX = 20_000;
 const URL_SCHEME_END = /:\/\//;
+const ADDRESS_FIELD = /^(addr|address|endpoints?|url|host|ip)$/i;
 const decoder = new TextDecoder();
 
 /**
@@ -60,6 +61,46 @@ export function matches(text, { key, value }, { user, certificate, address, libr
   const isAscii = /^[ -~]*$/.test(text);
   const decoded = [key, value ?? ''].map((base64) => (isAscii ? atob(base64) : decoder.decode(fromBase64(base64))));
   return [...decoded, user, certificate, address, library].some((part) => part?.toLowerCase().includes(text));
+}
+
+/**
+ * Splits a JSON object into addresses and tags such as `zone=a`. Other values have neither.
+ * @param {string} value
+ * @returns {{ addresses: string[], tags: string[] }}
+ */
+export function registration(value) {
+  const text = decoder.decode(fromBase64(value));
+  /** @type {(name: string, item: unknown, context?: { source?: string }) => unknown} */
+  const asWritten = (_, item, context) => (typeof item === 'number' ? (context?.source ?? item) : item);
+  let record;
+  try {
+    record = /^\s*\{/.test(text) ? JSON.parse(text, asWritten) : {};
+  } catch {
+    // The member cuts long values.
+    return { addresses: /"Addr":\s*"([^"\\]+)"/.exec(text)?.slice(1) ?? [], tags: [] };
+  }
+  // etcd's naming package stores an operation, which is always "add".
+  if (record.Addr) delete record.Op;
+  const fields = leaves(record, '');
+  const hosts = fields.filter(([name]) => ADDRESS_FIELD.test(name));
+  const port = hosts.length === 1 && !hosts[0][1].includes(':') && fields.find(([name]) => /^port$/i.test(name));
+  const others = fields.filter((field) => field !== port && !hosts.includes(field));
+  return {
+    addresses: hosts.map(([, host]) => (port ? `${host}:${port[1]}` : host)),
+    tags: others.map((field) => field.join('=').replace(/^(meta|metadata|tags)[.=]/i, '')),
+  };
+}
+
+/**
+ * @param {unknown} item
+ * @param {string} path
+ * @returns {[string, string][]}
+ */
+function leaves(item, path) {
+  if (item === null || item === '') return [];
+  if (typeof item !== 'object') return [[path, String(item)]];
+  if (Array.isArray(item)) return item.flatMap((element) => leaves(element, path));
+  return Object.entries(item).flatMap(([name, child]) => leaves(child, path ? `${path}.${name}` : name));
 }
 
 /**

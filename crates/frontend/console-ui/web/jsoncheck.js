@@ -11,7 +11,7 @@ const EXPECTED = { value: 'a value', name: 'a name in double quotes', colon: 'a 
  * @param {number} offset
  * @returns {string}
  */
-export function place(text, offset) {
+function place(text, offset) {
   const lines = text.slice(0, offset).split('\n');
   return `line ${lines.length}, column ${lines[lines.length - 1].length + 1}`;
 }
@@ -49,33 +49,6 @@ export function jsonError(text) {
     }
     before = token;
   }
-}
-
-/**
- * Returns the members of a valid JSON object with their text as it was written. `JSON.parse` would round large numbers,
- * and drop a member whose name is repeated.
- * @param {string} text
- * @returns {{ name: string, offset: number, source: string }[]}
- */
-export function objectMembers(text) {
-  const next = () => TOKEN.exec(text)?.[1] ?? '';
-  const members = [];
-  TOKEN.lastIndex = 0;
-  next();
-  for (let name = next(); name.startsWith('"'); name = next()) {
-    const offset = TOKEN.lastIndex - name.length;
-    next();
-    const start = TOKEN.lastIndex;
-    let depth = 0;
-    do {
-      const token = next();
-      if (token === '{' || token === '[') depth++;
-      else if (token === '}' || token === ']') depth--;
-    } while (depth > 0);
-    members.push({ name: JSON.parse(name), offset, source: text.slice(start, TOKEN.lastIndex).trim() });
-    next();
-  }
-  return members;
 }
 
 /**

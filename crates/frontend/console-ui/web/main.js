@@ -1,5 +1,6 @@
 // Entry point: the frame around the pages, their addresses, and the keys that work everywhere.
 
+import * as api from './api.js';
 import * as cluster from './cluster.js';
 import { confirmationView } from './confirm.js';
 import * as connection from './connection.js';
@@ -38,6 +39,7 @@ const PAGES = {
 let current = null;
 let isHelpOpen = false;
 let shownHash = null;
+let certificateLogin = '';
 
 function isUnsaved() {
   return Boolean(current && PAGES[current].page.isUnsaved?.());
@@ -82,6 +84,8 @@ function navigation() {
         h('span', { class: 'short' }, short ?? title),
       ),
     ),
+    // In a new tab, because leaving the page ends the login.
+    h('a', { href: 'docs/', target: '_blank' }, icon('manual'), 'Manual'),
   );
 }
 
@@ -137,10 +141,20 @@ function header() {
       h('input', { type: 'checkbox', role: 'switch', checked: isEditing, onchange: toggleEditing }),
       'Editing',
     ),
-    session.isFixed ? user && h('span', { class: 'muted' }, user) : loginButton(user, needsUser),
+    session.isFixed ? fixedLogin(user, needsUser) : loginButton(user, needsUser),
     iconButton('theme', `Theme: ${settings.theme}`, nextTheme),
     iconButton('help', 'Keyboard shortcuts', toggleHelp, { class: 'icon-button desktop' }),
   );
+}
+
+/** `quoratectl console` passes on no name for a certificate login. Only the `root` role may list the users. */
+function fixedLogin(user, needsUser) {
+  if (!user && needsUser && !certificateLogin) {
+    certificateLogin = 'certificate';
+    api.read('auth/user/list').then(() => (certificateLogin = 'root (certificate)'), () => {}).then(redraw);
+  }
+  const name = user || (needsUser && certificateLogin);
+  return name && h('span', { class: 'muted user' }, name);
 }
 
 function loginButton(user, needsUser) {

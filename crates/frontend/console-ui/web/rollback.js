@@ -1,12 +1,12 @@
 // Returns a prefix to an earlier revision, by the same rules as `quoratectl rollback`.
 
 import * as api from './api.js';
-import { decode, plain, size } from './bytes.js';
+import { decode, size } from './bytes.js';
 import { h } from './dom.js';
 import { changeAll, changeAtomically, fitsOneTransaction } from './edit.js';
 import { bytes, count, plural } from './format.js';
 import { diffView } from './linediff.js';
-import { preview, undoHint } from './transfer.js';
+import { prefixNames, preview, undoHint } from './transfer.js';
 
 // Both versions of each key are in the memory of the browser.
 const KEYS_MAX = 10_000;
@@ -40,19 +40,20 @@ export function prefixesOf(open, key) {
 
 /**
  * Returns the dialog that undoes a revision and all later ones.
- * @param {string} prefix
- * @param {string | null} first The first revision to undo; `null` for the last one that changed the prefix.
+ * @param {string[]} prefixes
+ * @param {string | null} first The first revision to undo; `null` for the last one that changed the first prefix.
  * @param {(hasChanged: boolean) => void} close
+ * @param {Set<string>} [only] Leaves all other keys as they are.
  */
-export function rollback(prefix, first, close) {
+export function rollback(prefixes, first, close, only) {
   let target = '';
-  let undoRevision = '';
+  const writer = undoable(fitsOneTransaction);
   let leased = 0;
   let isRestricted = false;
 
   /** @param {AbortSignal} signal */
   async function compare(signal) {
-    target = String(BigInt(first ?? (await lastChange(prefix, signal))) - 1n);
+    target = String(BigInt(first ?? (await lastChange(prefixes[0], signal))) - 1n);
     /** @type {Change[]} */
     const changes = [];
     let length = 0;
@@ -60,6 +61,7 @@ export function rollback(prefix, first, close) {
     /** @param {Part} part */
     const receive = (part) => {
       for (const { event } of part.changes ?? []) {
+        if (only && !only.has(event.kv.key)) continue;
         length += size(event.kv.value) + size(event.prev_kv?.value);
         if (event.kv.lease || event.prev_kv?.lease) leased++;
         else changes.push(reverse(event, changes.length < DIFFS_MAX));
@@ -71,38 +73,26 @@ export function rollback(prefix, first, close) {
       cursor = part.cursor ?? '';
       isRestricted ||= Boolean(part.restricted);
     };
-    do {
-      await api.stream('console/diff', { prefix, from_revision: target, limit: KEYS_MAX, cursor }, signal, receive);
-    } while (cursor);
+    for (const prefix of prefixes) {
+      do {
+        await api.stream('console/diff', { prefix, from_revision: target, limit: KEYS_MAX, cursor }, signal, receive);
+      } while (cursor);
+    }
     return changes;
   }
 
   /** @param {Change[]} changes */
   function notes(changes) {
-    const atomicity = fitsOneTransaction(changes)
-      ? 'All keys change in one transaction.'
-      : 'This is not atomic: it needs several transactions, and clients will see the states in between.';
+    const atomicity = atomicityNote(fitsOneTransaction(changes));
     return [
       changes.length > 0 && `These keys return to revision ${count(target)}. ${atomicity}`,
-      leased > 0 && `Skipping ${plural(leased, 'key')} with a lease, so that no lock is revived or broken.`,
+      leaseNote(leased),
       isRestricted && 'Only keys that you can read are included.',
     ];
   }
 
-  /**
-   * @param {Change[]} changes
-   * @param {(done: number, skipped: number) => void} progress
-   */
-  async function apply(changes, progress) {
-    const { header } = await api.read('kv/range', { key: changes[0].key, count_only: true }, undefined);
-    undoRevision = header.revision;
-    if (!fitsOneTransaction(changes)) await changeAll(changes, progress);
-    else if (await changeAtomically(changes)) progress(changes.length, 0);
-    else throw new Error('another client changed one of these keys after the preview, so nothing was changed');
-  }
-
   return preview({
-    title: `Roll back ${plain(prefix, 60)}?`,
+    title: `Roll back ${prefixNames(prefixes)}?`,
     prepare: (/** @type {AbortSignal} */ signal) =>
       compare(signal).catch((error) => {
         throw error.isCompacted ? new Error(`Revision ${count(target)} has been compacted. ${OTHER_SOURCES}`) : error;
@@ -111,9 +101,44 @@ export function rollback(prefix, first, close) {
     isDangerous: true,
     close,
     notes,
-    apply,
-    afterwards: () => undoHint(prefix, undoRevision),
+    apply: writer.apply,
+    // The page of a single key has no "Compare revisions".
+    afterwards: () => !only?.has(prefixes[0]) && undoHint(prefixes, writer.before),
   });
+}
+
+/**
+ * Returns a writer that applies previewed changes, and remembers the revision `before` them.
+ * @param {(changes: Change[]) => boolean} isAtomic
+ */
+export function undoable(isAtomic) {
+  const writer = {
+    before: '',
+    /**
+     * @param {Change[]} changes
+     * @param {(done: number, skipped: number) => void} progress
+     */
+    async apply(changes, progress) {
+      const { header } = await api.read('kv/range', { key: changes[0].key, count_only: true }, undefined);
+      writer.before = header.revision;
+      if (!isAtomic(changes)) await changeAll(changes, progress);
+      else if (await changeAtomically(changes)) progress(changes.length, 0);
+      else throw new Error('another client changed one of these keys after the preview, so nothing was changed');
+    },
+  };
+  return writer;
+}
+
+/** @param {boolean} isAtomic */
+export function atomicityNote(isAtomic) {
+  return isAtomic
+    ? 'All keys change in one transaction.'
+    : 'This is not atomic: it needs several transactions, and clients will see the states in between.';
+}
+
+/** @param {number} leased */
+export function leaseNote(leased) {
+  return leased > 0 && `Skipping ${plural(leased, 'key')} with a lease, so that no lock is revived or broken.`;
 }
 
 /**
@@ -149,10 +174,10 @@ function reverse({ type, kv, prev_kv: old }, showsValues) {
 
 /**
  * @param {string} current
- * @param {string} old
+ * @param {string} next
  */
-function valueDiff(current, old) {
-  if (current === old || size(current) + size(old) > DIFF_BYTES_MAX) return null;
-  const [before, after] = [decode(current), decode(old)];
+export function valueDiff(current, next) {
+  if (current === next || size(current) + size(next) > DIFF_BYTES_MAX) return null;
+  const [before, after] = [decode(current), decode(next)];
   return before !== null && after !== null && h('div', {}, diffView(before, after));
 }

@@ -1,16 +1,14 @@
-// Export, import and deletion of many keys. Import and deletion show what they would change before they do it.
+// Export and deletion of many keys, and the dialog that previews any change of many keys.
 
 import * as api from './api.js';
 import { fromBase64, plain, prefixRange, size, toBase64 } from './bytes.js';
 import { h, redraw } from './dom.js';
 import { changeAll } from './edit.js';
 import { bytes, count, plural } from './format.js';
-import { fileText, parseImport } from './importfile.js';
 import * as session from './session.js';
 import { announce, badge, button, bytesText, dialog, download, failureView, fileName } from './ui.js';
 
 const PART = 500;
-const READS = 100;
 // All of it is in the memory of the browser.
 const EXPORT_BYTES_MAX = 500_000_000;
 const DELETE_KEYS_MAX = 100_000;
@@ -31,14 +29,19 @@ async function eachPart(prefix, options, signal, receive) {
   }
 }
 
-/** Saves all keys with the prefix as a file. It has the format of `quoratectl get --prefix -w json`. */
+/** Saves the keys under the prefix that have no lease. The file has the format of `quoratectl get --prefix -w json`. */
 export async function exportKeys(prefix) {
   const parts = [];
-  let [keys, length, at] = [0, 0, '0'];
+  let [keys, leased, length] = [0, 0, 0];
+  let at;
   try {
     await eachPart(prefix, {}, undefined, (kvs, _, revision) => {
-      if (keys === 0) at = revision;
+      at ??= revision;
       for (const kv of kvs) {
+        if (kv.lease) {
+          leased++;
+          continue;
+        }
         // An import rejects a file without any value.
         const text = `${keys++ ? ',\n' : ''}${JSON.stringify({ ...kv, value: kv.value ?? '' })}`;
         length += text.length;
@@ -55,12 +58,18 @@ export async function exportKeys(prefix) {
   }
   const text = [`{"header":{"revision":"${at}"},"kvs":[\n`, ...parts, `\n],"count":"${keys}"}\n`];
   download(fileName(prefix, 'json'), text, 'application/json');
-  announce(`Exported ${plural(keys, 'key')} at revision ${count(at)}`);
+  const skipped = leased > 0 ? ` Skipped ${plural(leased, 'key')} with a lease.` : '';
+  announce(`Exported ${plural(keys, 'key')} at revision ${count(at)}.${skipped}`);
 }
 
 /** Returns the sentence that tells how to undo a change of many keys, which can span several revisions. */
-export function undoHint(prefix, revision) {
-  return `To undo this, open "Compare revisions" for ${plain(prefix, 60)}, and roll back to revision ${revision}.`;
+export function undoHint(prefixes, revision) {
+  if (prefixes.includes('')) return `To undo this and all later changes, run "quoratectl rollback --all --to-revision ${revision}".`;
+  return `To undo this, open "Compare revisions" for ${prefixNames(prefixes)}, and roll back to revision ${revision}.`;
+}
+
+export function prefixNames(prefixes) {
+  return prefixes.map((prefix) => plain(prefix, 60) || 'these keys').join(', ');
 }
 
 /** Returns the dialog that deletes all keys with a prefix. */
@@ -84,48 +93,18 @@ export function deletion(prefix, close) {
     },
     action: (changes) => `Delete ${plural(changes.length, 'key')}`,
     isDangerous: true,
-    afterwards: () => undoHint(prefix, before),
+    afterwards: () => undoHint([prefix], before),
     close,
   });
-}
-
-/** Returns the dialog that writes the keys of a file. The names in plain JSON follow the prefix. */
-export function importing(file, prefix, close) {
-  return preview({
-    title: 'Import these keys?',
-    prepare: async (signal) => {
-      const text = fileText(new Uint8Array(await file.arrayBuffer()));
-      return compare(parseImport(text, prefix), signal);
-    },
-    action: (changes) => `Write ${plural(changes.length, 'key')}`,
-    close,
-  });
-}
-
-/** Adds the present revisions, and leaves out keys that have the same value already. */
-async function compare(entries, signal) {
-  const changes = [];
-  let same = 0;
-  for (let start = 0; start < entries.length; start += READS) {
-    const part = entries.slice(start, start + READS);
-    const success = part.map(({ key }) => ({ request_range: { key } }));
-    const { responses = [] } = await api.read('kv/txn', { success }, signal);
-    part.forEach((entry, i) => {
-      const kv = responses[i]?.response_range?.kvs?.[0];
-      if (kv && (kv.value ?? '') === entry.value) same++;
-      else changes.push({ ...entry, revision: kv?.mod_revision ?? '0', kind: kv ? 'changed' : 'created' });
-    });
-  }
-  changes.same = same;
-  return changes;
 }
 
 /**
  * Returns a dialog that first shows the changes, then carries them out, then shows the result. Optionally, `notes`
  * returns sentences for the preview, `afterwards` one for the result, and `apply` replaces `changeAll`.
+ * `controls(refresh)` returns fields that the preview depends on.
  */
-export function preview({ title, prepare, action, isDangerous, close, notes, apply, afterwards }) {
-  const controller = new AbortController();
+export function preview({ title, prepare, action, isDangerous, close, notes, apply, afterwards, controls = undefined }) {
+  let controller = null;
   let changes = null;
   let failure = null;
   let result = null;
@@ -133,14 +112,24 @@ export function preview({ title, prepare, action, isDangerous, close, notes, app
   // A preview changes nothing, so it also opens while editing is off.
   const offersEditing = !session.state.isEditing;
 
-  prepare(controller.signal)
-    .then(
-      (prepared) => (changes = prepared),
-      (error) => (failure = error),
-    )
-    .finally(redraw);
+  function refresh() {
+    controller?.abort();
+    controller = new AbortController();
+    const { signal } = controller;
+    changes = null;
+    failure = null;
+    redraw();
+    prepare(signal)
+      .then(
+        (prepared) => signal.aborted || (changes = prepared),
+        (error) => signal.aborted || (failure = error),
+      )
+      .finally(redraw);
+  }
 
   async function run() {
+    // The button stays until the next frame.
+    if (!changes || result) return;
     isRunning = true;
     result = { done: 0, skipped: 0 };
     redraw();
@@ -229,19 +218,21 @@ export function preview({ title, prepare, action, isDangerous, close, notes, app
       unknown > 0 && h('p', {}, `The outcome is unknown for ${plural(unknown, 'key')}. A new preview shows what is left.`),
       failure && rest > 0 && h('p', {}, `Not done: ${plural(rest, 'key')}.`),
       skipped > 0 && h('p', {}, `Skipped because of changes since the preview: ${plural(skipped, 'key')}.`),
-      !isRunning && made + unknown > 0 && afterwards && h('p', {}, afterwards()),
+      !isRunning && made + unknown > 0 && afterwards && h('p', {}, afterwards(changes)),
     );
   }
 
+  refresh();
   return {
     view: () =>
       dialog(
         title,
         end,
+        !result && controls?.(refresh),
         failure &&
           !result &&
           (failure.code === undefined
-            ? h('p', { class: 'notice critical', role: 'alert' }, failure.message)
+            ? h('p', { class: 'notice critical lines', role: 'alert' }, failure.message)
             : failureView(failure)),
         !changes && !failure && h('p', { class: 'loading', role: 'status' }, 'Reading keys…'),
         changes && !result && !failure && list(),

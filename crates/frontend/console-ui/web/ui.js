@@ -16,6 +16,7 @@ const ICONS = {
   access: 'M8 7.5a2.5 2.5 0 1 0 0-5 2.5 2.5 0 0 0 0 5M3 13.5c.6-2.5 2.5-3.8 5-3.800s4.4 1.3 5 3.8',
   requests: 'M2 4h7M2 8h12M2 12h4M11.5 4h1M8.5 12h1',
   events: 'M1.5 8h3l2-5 3 10 2-5h3',
+  manual: 'M8 4v9.5M8 4Q5.5 2 2 3v9.5q3.5-1 6 1q2.5-2 6-1V3q-3.5-1-6 1',
   chevron: 'M6 4l4 4-4 4',
   copy: 'M5.5 5.5h8v8h-8zM3.5 10.5h-1v-8h8v1',
   back: 'M9.5 3.5L5 8l4.5 4.5',
@@ -149,6 +150,11 @@ export function iconButton(name, label, onclick, props) {
 
 export function field(label, input, props) {
   return h('label', { class: 'field', ...props }, h('span', { class: 'label' }, label), input);
+}
+
+export function filterInput(label, value, set) {
+  const oninput = (event) => set(event.target.value);
+  return h('input', { type: 'search', size: 28, placeholder: label, 'aria-label': label, value, oninput });
 }
 
 /** Returns a badge; `kind` is `good`, `warning`, `critical` or nothing. */

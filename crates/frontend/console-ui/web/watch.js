@@ -1,9 +1,11 @@
 // Live changes of keys, through a WebSocket. A watch that was interrupted continues after the last event.
 
-import { BASE } from './api.js';
-import { Failure } from './failure.js';
+import { BASE, read } from './api.js';
+import { Code, Failure } from './failure.js';
 import * as connection from './connection.js';
 import * as session from './session.js';
+
+const outdated = (cause) => new Failure(Code.outOfRange, `${cause} while this page was disconnected`);
 
 /**
  * Watches a range. Calls `receive(events, revision)` for changes after `revision`, and `fail(failure)` if the watch
@@ -35,13 +37,23 @@ export function watch(range, revision, receive, fail) {
     connect();
   }
 
+  const isBehind = (header) => BigInt(header.revision) + 1n < next;
+
+  /** Tells a restored cluster from a member that lags. The watch would wait in silence for the old revision. */
+  async function checkHistory() {
+    const seen = next - 1n;
+    const { header } = await read('kv/range', { key: range.key, count_only: true });
+    if (!isClosed && BigInt(header.revision) < seen) fail(outdated('the cluster was restored'));
+  }
+
   async function handle({ result, error }, token) {
     if (isClosed) return;
     const reason = error?.message ?? (result.canceled ? (result.cancel_reason ?? 'the watch was canceled') : null);
     if (reason === null) {
+      if (result.created && isBehind(result.header)) checkHistory().catch(fail);
       const events = result.events ?? [];
       if (events.length === 0) return;
-      next = BigInt(result.header.revision) + 1n;
+      next = BigInt(events.at(-1).kv.mod_revision) + 1n;
       receive(events, result.header.revision);
       return;
     }
@@ -49,9 +61,7 @@ export function watch(range, revision, receive, fail) {
     socket.close();
     const failure = new Failure(error?.code ?? 2, reason);
     if (result?.compact_revision) {
-      // Changes between the last event and this revision cannot be read any more.
-      next = BigInt(result.compact_revision);
-      connect();
+      fail(outdated('the history was compacted'));
     } else if (failure.needsLogin) {
       await session.login(failure, token).then(connect, fail);
     } else if (failure.isTemporary) {

@@ -189,7 +189,7 @@ function asking(users, roles) {
       'div',
       { class: 'inline-form' },
       field(
-        'May',
+        'User',
         h(
           'select',
           { value: user.name, onchange: set('user') },
@@ -197,7 +197,7 @@ function asking(users, roles) {
         ),
       ),
       field(
-        'do this',
+        'Action',
         h(
           'select',
           { value: question.action, onchange: set('action') },
@@ -205,7 +205,7 @@ function asking(users, roles) {
         ),
       ),
       field(
-        'with this key?',
+        'Key',
         h('input', {
           class: 'mono',
           value: question.key,

@@ -1,4 +1,4 @@
-// One key: its value, history, and changes.
+// One key: its value, history, watchers, and changes.
 
 import * as api from '../api.js';
 import { approximateTime, authorView, loadAuthors } from '../attribution.js';
@@ -7,6 +7,7 @@ import { changeList } from '../changes.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { textEditor } from '../editor.js';
+import { Code } from '../failure.js';
 import { bytes, count } from '../format.js';
 import { diffView } from '../linediff.js';
 import { outcomeText, reportFailure } from '../outcome.js';
@@ -28,11 +29,13 @@ import {
 } from '../ui.js';
 import { formatName, isBinary, valueView } from '../value.js';
 import { watch } from '../watch.js';
+import { watcherList } from '../watchers.js';
 
 /** Returns the panel of a key. `onChanged` is called after a change of the key by this page. */
 export function keyPanel(key, onChanged) {
   let tab = 'value';
   let history = null;
+  let watchers = null;
   let author = null;
   let showAll = false;
   let changedAt = 0;
@@ -48,10 +51,7 @@ export function keyPanel(key, onChanged) {
 
   const value = resource(async (signal) => {
     const response = await api.read('console/value', { key }, signal);
-    endWatch ??= watch({ key }, response.header?.revision, changed, (failure) => {
-      watchFailure = failure;
-      redraw();
-    });
+    if (!watchers) endWatch ??= watch({ key }, response.header?.revision, changed, watchFailed);
     valueNode = null;
     if (response.kv) attribute(response.kv, signal);
     return response;
@@ -68,13 +68,45 @@ export function keyPanel(key, onChanged) {
   function changed() {
     changedAt = Date.now();
     setTimeout(redraw, 3000);
+    reload();
+  }
+
+  function reload() {
     history?.close();
     history = null;
     value.reload();
   }
 
+  function stopWatch() {
+    endWatch?.();
+    endWatch = null;
+    watchFailure = null;
+  }
+
+  function watchFailed(failure) {
+    if (isClosed) return;
+    if (failure.code === Code.outOfRange) {
+      // The page shows the current state, so it can do without the events that it has missed.
+      stopWatch();
+      reload();
+      announce(`Reloaded the key, because ${failure.message}`);
+    } else {
+      watchFailure = failure;
+      redraw();
+    }
+  }
+
   function select(next) {
     tab = next;
+    if (tab === 'watchers') {
+      // Through `quoratectl console` or a proxy, the page's own watch would look like that of a service.
+      stopWatch();
+      watchers ??= watcherList(key, (revision) => revision !== value.data.kv?.mod_revision && value.reload());
+    } else if (watchers) {
+      watchers.close();
+      watchers = null;
+      reload();
+    }
     redraw();
   }
 
@@ -298,14 +330,15 @@ export function keyPanel(key, onChanged) {
       isClosed = true;
       value.close();
       history?.close();
+      watchers?.close();
       endWatch?.();
     },
     view: () =>
       loaded(value, ({ kv, decoded }) => [
         head(kv, decoded),
         watchFailure &&
-          h('p', { class: 'muted small' }, `Live updates have stopped: ${watchFailure.message}.`),
-        kv || draft || tab === 'history'
+          h('p', { class: 'notice warning' }, `Live updates have stopped: ${watchFailure.message}.`),
+        kv || draft || tab !== 'value'
           ? null
           : empty('This key does not exist', 'It was deleted, or has expired. The history shows its last values.'),
         tabs(
@@ -313,10 +346,11 @@ export function keyPanel(key, onChanged) {
           [
             ['value', 'Value'],
             ['history', 'History'],
+            ['watchers', 'Watchers'],
           ],
           tab,
           select,
-          tab === 'history' ? historyTab() : (kv || draft) && valueTab(kv, decoded),
+          watchers?.view() ?? (tab === 'history' ? historyTab() : (kv || draft) && valueTab(kv, decoded)),
         ),
         isDeleting &&
           kv &&

@@ -20,6 +20,7 @@ const TARGETS = [
 
 // An address that ends with this is a prefix. In keys it is escaped.
 const PREFIX_MARK = '*';
+const DELETED = '*deleted';
 
 const tree = keyTree((node) => {
   location.hash = `#/keys/${toAddress(node.name)}${node.is_prefix ? PREFIX_MARK : ''}`;
@@ -40,14 +41,16 @@ export const keysPage = {
     if (next === address) return;
     panel?.close();
     address = next;
-    const isPrefix = address === '' || address.endsWith(PREFIX_MARK);
-    selected = fromAddress(isPrefix ? address.slice(0, -1) : address);
-    tree.selected = address === '' ? null : selected;
+    const isAll = address === '' || address === DELETED;
+    const isPrefix = isAll || address.endsWith(PREFIX_MARK);
+    selected = isAll ? '' : fromAddress(isPrefix ? address.slice(0, -1) : address);
+    tree.selected = isAll ? null : selected;
     tree.isPrefixSelected = isPrefix;
     const onChanged = () => tree.reload();
     panel = isPrefix
       ? prefixPanel(selected, { revision: () => cluster.overview.data?.header?.revision, onChanged })
       : keyPanel(selected, onChanged);
+    if (address === DELETED) panel.select('deleted');
     if (tree.top.isLoaded && tree.selected) tree.reveal(selected);
   },
   isUnsaved: () => Boolean(panel?.isUnsaved()),
@@ -65,7 +68,7 @@ export const keysPage = {
     h(
       'div',
       { class: `split${address ? ' has-selection' : ''}` },
-      h('section', { class: 'side', 'aria-label': 'All keys' }, searchForm(), results ? results.view() : treeView()),
+      h('section', { class: 'side', 'aria-label': 'All keys' }, searchForm(), results ? results.view() : [treeView(), deletedLink()]),
       h(
         'section',
         { class: 'panel card', 'aria-label': 'Selection' },
@@ -102,6 +105,11 @@ function treeView() {
       button('Refresh', () => tree.reload(), { class: 'quiet' }),
     ),
   ];
+}
+
+function deletedLink() {
+  const onclick = () => address === DELETED && panel.select('deleted');
+  return h('div', { class: 'side-foot' }, h('a', { href: `#/keys/${DELETED}`, onclick }, 'Recently deleted'));
 }
 
 function separatorChoice() {

@@ -2,15 +2,15 @@
 
 import * as api from '../api.js';
 import { loadOwners, missingNote, ownerView, remainingView, unknown } from '../attribution.js';
-import { h } from '../dom.js';
+import { h, redraw } from '../dom.js';
 import { Code } from '../failure.js';
 import { count, duration, hex, plural } from '../format.js';
-import { loadLeasedKeys } from '../instances.js';
+import { loadLeasedKeys, matches } from '../instances.js';
 import { pager } from '../pager.js';
 import { polled } from '../poll.js';
 import { resource } from '../resource.js';
 import { leaseTimes } from '../ttl.js';
-import { button, empty, keyLink, loaded, table } from '../ui.js';
+import { button, empty, filterInput, keyLink, loaded, table } from '../ui.js';
 
 // Each row needs a request.
 const PART = 50;
@@ -18,6 +18,7 @@ const KEYS_SHOWN = 5;
 const INTERVAL_MS = 3000;
 
 let selected = null;
+let filter = '';
 
 const leases = resource(async (signal) => {
   try {
@@ -33,9 +34,28 @@ const leases = resource(async (signal) => {
 const owners = polled((signal) => loadOwners({ leases: pages.slice(matching()).map(({ ID }) => ID) }, signal), INTERVAL_MS);
 const pages = pager(PART, 'leases', owners.reload);
 
+// The list has only IDs. The keys and owners of all leases are loaded when the user begins to filter.
+const searched = resource((signal) => loadLeasedKeys('', signal));
+
+function setFilter(text) {
+  if (!filter) searched.reload();
+  filter = text;
+  pages.reset();
+  redraw();
+}
+
+function refresh() {
+  leases.reload();
+  if (filter) searched.reload();
+}
+
 function matching() {
   const all = leases.data?.all ?? [];
-  return selected ? all.filter(({ ID }) => hex(ID) === selected) : all;
+  if (selected) return all.filter(({ ID }) => hex(ID) === selected);
+  const text = filter.trim().toLowerCase();
+  if (!text) return all;
+  const ids = new Set(searched.data?.keys.filter((item) => matches(text, item, item.lease.owner)).map(({ lease }) => lease.id));
+  return all.filter(({ ID }) => ids.has(ID) || hex(ID).padStart(16, '0').includes(text));
 }
 
 function details(id) {
@@ -50,21 +70,29 @@ export const leasesPage = {
   close() {
     leases.close();
     owners.close();
+    searched.close();
+    filter = '';
     pages.reset();
   },
   view: () => [
     h(
       'div',
-      { class: 'page-head' },
+      { class: 'page-head wrapped' },
       h('h1', {}, selected ? ['Lease ', h('span', { class: 'mono' }, selected)] : 'Leases'),
-      selected ? h('a', { class: 'button', href: '#/leases' }, 'All leases') : button('Refresh', leases.reload),
+      selected
+        ? h('a', { class: 'button', href: '#/leases' }, 'All leases')
+        : h('div', { class: 'actions' }, filterInput('Filter by ID, key or owner', filter, setFilter), button('Refresh', refresh)),
     ),
+    filter && searched.data?.cursor && h('p', { class: 'muted' }, `Only ${count(searched.data.keys.length)} keys are searched.`),
     loaded(leases, list),
   ],
 };
 
 function list({ all, isRestricted }) {
   const found = matching();
+  if (found.length === 0 && filter && !selected) {
+    return searched.data ? empty('No matching leases', 'A lease without keys is only found by its ID.') : loaded(searched);
+  }
   if (found.length === 0 && isRestricted) return empty('No leases to show', 'You only see leases with keys that you can read.');
   if (found.length === 0) {
     return selected
@@ -77,8 +105,8 @@ function list({ all, isRestricted }) {
   return h(
     'section',
     // Each new list needs the owners of its rows.
-    { class: 'card', key: leases.loadedAt, created: owners.reload },
-    !selected && h('p', { class: 'muted' }, plural(all.length, 'lease'), '. Their keys are deleted when they expire.'),
+    { class: 'card', key: `${leases.loadedAt}/${searched.loadedAt}/${filter}`, created: owners.reload },
+    !selected && h('p', { class: 'muted' }, filter && `${count(found.length)} of `, plural(all.length, 'lease'), '. Their keys are deleted when they expire.'),
     pages.view(found.length),
     table('Leases', columns, pages.slice(found), ({ ID }) => ID),
     missingNote(owners.data?.missing_members),

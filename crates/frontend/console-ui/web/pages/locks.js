@@ -6,20 +6,26 @@ import { plain } from '../bytes.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { count } from '../format.js';
+import { matches } from '../instances.js';
 import { reportFailure } from '../outcome.js';
 import { polled } from '../poll.js';
 import * as session from '../session.js';
 import { leaseLink } from '../ttl.js';
-import { announce, badge, button, bytesText, dialog, empty, keyLink, loaded } from '../ui.js';
+import { announce, badge, button, bytesText, dialog, empty, filterInput, keyLink, loaded } from '../ui.js';
 
 const INTERVAL_MS = 3000;
+const SHOWN = 100;
+// The server's limits.
+const LOCKS_MAX = 1000;
+const OWNERS_MAX = 10_000;
 
 let releasing = null;
+let filter = '';
 
 const locks = polled(async (signal) => {
-  const response = await api.read('console/locks', {}, signal);
+  const response = await api.read('console/locks', { limit: filter ? LOCKS_MAX : SHOWN }, signal);
   const claims = (response.locks ?? []).flatMap((found) => found.claims ?? []);
-  const owners = await loadOwners({ keys: claims.map(({ key }) => key) }, signal);
+  const owners = await loadOwners({ keys: claims.slice(0, OWNERS_MAX).map(({ key }) => key) }, signal);
   const byKey = new Map(owners.keys?.map((item) => [item.key, item]));
   for (const item of claims) {
     const details = byKey.get(item.key);
@@ -31,23 +37,48 @@ const locks = polled(async (signal) => {
 
 export const locksPage = {
   open: locks.reload,
-  close: locks.close,
+  close() {
+    locks.close();
+    filter = '';
+  },
   view: () => [
-    h('h1', {}, 'Locks and elections'),
+    h(
+      'div',
+      { class: 'page-head wrapped' },
+      h('h1', {}, 'Locks and elections'),
+      h('div', { class: 'actions' }, filterInput('Filter by name or owner', filter, setFilter)),
+    ),
     loaded(locks, ({ locks: found = [], cursor, restricted, owners }) => [
       found.length === 0 &&
         empty(
           'No locks or elections',
           'Locks appear here when clients use etcd’s Lock or Election API, or its client libraries.',
         ),
-      h('div', { class: 'locks' }, found.map(lock)),
+      found.length > 0 && matchingLocks(found),
       missingNote(owners.missing_members),
-      cursor && h('p', { class: 'muted' }, `Only the first ${count(found.length)} are shown.`),
+      cursor && h('p', { class: 'muted' }, `Only the first ${count(found.length)} are ${filter ? 'searched' : 'shown'}.`),
       restricted && h('p', { class: 'muted small' }, 'Only locks that you can read are shown.'),
     ]),
     releasing && releaseDialog(),
   ],
 };
+
+function setFilter(text) {
+  const needsMore = !filter && locks.data?.cursor;
+  filter = text;
+  if (needsMore) locks.reload();
+  redraw();
+}
+
+function matchingLocks(all) {
+  const text = filter.trim().toLowerCase();
+  const found = all.filter(({ claims = [] }) => !text || claims.some((item) => matches(text, item, item.details?.lease?.owner)));
+  if (found.length === 0) return empty('No matching locks');
+  return [
+    h('div', { class: 'locks' }, found.slice(0, SHOWN).map(lock)),
+    found.length > SHOWN && h('p', { class: 'muted' }, `And ${count(found.length - SHOWN)} more.`),
+  ];
+}
 
 function lock({ name, claims = [], count: total }) {
   const [holder, ...waiters] = claims;

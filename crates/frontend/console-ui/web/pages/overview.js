@@ -196,14 +196,14 @@ function columns(data) {
       cell: known((status) => share(status.db_bytes, status.db_quota_bytes, 'Quota used')),
     },
     {
-      title: 'Disk used',
+      title: 'Disk',
       isNumber: true,
       cell: known(({ disk_free_bytes: free, disk_total_bytes: total }) =>
         Number(total) > 0
           ? [
-              percent(total - (free ?? 0), total),
-              h('span', { class: 'muted' }, `, ${bytes(free)} free`),
+              `${percent(total - (free ?? 0), total)} used`,
               meter(total - (free ?? 0), Number(total), 'Disk used'),
+              h('div', { class: 'muted' }, `${bytes(free)} free`),
             ]
           : '–',
       ),

@@ -2,14 +2,16 @@
 
 import { decode, plain, prefixRange, size, encode, toAddress } from '../bytes.js';
 import { changeList } from '../changes.js';
+import { deletedList } from '../deleted.js';
 import { h, redraw } from '../dom.js';
 import * as edit from '../edit.js';
 import { bytes, count, plural } from '../format.js';
+import { importing } from '../import.js';
 import { outcomeText } from '../outcome.js';
 import { prefixesOf, rollback } from '../rollback.js';
 import * as session from '../session.js';
 import { spaceList } from '../space.js';
-import { deletion, exportKeys, importing } from '../transfer.js';
+import { deletion, exportKeys } from '../transfer.js';
 import { announce, badge, button, bytesText, dialog, empty, field, keyLink, tabs } from '../ui.js';
 import { watch } from '../watch.js';
 
@@ -30,6 +32,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   let compared = null;
   let live = null;
   let space = null;
+  let deleted = null;
   let open = null;
   let from = '';
   let to = '';
@@ -37,6 +40,8 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   function select(next) {
     tab = next;
     lastTab = next === 'space' ? next : 'changes';
+    deleted?.close();
+    deleted = null;
     if (tab === 'live') live ??= liveChanges(prefix, revision());
     redraw();
   }
@@ -55,7 +60,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   }
 
   function rollbackButtons({ event: { kv } }) {
-    const choice = (chosen) => button(`${plain(chosen, 60)}…`, () => show(rollback(chosen, kv.mod_revision, done)));
+    const choice = (chosen) => button(`${plain(chosen, 60)}…`, () => show(rollback([chosen], kv.mod_revision, done)));
     const choices = prefixesOf(prefix, kv.key).map(choice);
     return choices.length > 0 && h('div', { class: 'actions' }, 'Undo this and all later changes under', choices);
   }
@@ -63,6 +68,11 @@ export function prefixPanel(prefix, { revision, onChanged }) {
   function spaceTab() {
     space ??= spaceList(prefix);
     return space.view();
+  }
+
+  function deletedTab() {
+    deleted ??= deletedList(prefix, (name, first, keys) => show(rollback([name], first, done, keys)));
+    return deleted.view();
   }
 
   function compareTab() {
@@ -82,7 +92,7 @@ export function prefixPanel(prefix, { revision, onChanged }) {
       redraw();
     };
     const rollBack = (event) => {
-      if (event.currentTarget.form.reportValidity()) show(rollback(prefix, String(BigInt(from) + 1n), done));
+      if (event.currentTarget.form.reportValidity()) show(rollback([prefix], String(BigInt(from) + 1n), done));
     };
     const input = (value, set, props) =>
       h('input', {
@@ -129,8 +139,8 @@ export function prefixPanel(prefix, { revision, onChanged }) {
     redraw();
   }
 
-  function done(hasChanged) {
-    open = null;
+  function done(hasChanged, next = null) {
+    open = next;
     if (hasChanged) {
       onChanged();
       list?.close();
@@ -139,16 +149,20 @@ export function prefixPanel(prefix, { revision, onChanged }) {
       space = null;
       compared?.close();
       compared = null;
+      deleted?.close();
+      deleted = null;
     }
     redraw();
   }
 
   return {
+    select,
     isUnsaved: () => Boolean(open?.isUnsaved?.()),
     close() {
       list?.close();
       compared?.close();
       live?.close();
+      deleted?.close();
       space?.close();
     },
     view: () => [
@@ -161,19 +175,14 @@ export function prefixPanel(prefix, { revision, onChanged }) {
         'div',
         { class: 'actions' },
         button('Export', () => exportKeys(prefix)),
-        prefix && button('Undo last change…', () => show(rollback(prefix, null, done))),
+        prefix && button('Undo last change…', () => show(rollback([prefix], null, done))),
         session.state.isEditing && [
           button('New key', () => show(newKey(prefix, done))),
           h(
             'label',
             { class: 'button' },
             'Import…',
-            h('input', {
-              type: 'file',
-              class: 'visually-hidden',
-              accept: '.json,application/json',
-              onchange: chooseFile,
-            }),
+            h('input', { type: 'file', class: 'visually-hidden', onchange: chooseFile }),
           ),
           prefix && button('Delete all…', () => show(deletion(prefix, done)), { class: 'danger' }),
         ],
@@ -182,13 +191,14 @@ export function prefixPanel(prefix, { revision, onChanged }) {
         'Prefix',
         [
           ['changes', 'Changes'],
+          ['deleted', 'Deleted'],
           ['space', 'Space'],
           ['live', 'Live'],
           ['compare', 'Compare revisions'],
         ],
         tab,
         select,
-        { changes: changesTab, space: spaceTab, live: () => live.view(), compare: compareTab }[tab](),
+        { changes: changesTab, deleted: deletedTab, space: spaceTab, live: () => live.view(), compare: compareTab }[tab](),
       ),
       open?.view(),
     ],
@@ -228,7 +238,7 @@ function liveChanges(prefix, revision) {
   return {
     close: end,
     view: () => [
-      failure && h('p', { class: 'notice critical', role: 'alert' }, `The watch ended: ${failure.message}.`),
+      failure && h('p', { class: 'notice critical', role: 'alert' }, `The watch ended: ${failure.message}. Reload the page to continue.`),
       events.length === 0 && !failure && empty('Waiting for changes', 'They appear here as soon as they happen.'),
       total > 0 &&
         h(

@@ -3,7 +3,7 @@
 import * as api from '../api.js';
 import { fromBase64, prefixEnd } from '../bytes.js';
 import { ownMember } from '../cluster.js';
-import { h } from '../dom.js';
+import { h, redraw } from '../dom.js';
 import { bytes, count, latency, time } from '../format.js';
 import { resource } from '../resource.js';
 import { badge, button, bytesText, empty, keyLink, loaded, table } from '../ui.js';
@@ -16,18 +16,35 @@ const STAGES = {
   send: 'sending the response',
 };
 
-const requests = resource((signal) => api.read('console/slow-requests', { limit: 200 }, signal));
+const SHOWN = 200;
+// These queries run at low priority, so on a busy member they would crowd out the applications' requests.
+const CONSOLE_METHOD = /^\/quorate\.(console|attribution)\./;
+
+let showsConsole = false;
+
+const requests = resource((signal) => api.read('console/slow-requests', {}, signal));
 
 export const requestsPage = {
   open: () => requests.reload(),
   close: () => requests.close(),
   view: () => [
     h('div', { class: 'page-head' }, h('h1', {}, 'Slow requests'), button('Refresh', requests.reload)),
-    loaded(requests, list),
+    loaded(requests, (data) => [list(data), consoleChoice(data)]),
   ],
 };
 
-function list({ requests: found = [], threshold_us: threshold }) {
+function consoleChoice({ requests: all = [] }) {
+  const own = all.filter(({ method }) => CONSOLE_METHOD.test(method)).length;
+  const onchange = () => {
+    showsConsole = !showsConsole;
+    redraw();
+  };
+  const checkbox = h('input', { type: 'checkbox', checked: showsConsole, onchange });
+  return own > 0 && h('label', { class: 'check' }, checkbox, `Include console queries (${count(own)})`);
+}
+
+function list({ requests: all = [], threshold_us: threshold }) {
+  const found = all.filter(({ method }) => showsConsole || !CONSOLE_METHOD.test(method)).slice(0, SHOWN);
   const name = ownMember()?.name ?? 'this member';
   if (found.length === 0) {
     return empty('No slow requests', `Requests to ${name} that take longer than ${latency(threshold)} appear here.`);

@@ -5,11 +5,11 @@ import { encode, fromAddress, plain, size, toAddress } from '../bytes.js';
 import * as cluster from '../cluster.js';
 import { h, redraw } from '../dom.js';
 import { count, plural, time } from '../format.js';
-import { groupByService, isLockKey, loadLeasedKeys, matches } from '../instances.js';
+import { groupByService, isLockKey, loadLeasedKeys, matches, registration } from '../instances.js';
 import { pager } from '../pager.js';
 import { polled } from '../poll.js';
 import { settings } from '../settings.js';
-import { badge, bytesText, empty, field, keyLink, loaded, table } from '../ui.js';
+import { badge, bytesText, empty, field, filterInput, keyLink, loaded, table } from '../ui.js';
 
 /**
  * @typedef {import('../instances.js').LeasedKeys} LeasedKeys
@@ -23,8 +23,7 @@ const PREVIEW_ROWS = 5;
 const EVENTS_SHOWN = 15;
 /** @type {Record<string, string>} */
 const DEPARTURES = { DELETED: 'Deleted', LEASE_ENDED: 'Lease expired or revoked', DETACHED: 'Lease removed' };
-/** The wrapper that etcd's naming package puts around an address and its metadata. */
-const NAMING_RECORD = /^\{"Op":0,"Addr":"([^"\\]+)","Metadata":(?:null|(.+))\}$/;
+const TAGS_SHOWN = 8;
 
 /** @type {string | null} The selected prefix, which is empty for the keys without a parent. */
 let selected = null;
@@ -58,14 +57,7 @@ export const servicesPage = {
         'div',
         { class: 'actions' },
         selected !== null && h('a', { class: 'button', href: '#/services' }, 'All services'),
-        h('input', {
-          type: 'search',
-          size: 28,
-          placeholder: 'Filter by key, value or owner',
-          'aria-label': 'Filter by key, value or owner',
-          value: filter,
-          oninput: (/** @type {{ target: HTMLInputElement }} */ event) => setFilter(event.target.value),
-        }),
+        filterInput('Filter by key, value or owner', filter, setFilter),
       ),
     ),
     loaded(source, view),
@@ -172,10 +164,12 @@ function serviceCard({ prefix, instances }, isExpanded, now) {
 
 /** @param {string} value */
 function valueCell(value = '') {
-  const [, address, metadata] = NAMING_RECORD.exec(atob(value)) ?? [];
+  const { addresses, tags } = registration(value);
+  if (addresses.length + tags.length === 0) return h('div', { class: 'mono key' }, bytesText(value, 160));
+  const shown = tags.slice(0, TAGS_SHOWN).map((tag) => badge(clientText(tag)));
   return [
-    h('div', { class: 'mono key' }, bytesText(address ? btoa(address) : value, 160)),
-    metadata && h('div', { class: 'mono key muted' }, bytesText(btoa(metadata), 160)),
+    addresses.map((address) => h('div', { class: 'mono' }, clientText(address))),
+    h('div', { class: 'tags' }, shown, tags.length > TAGS_SHOWN && badge(`${tags.length - TAGS_SHOWN} more`)),
   ];
 }
 

@@ -3,6 +3,7 @@
 //! `QUORATE_AXE` names the file `axe.min.js` of the npm package `axe-core`, which checks the accessibility of the pages.
 
 mod attribution;
+mod configuration;
 mod editing;
 mod local;
 mod screenshots;

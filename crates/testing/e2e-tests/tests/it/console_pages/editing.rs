@@ -59,7 +59,7 @@ async fn changes_of_others_are_not_overwritten() {
 /// Fault: the editor changes bytes that the user has not, loses an edit, or breaks JSON without a warning.
 #[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
-async fn edits_and_imports_write_only_what_the_user_means() {
+async fn edits_write_only_what_the_user_means() {
     let browser = Browser::start().expect("Chromium is installed");
     let cluster = Cluster::start(1).await;
     let mut client = cluster.client().await;
@@ -104,74 +104,5 @@ async fn edits_and_imports_write_only_what_the_user_means() {
     assert_eq!(value("app:json").await, "{\"a\": 1}");
     tab.click("button", "Save anyway").await;
     tab.wait_for_text("Saved as revision").await;
-
-    tab.eval("location.hash = '#/keys/'").await.unwrap();
-    tab.wait_for("Boolean(document.querySelector('input[type=file]'))")
-        .await;
-    for (file, expected) in [
-        (
-            r#"{"kvs":[{"key":"test","value":"true"}]}"#,
-            "Entry 1 (line 1, column 16) is wrong: its key \"test\" looks like plain",
-        ),
-        (
-            r#"{"kvs":[{"key":"YQ==","value":""},{"key":"foo"}]}"#,
-            "Entry 2 (line 1, column 42) is wrong: its key \"foo\" is not",
-        ),
-        (
-            r#"{"kvs":[{"key":"YQ==","value":"foo"}]}"#,
-            "its value is not base64",
-        ),
-        (
-            r#"{"kvs":[{"key":"YQ==","value":""},{"key":"YQ=="}]}"#,
-            "the same key as entry 1",
-        ),
-        (
-            r#"{"kvs":[{"key":"dGV4dA==","mod_revision":2}]}"#,
-            "No entry has a value",
-        ),
-        ("{\"kvs\":[\n{\"key\" 1}]}", "line 2, column 8: expected a colon"),
-        (
-            "\u{feff}{\"kvs\":[{\"key\":\"YQ==\",\"value\":\"Yg==\"},\r\n{\"key\":\"Yg==\"}]}",
-            "2 new",
-        ),
-        (
-            "{\"a\": 1,\n\"a\": 2}",
-            "The name \"a\" (line 2, column 1) occurs twice",
-        ),
-        (r#"{"a": "\ud800"}"#, "half of a surrogate pair"),
-        (r#"{"header": {"revision": 5}}"#, "The list \"kvs\" is missing"),
-        ("[1]", "This JSON is not an object"),
-    ] {
-        choose_file(&mut tab, file).await;
-        tab.wait_for_text(expected).await;
-        tab.click("dialog .dialog-head button", "").await;
-        tab.wait_for("!document.querySelector('dialog')").await;
-    }
-
-    tab.eval("location.hash = '#/keys/app:*'").await.unwrap();
-    tab.wait_for("document.querySelector('.key-title')?.textContent === 'app:'")
-        .await;
-    let plain = r#"{"größe": "a\"}\n", "id": 12345678901234567890, "nested": {"list": [1.0, "]"]}, "__proto__": null}"#;
-    choose_file(&mut tab, &format!("\u{feff}{plain}\r\n")).await;
-    tab.click("dialog button", "Write 4 keys").await;
-    tab.wait_for_text("Done: 4 keys.").await;
-    for (key, expected) in [
-        ("app:größe", "a\"}\n"),
-        ("app:id", "12345678901234567890"),
-        ("app:nested", r#"{"list": [1.0, "]"]}"#),
-        ("app:__proto__", "null"),
-    ] {
-        assert_eq!(value(key).await, expected);
-    }
     assert_eq!(tab.errors, Vec::<String>::new());
-}
-
-async fn choose_file(tab: &mut Tab, text: &str) {
-    let script = format!(
-        "(() => {{ const files = new DataTransfer(); files.items.add(new File([{}], 'keys.json')); \
-         const input = document.querySelector('input[type=file]'); input.files = files.files; \
-         input.dispatchEvent(new Event('change')); }})()",
-        json!(text)
-    );
-    tab.eval(&script).await.unwrap();
 }

@@ -104,6 +104,7 @@ async fn quoratectl_serves_the_console_with_mutual_tls() {
     }
     tab.open(&console.url).await;
     tab.wait_for_text("The next one expires in").await;
+    wait_for_match(&mut tab, "header .user", "^root").await;
 
     // The page continues with another member, and so does its watch.
     tab.open(&format!("{}#/keys/config/limits", console.url)).await;

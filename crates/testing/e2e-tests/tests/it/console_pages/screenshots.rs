@@ -4,7 +4,7 @@ use super::*;
 use std::path::PathBuf;
 
 /// Draws the pictures in docs/images. Without `QUORATE_SCREENSHOTS` they are discarded, and their charts are empty.
-/// console-services.png is not among them: it shows clients that use etcd's `naming` package and go-zero.
+/// console-services.png is not among them: it shows the key layouts of etcd's `naming` package and go-zero.
 ///
 /// Fault: a page has changed so that its picture cannot be drawn again.
 #[needs(chromium)]

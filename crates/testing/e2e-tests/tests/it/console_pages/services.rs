@@ -35,7 +35,7 @@ async fn the_services_page_follows_instances() {
     let others = [
         (
             "web/10.0.0.1:80",
-            r#"{"Op":0,"Addr":"10.0.0.1:80","Metadata":null}"#,
+            r#"{"Addr": "10.0.0.1:80", "Op": 0, "Metadata": {"zone": "a"}}"#,
         ),
         ("web/http://10.0.0.2/api", ""),
         ("alone", "up"),
@@ -51,7 +51,7 @@ async fn the_services_page_follows_instances() {
         r"^7587 10.0.0.3:80 127.0.0.1 tonic\S+ \d.* \d+ min",
     )
     .await;
-    wait_for_match(&mut tab, ".service tr", "^10.0.0.1:80 10.0.0.1:80 127").await;
+    wait_for_match(&mut tab, ".service tr", "^10.0.0.1:80 10.0.0.1:80 zone=a 127").await;
     client.lease_revoke(leaving).await.unwrap();
     wait_for_all(&mut tab, SERVICES, &[alone, web]).await;
     wait_for_match(
@@ -78,6 +78,15 @@ async fn the_services_page_follows_instances() {
     tab.wait_for_text("51–100 of 4,900 instances").await;
     tab.fill("input[type=search]", "FLEET/4999").await;
     wait_for_all(&mut tab, INSTANCES, &["4999"]).await;
+
+    tab.click("nav .long", "Leases").await;
+    tab.fill(".page-leases input", "fleet/4999").await;
+    wait_for_all(&mut tab, "td:first-child", &[&format!("{:x}", leases[49])]).await;
+    tab.click("nav .long", "Locks").await;
+    tab.fill(".page-locks input", "other").await;
+    tab.wait_for_text("No matching locks").await;
+    tab.fill(".page-locks input", "JOB").await;
+    wait_for_all(&mut tab, ".lock h2", &["job"]).await;
     assert_eq!(tab.errors, Vec::<String>::new());
 }
 
