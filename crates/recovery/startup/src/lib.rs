@@ -48,5 +48,7 @@ pub use error::{Error, Refusal};
 pub use history::{Profile, Promotion, Rivals, Side, keep_history};
 pub use lobby::{Caller, Lobby};
 pub use settings::{Initial, Settings};
+#[doc(hidden)]
+pub use start::force_request::{ForceBug, request_force};
 pub use start::{Started, begin_repair, start};
 pub use supervisor::{PromotionMarks, Supervisor, VoterSurvey};

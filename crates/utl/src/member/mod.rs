@@ -56,7 +56,9 @@ fn force(flags: &cli::Force, machine: &Machine) -> Result {
     let session = machine.lock()?;
     let evidence = evidence::collect(machine, machine.config.backup_destination.as_deref());
     let revision = evidence::choose_now(&evidence, 0, flags.floor.min_revision);
-    let request = handoff::request_force(&dirs.data, model::Revision(revision)).map_err(Failure::error)?;
+    let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+    let request = startup::request_force(&dirs.data, &dirs.wal, model::Revision(revision), now_ms)
+        .map_err(Failure::error)?;
     session.keep_owner(&dirs.member())?;
     let text = format!(
         "At its next start, {} removes all other members and raises the revision to at least {revision}.\n\

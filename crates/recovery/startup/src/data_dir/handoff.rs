@@ -22,15 +22,7 @@ pub fn check_no_swap(data_dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes the next start act as with `--force-new-cluster`, and raise the revision to at least `lowest`. Returns the path
-/// of the request.
-pub fn request_force(data_dir: &Path, lowest: Revision) -> Result<PathBuf> {
-    let path = Layout::new(data_dir, None).force();
-    Disk::default().replace_file(&path, format!("{}\n", lowest.0).as_bytes())?;
-    Ok(path)
-}
-
-/// Returns the revision of a pending [`request_force`].
+/// Returns the revision of a pending [`request_force`](crate::request_force).
 pub fn requested_force(data_dir: &Path) -> Result<Option<Revision>> {
     let path = Layout::new(data_dir, None).force();
     let Some(text) = read_existing(&path)? else {
@@ -51,6 +43,9 @@ pub(crate) fn remove_force(disk: &Disk, layout: &Layout) -> Result<()> {
     if layout.force().exists() {
         disk.remove_file(&layout.force())?;
         disk.sync_dir(&layout.member)?;
+    }
+    if layout.force_state().exists() {
+        disk.remove_file(&layout.force_state())?;
     }
     Ok(())
 }

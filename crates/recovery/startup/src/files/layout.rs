@@ -131,6 +131,11 @@ impl Layout {
         self.member.join("force")
     }
 
+    /// Returns the path of the state for which that request was made.
+    pub(crate) fn force_state(&self) -> PathBuf {
+        self.member.join("force-state")
+    }
+
     /// Returns the path of the peer URLs at which a member without data has met its cluster.
     pub fn peers(&self) -> PathBuf {
         self.member.join("peers")

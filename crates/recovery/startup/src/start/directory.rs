@@ -24,8 +24,8 @@ pub(crate) struct Logged {
     pub identity: Identity,
     /// Whether it has entries of a leader. The initial members are added in term 1, before the first election.
     has_entries: bool,
-    last_index: u64,
-    last_term: u64,
+    pub(super) last_index: u64,
+    pub(super) last_term: u64,
 }
 
 /// Reads a log without changing it. Returns `None` if there is no log, or an empty one.

@@ -1,6 +1,7 @@
 //! Carries out the steps of a start.
 
 mod directory;
+pub(crate) mod force_request;
 mod repairs;
 
 pub use repairs::begin_repair;
@@ -17,6 +18,7 @@ use crate::{
     Activity, Addition, Answer, Environment, Error, Lobby, Network, NewReplica, Restored, Settings,
     Supervisor,
 };
+use force_request::ForceState;
 use futures::future::join_all;
 use membership::Member;
 use std::collections::BTreeSet;
@@ -63,9 +65,9 @@ pub async fn start(
     repair_delay: Duration,
 ) -> Result<Started, Error> {
     handoff::check_no_swap(&settings.data_dir)?;
-    let is_force_requested = handoff::requested_force(&settings.data_dir)?.is_some();
+    let (configured, mut force) = (settings, ForceState::load(&settings.layout())?);
     let settings = &Settings {
-        force_new_cluster: settings.force_new_cluster || is_force_requested,
+        force_new_cluster: settings.force_new_cluster || force.is_some(),
         ..settings.clone()
     };
     let mut run = Run {
@@ -85,6 +87,19 @@ pub async fn start(
     run.inspect().await?;
     loop {
         run.refresh()?;
+        if let Some(reason) = force
+            .as_ref()
+            .and_then(|force| force.outdated(&run.facts, run.time_of_day()))
+        {
+            warn!(
+                "dropping the request of `quorateutl member force`, because {reason}; if you still need it, run it again"
+            );
+            blocking(|| handoff::remove_force(&run.disk, &settings.layout()))?;
+            (force, run.settings, run.locked) = (None, configured, None);
+            run.inspect().await?;
+            continue;
+        }
+        let settings = run.settings;
         match next_step(settings, &run.facts) {
             Step::Repair => {
                 repairs::complete(settings, run.environment, &*run.network, repair_delay).await?;
@@ -102,7 +117,7 @@ pub async fn start(
             Step::AddReplica(replica) => run.add_replica(&replica).await?,
             Step::Listen => run.pause(LISTEN_STEP).await,
             Step::Wait(reason) => run.wait(reason).await,
-            Step::Run(entry) => return run.finish(entry).await,
+            Step::Run(entry) => return run.finish(entry, force).await,
             Step::Stop(refusal, reason) => {
                 return run.discard_staging().and(Err(Error::Refused(refusal, reason)));
             }
@@ -396,7 +411,7 @@ impl Run<'_> {
         }
     }
 
-    async fn finish(mut self, entry: Entry) -> Result<Started, Error> {
+    async fn finish(mut self, entry: Entry, force: Option<ForceState>) -> Result<Started, Error> {
         let (settings, random) = (self.settings, self.environment.random());
         let (record, history) = directory::identity(settings, &self.facts.directory, &entry, random)
             .ok_or_else(|| {
@@ -442,7 +457,10 @@ impl Run<'_> {
             if !matches!(entry, Entry::Promote) {
                 Promotion::remove(&self.disk, &settings.layout())?;
             }
-            directory::store(settings, &self.disk, &record, &history).map(|()| owned)
+            directory::store(settings, &self.disk, &record, &history)?;
+            force
+                .map_or(Ok(()), |force| force.begin(&self.disk, &settings.layout()))
+                .map(|()| owned)
         })?;
         let listened = if is_new || history.origin == Origin::Backup {
             self.facts.elapsed

@@ -110,7 +110,10 @@ pub const ACTIONS: [(&str, Action); 49] = [
 ];
 
 /// Actions that need an undisturbed cluster. No seed draws them: a run asks for one by name, and takes it once.
-const DIRECTED_ACTIONS: [(&str, Action); 3] = [
+const DIRECTED_ACTIONS: [(&str, Action); 4] = [
+    ("forget a request to force", |run, host| {
+        run.forget_force_request(host % VOTERS)
+    }),
     ("miss a bootstrap", |run, host| run.miss_bootstrap(host)),
     ("add an unrelated cluster", |run, _| run.add_unrelated_cluster()),
     ("roll back the first member", |run, _| {

@@ -18,7 +18,7 @@ pub const MILLI: Nanos = 1_000_000;
 pub const SECOND: Nanos = 1_000_000_000;
 
 /// Wall-clock time at the beginning. In 2030, so that a timestamp from the real clock is recognisable.
-const BEGIN_UNIX: Duration = Duration::from_secs(1_893_456_000);
+pub(crate) const BEGIN_UNIX: Duration = Duration::from_secs(1_893_456_000);
 
 /// Clocks and random numbers of one member. The monotonic clock has its own rate, and the wall clock can jump.
 pub struct SkewedClock {

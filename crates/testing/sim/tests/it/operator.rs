@@ -37,3 +37,20 @@ fn a_clone_and_its_original_can_fork_their_cluster() {
         |seed| run_seed(seed, Some(plot.config(seed)), false).unwrap_or_else(|failure| panic!("{failure}"));
     assert!((0..40).any(|seed| run(seed).totals["splits by a copy"] > 0));
 }
+
+fn forget_force_requests() -> Result<u64, String> {
+    let plot = Plot::Operator(Some("forget a request to force"));
+    let reports = (0..6)
+        .map(|seed| run_seed(seed, Some(plot.config(seed)), false).map_err(|failure| failure.to_string()));
+    reports
+        .map(|report| Ok(report?.totals["forgotten requests"]))
+        .sum()
+}
+
+full_tests! {
+    a_forgotten_request_forces_nothing => assert!(forget_force_requests().unwrap() >= 4),
+}
+
+seeded_bugs::test_detection!(outdated_force_requests_are_detected, startup::ForceBug, || {
+    forget_force_requests().is_err()
+});
