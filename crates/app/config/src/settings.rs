@@ -112,6 +112,10 @@ impl Settings {
                 continue;
             };
             if self.arguments.contains(&name) {
+                // Many systemd units load a file of variables, and also pass them as flags.
+                if value::normalize(flag, &value).is_ok_and(|value| value == self.text(flag)) {
+                    continue;
+                }
                 return Err(SettingsError(format!(
                     "conflicting environment variable {variable:?} is shadowed by corresponding command-line flag \
                      (either unset environment variable or disable flag)"
@@ -326,6 +330,7 @@ mod tests {
         settings.add_environment(env("PATH", "/bin")).unwrap();
         assert_eq!(settings.get("data-dir"), "d");
         assert_eq!(settings.unknown_environment, ["ETCD_NONSENSE"]);
+        settings.add_environment(env("ETCD_NAME", "a")).unwrap();
         assert!(
             settings
                 .add_environment(env("ETCD_NAME", "b"))

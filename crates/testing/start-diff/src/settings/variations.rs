@@ -210,7 +210,7 @@ pub const VARIABLES: Table = &[
     ("ETCD_ENABLE_V2=true|ETCD_PROXY=off|ETCD_DEBUG=false", Works),
     ("ETCD_wal_dir=log|ETCD_Quota-Backend-Bytes=8000000000", RELEASED),
     ("ETCD_max_txn_ops=7", Works),
-    ("ETCD_NAME=m", Invalid),
+    ("ETCD_NAME=other", Invalid),
     ("ETCD_NAME=", NO_EFFECT),
     ("ETCD_BACKUP_INTERVAL=daily", OWN),
 ];
