@@ -54,6 +54,13 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
                 .any(|problem| problem.member == id && problem.severity() == Severity::Critical)
         };
         let lacks_leader = now.leader == 0 && (is_critical(0) || is_critical(member.id) || !is_critical(own));
+        // One that only this member lacks is reported by the member itself.
+        let alone = format!("Member {} has no leader", member.name);
+        let lacks_leader = lacks_leader
+            || now
+                .problems
+                .iter()
+                .any(|problem| problem.description.starts_with(&alone));
         rows.push(row(
             member,
             (!lacks_leader).then_some(now.leader),
@@ -90,7 +97,7 @@ pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> Stri
             printable(member.error.as_bytes())
         );
     }
-    for problem in &now.problems {
+    for problem in console::shown_problems(&now.problems) {
         let severity = match problem.severity() {
             Severity::Critical => "CRITICAL",
             Severity::Warning => "WARNING",

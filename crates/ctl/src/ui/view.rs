@@ -132,7 +132,7 @@ fn state(app: &App) -> String {
         .iter()
         .find(|member| member.id == overview.leader);
     let leader = leader.map_or_else(|| "none".into(), |leader| printable(leader.name.as_bytes()));
-    let problems = match overview.problems.len() {
+    let problems = match console::shown_problems(&overview.problems).len() {
         0 => "no problems".to_owned(),
         1 => "1 PROBLEM".to_owned(),
         number => format!("{number} PROBLEMS"),

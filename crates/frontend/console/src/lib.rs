@@ -29,6 +29,8 @@ pub use execution::source::{ChangeVisitor, HistoryRead, Leases, Source, Version,
 pub use formats::decode::decode;
 pub use formats::descriptors::{Descriptors, InvalidDescriptors};
 pub use matching::matcher::{InvalidPattern, Matcher};
+#[doc(hidden)]
+pub use problems::causes::shown_problems;
 pub use problems::{kinds_in_status, problems, problems_with_health};
 pub use queries::diff::{Diff, DiffSlice};
 pub use queries::history::{ChangeForm, History, HistorySlice};

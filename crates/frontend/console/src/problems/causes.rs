@@ -66,7 +66,8 @@ impl Cause {
 }
 
 /// Returns one problem for each cause, most urgent first. Its most urgent symptom is the description. The other symptoms
-/// become lines of the advice, so nothing is lost if they are unrelated after all.
+/// become lines of the advice, so nothing is lost if they are unrelated after all. They also follow as entries of their own,
+/// for scripts that look for a member.
 pub(super) fn merge(mut symptoms: Vec<(Option<Cause>, Problem)>) -> Vec<Problem> {
     let all: Vec<Cause> = symptoms.iter().filter_map(|(cause, _)| *cause).collect();
     let root = |cause: Option<Cause>| cause.map(|cause| cause.root(&all));
@@ -83,10 +84,25 @@ pub(super) fn merge(mut symptoms: Vec<(Option<Cause>, Problem)>) -> Vec<Problem>
             None => groups.push((cause, symptom, Vec::new())),
         }
     }
-    groups
-        .into_iter()
-        .map(|(_, first, others)| combine(first, &others))
-        .collect()
+    let merged = groups
+        .iter()
+        .map(|(_, first, others)| combine(first.clone(), others));
+    let mut problems: Vec<Problem> = merged
+        .chain(groups.iter().flat_map(|(_, _, others)| others.clone()))
+        .collect();
+    problems.sort_by_key(|problem| problem.severity() != Critical);
+    problems
+}
+
+/// Returns one problem for each cause, by leaving out those that an earlier one quotes.
+pub fn shown_problems(problems: &[Problem]) -> Vec<Problem> {
+    let mut said = std::collections::HashSet::new();
+    let is_new = problems.iter().filter(|problem| {
+        let is_new = said.insert(problem.description.as_str());
+        said.extend(problem.advice.lines());
+        is_new
+    });
+    is_new.cloned().collect()
 }
 
 fn combine(first: Problem, others: &[Problem]) -> Problem {

@@ -1,6 +1,6 @@
 //! Finds problems in the state of a cluster, and says what to do about them.
 
-mod causes;
+pub(crate) mod causes;
 mod remedies;
 mod reported;
 mod space;
@@ -25,7 +25,7 @@ const USED_PERCENT: i64 = 85;
 const EXPIRY_MS: i64 = 21 * DAY_MS;
 const DAY_MS: i64 = 86_400_000;
 
-/// Returns the problems in the other fields of the response, one for each cause, most urgent first.
+/// Returns the problems in the other fields of the response, most urgent first.
 pub fn problems(overview: &OverviewResponse) -> Vec<Problem> {
     problems_with_health(overview, &[])
 }

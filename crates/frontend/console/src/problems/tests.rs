@@ -3,6 +3,17 @@
 use super::*;
 use model::pb::etcdserverpb::AlarmMember;
 
+/// Returns the problems as people see them.
+fn problems_with_health(overview: &OverviewResponse, health: &[MemberHealth]) -> Vec<Problem> {
+    let all = super::problems_with_health(overview, health);
+    assert_eq!(all.len(), symptoms(overview, health).len());
+    causes::shown_problems(&all)
+}
+
+fn problems(overview: &OverviewResponse) -> Vec<Problem> {
+    problems_with_health(overview, &[])
+}
+
 fn cluster(members: u64) -> OverviewResponse {
     let member = |id| MemberOverview {
         id,

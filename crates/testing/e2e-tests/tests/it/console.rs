@@ -98,7 +98,12 @@ async fn the_overview_names_a_lost_member() {
             .filter_map(|problem| problem["advice"].as_str())
             .collect();
         let is_named = texts.iter().any(|text| text.contains("m2 does not respond"));
-        anyhow::ensure!(is_named && problems.len() == 1, "{texts:?}");
+        let has_entry = problems
+            .iter()
+            .filter(|problem| !problem["member"].is_null())
+            .count()
+            == 1;
+        anyhow::ensure!(is_named && has_entry && problems.len() == 2, "{texts:?}");
         Ok(())
     })
     .await;
