@@ -4,6 +4,7 @@ use super::connection::Connection;
 use crate::shared::library::Library;
 use crate::shared::quorum_loss::{self, Cause};
 use crate::transport::client::Phase;
+use crate::transport::refusal;
 use api::methods::Rpc;
 use model::Rejection;
 use std::future::Future;
@@ -69,7 +70,9 @@ pub(crate) fn stream_termination(
                     .is_ok()
             {
                 // `Unavailable` would open its circuit breaker, even for a load balancer in front of healthy members.
-                return Status::failed_precondition(Cause::CutOff.status().message());
+                return refusal::with_reconnection(Status::failed_precondition(
+                    Cause::CutOff.status().message(),
+                ));
             }
             // Without a leader, the streams that need one end with etcd's error.
             let matters = |cause: Cause| {

@@ -31,6 +31,17 @@ pub(crate) fn refuse(stream: StreamId, http2: &mut http2::Connection, client: &C
     }
 }
 
+/// The trailer after which the connection gets a GOAWAY.
+pub(crate) const RECONNECT: &str = "quorate-reconnect";
+
+/// Makes the client use a new connection for its next call, which a load balancer can send to another member.
+pub(crate) fn with_reconnection(mut status: tonic::Status) -> tonic::Status {
+    status
+        .metadata_mut()
+        .insert(RECONNECT, tonic::metadata::MetadataValue::from_static("true"));
+    status
+}
+
 /// Returns whether a new HTTP/2 connection must be closed, because its client was sent away a moment ago, and waits for the
 /// server's settings before it sends requests. Appends what it reads to `received`.
 pub(crate) async fn rejects_connection(

@@ -86,6 +86,23 @@ async fn call_with(
     }
 }
 
+/// Catches: behind a load balancer, Node's etcd3 renews its lease on the same dead-end connection until it has expired.
+#[tokio::test]
+async fn the_keep_alive_of_node_ends_together_with_its_connection() {
+    let server = refusing().await;
+    let mut client = RawClient::connect(&server).await;
+    let fields = [
+        (":method", "POST"),
+        (":scheme", "http"),
+        (":path", "/etcdserverpb.Lease/LeaseKeepAlive"),
+        ("content-type", "application/grpc"),
+        ("user-agent", "grpc-node-js/1.13.4"),
+    ];
+    client.send(HEADERS, 4, 1, &block(&fields)).await;
+    assert_eq!(client.receive(&[RST_STREAM, GOAWAY]).await.kind, GOAWAY);
+    assert_eq!(client.receive(&[HEADERS]).await.stream, 1);
+}
+
 /// Catches: clients of a member that is cut off wait for timeouts, or cannot know that a write may be repeated.
 #[tokio::test]
 async fn requests_that_need_a_quorum_are_refused_as_not_processed() {

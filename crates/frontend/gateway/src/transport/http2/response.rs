@@ -40,6 +40,9 @@ pub(super) async fn send(
             Ok(Ok(data)) => connection.send_data(stream, data).await,
             Ok(Err(frame)) => {
                 if let Ok(trailers) = frame.into_trailers() {
+                    if trailers.contains_key(refusal::RECONNECT) {
+                        connection.lock().http2.shut_down();
+                    }
                     return connection.send_trailers(stream, trailers);
                 }
             }
