@@ -335,12 +335,12 @@ const PAGES: &[Page] = &[
         args: &[],
         examples: &[
             (
-                "Write the latest state to a snapshot file, for use with quorateutl snapshot restore or etcdutl",
+                "Write the latest state to a snapshot file, for use with quorateutl member restore",
                 "quorateutl restore --from=/mnt/backup --latest --output=latest.db",
             ),
             (
-                "Restore a single-member cluster to the time just before a mistake",
-                "quorateutl restore --from=s3://bucket/path --to-time=2026-12-18T16:45:00Z --data-dir=/var/lib/quorate",
+                "To return a cluster to the time before a mistake, use member restore, which never reuses a revision",
+                "quorateutl member restore --config-file=/etc/quorate/quorate.yaml --to-time=2026-12-18T16:45:00Z",
             ),
         ],
     },

@@ -91,6 +91,10 @@ fn log_bump(newest: i64, bump: u64) {
             ],
         );
         log("info", "marking revision compacted", &[("revision", &bumped)]);
+    } else {
+        let message = "clients that have seen a later revision will miss changes; restart them all, or use \
+                       `quorateutl member restore`, which raises the revision";
+        log("warn", message, &[("revision", &newest.to_string())]);
     }
 }
 
