@@ -1,5 +1,6 @@
 //! Requests: token, deadline, and the outcome of writes.
 
+use crate::login::Logins;
 use crate::transport::failure::{handshake_failure, is_refused, outcome};
 use crate::{Error, Failover, Link, Options, Result, Retry};
 use api::etcdserverpb::auth_client::AuthClient;
@@ -39,6 +40,7 @@ struct Shared {
     options: Options,
     failover: Failover<()>,
     token: Mutex<Option<MetadataValue<Ascii>>>,
+    logins: Logins,
 }
 
 impl Client {
@@ -61,6 +63,7 @@ impl Client {
             shared: Arc::new(Shared {
                 failover: Failover::new(&options.endpoints, &options, |_| Ok(()))?,
                 token: Mutex::new(options.token.as_deref().map(header).transpose()?),
+                logins: Logins::default(),
                 options,
             }),
         };
@@ -88,6 +91,21 @@ impl Client {
             last_write: Arc::default(),
             ..self.clone()
         }
+    }
+
+    /// Returns a client with the same login and new connections, which belong to the current runtime.
+    #[doc(hidden)]
+    pub fn with_new_connections(&self) -> Result<Client> {
+        let options = self.options().clone();
+        Ok(Client {
+            shared: Arc::new(Shared {
+                failover: Failover::new(&self.failover().addresses(), &options, |_| Ok(()))?,
+                token: Mutex::new(lock(&self.shared.token).clone()),
+                logins: Logins::default(),
+                options,
+            }),
+            ..self.with_own_outcome()
+        })
     }
 
     /// Returns the same client for a call that a status token suffices for.
@@ -162,10 +180,12 @@ impl Client {
         // Only one member knows a status token, and a concurrent call can change the endpoint after the login.
         let mut logins_left = if self.login == Login::Status { 3 } else { 1 };
         loop {
+            let logins = self.logins();
             match self.retried(retry, &attempt).await {
                 Err(Error::Rejected { message, .. }) if logins_left > 0 && self.may_renew_token(&message) => {
                     logins_left -= 1;
-                    self.authenticate().await?;
+                    // Boxed, because most calls never get here.
+                    Box::pin(self.renew_token(logins)).await?;
                 }
                 result => return result,
             }
@@ -236,8 +256,21 @@ impl Client {
                 .any(|rejection| message.ends_with(rejection.message()))
     }
 
+    pub(crate) fn logins(&self) -> u64 {
+        self.shared.logins.count()
+    }
+
+    /// Replaces the token that was current after this number of logins.
+    pub(crate) async fn renew_token(&self, logins: u64) -> Result<()> {
+        match self.login {
+            // It must not wait for a login that needs a quorum.
+            Login::Status => self.authenticate().await,
+            Login::Ordinary => self.shared.logins.renew(logins, self.authenticate()).await,
+        }
+    }
+
     /// Fetches a token. Does nothing without credentials, or if authentication is disabled in the cluster.
-    pub(crate) async fn authenticate(&self) -> Result<()> {
+    async fn authenticate(&self) -> Result<()> {
         let Some((name, password)) = self.shared.options.credentials.clone() else {
             return Ok(());
         };
@@ -271,7 +304,7 @@ pub async fn outlast_outage<A, F: Future<Output = Result<A>>>(mut call: impl FnM
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -62,6 +62,10 @@ pub struct Unreachable {
 /// Result of a call.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
+/// The reason for ending a watch whose cluster has other revisions than the ones that it has seen.
+pub(crate) const HISTORY_REPLACED: &str =
+    "the history that this watch followed is gone: the cluster was restored or replaced";
+
 /// Messages in etcd's table of errors that its client does not recognize.
 const SHOWN_WITH_CODE: &[&str] = &[
     "etcdserver: invalid client api version",
@@ -83,6 +87,9 @@ fn unreachable(endpoints: &[Unreachable]) -> String {
 }
 
 fn watch_ended(response: &WatchResponse) -> String {
+    if response.cancel_reason == HISTORY_REPLACED {
+        return HISTORY_REPLACED.to_owned();
+    }
     if response.compact_revision != 0 {
         return model::Rejection::Compacted.message().to_owned();
     }
@@ -108,6 +115,7 @@ impl Error {
     /// Returns whether the server rejected the request for this reason.
     pub fn is(&self, rejection: model::Rejection) -> bool {
         matches!(self, Error::Rejected { message, .. } if message == rejection.message())
+            || (rejection == model::Rejection::Compacted && self.is_compacted())
     }
 
     /// Returns whether the server does not have the called service or method.
@@ -142,6 +150,18 @@ impl Error {
             }
             _ => false,
         }
+    }
+
+    /// Returns whether a smaller request or response may succeed.
+    #[doc(hidden)]
+    pub fn is_too_large(&self) -> bool {
+        matches!(
+            self,
+            Error::Rejected {
+                code: Code::ResourceExhausted | Code::OutOfRange,
+                ..
+            }
+        )
     }
 
     /// Returns whether a watch has ended because the history that it needs is compacted.

@@ -86,7 +86,8 @@ impl KeepAlive {
     }
 
     /// Records a grant or a renewal. Returns the new time of expiry.
-    pub(crate) fn renewed(&mut self, sent: Instant, ttl: i64) -> Instant {
+    #[doc(hidden)]
+    pub fn renewed(&mut self, sent: Instant, ttl: i64) -> Instant {
         self.last = Some((sent, duration(ttl)));
         self.lapse.send_replace(Lapse::Unanswered);
         sent + duration(ttl)

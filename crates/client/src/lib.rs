@@ -1,9 +1,11 @@
 #![doc = include_str!("../README.md")]
 
+mod bugs;
 mod call;
 mod error;
 pub mod kv;
 mod lease;
+mod login;
 mod member_samples;
 mod options;
 mod recipes;
@@ -27,6 +29,8 @@ pub use transport::link::Link;
 pub use transport::pool::{ChannelPool, PooledChannel};
 pub use watch::Watcher;
 pub use watch::progress::ProgressCheck;
+#[doc(hidden)]
+pub use {bugs::ClientBug, recipes::queue::Holder, watch::continuity::Continuity};
 
 /// Descriptors of all messages, as a serialized `FileDescriptorSet`.
 pub use api::DESCRIPTORS;

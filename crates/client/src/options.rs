@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// Addresses, timeouts, limits and credentials of a client.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Options {
     /// `host:port`, `http://host:port`, `https://host:port`, `unix:path` or `unixs:path`.
     pub endpoints: Vec<String>,
@@ -30,6 +30,28 @@ pub struct Options {
     pub token: Option<String>,
     /// TLS settings. If set, endpoints without a scheme use TLS.
     pub tls: Option<Tls>,
+}
+
+impl std::fmt::Debug for Options {
+    /// Leaves out the password and the token.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Options")
+            .field("endpoints", &self.endpoints)
+            .field("dial_timeout", &self.dial_timeout)
+            .field("connect_first", &self.connect_first)
+            .field("timeout", &self.timeout)
+            .field("keep_alive", &self.keep_alive)
+            .field("keep_alive_while_idle", &self.keep_alive_while_idle)
+            .field("request_bytes_max", &self.request_bytes_max)
+            .field("response_bytes_max", &self.response_bytes_max)
+            .field(
+                "credentials",
+                &self.credentials.as_ref().map(|(user, _)| (user, "…")),
+            )
+            .field("token", &self.token.as_ref().map(|_| "…"))
+            .field("tls", &self.tls)
+            .finish()
+    }
 }
 
 impl Default for Options {
@@ -136,6 +158,17 @@ impl Endpoint {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn debug_output_has_no_secrets() {
+        let options = Options {
+            credentials: Some(("shop".into(), "secret".into())),
+            token: Some("secret".into()),
+            ..Options::default()
+        };
+        let shown = format!("{options:?}");
+        assert!(shown.contains("shop") && !shown.contains("secret"), "{shown}");
+    }
 
     #[test]
     fn endpoints_are_parsed_with_and_without_scheme() {

@@ -156,6 +156,9 @@ calls! {
         /// Returns the largest children of a prefix, including their history.
         #[doc(hidden)]
         Idempotent sizes(attribution::SizesRequest) -> attribution::SizesResponse;
+        /// Returns the watchers of a key.
+        #[doc(hidden)]
+        Idempotent watchers(attribution::WatchersRequest) -> attribution::WatchersResponse;
     }
     SitesClient {
         /// Takes the next step of a switch to other voters. The endpoint must be the leader.

@@ -24,6 +24,7 @@ impl BlockingClient {
             let certain = [
                 Rejection::Compacted,
                 Rejection::LeaseNotFound,
+                Rejection::PermissionDenied,
                 Rejection::TooManyOps,
                 Rejection::RequestTooLarge,
                 Rejection::ResponseTooLarge,
@@ -47,7 +48,13 @@ impl Cluster for BlockingClient {
     }
 
     fn txn(&mut self, request: TxnRequest) -> Result<bool, CallError> {
-        Ok(self.call(self.client.txn(request))?.succeeded)
+        match self.call(self.client.txn(request)) {
+            // gRPC's words for a request that is far above the server's limit.
+            Err(CallError::Failed(text)) if text.contains("received message larger than max") => {
+                Err(CallError::Rejected(Rejection::RequestTooLarge))
+            }
+            result => Ok(result?.succeeded),
+        }
     }
 
     fn has_lease(&mut self, id: i64) -> Result<bool, CallError> {

@@ -13,10 +13,10 @@ mod command;
 pub mod completion;
 mod context;
 mod exit;
+mod file_access;
 mod global_flags;
 pub mod go;
 pub mod grammar;
-mod key_file;
 pub mod manual;
 pub mod print;
 pub mod progress;
@@ -25,8 +25,6 @@ mod shell;
 pub mod ui;
 mod web;
 
-#[doc(hidden)]
-pub use blocking::BlockingClient;
 pub use cli::dispatch::ETCD_VERSION;
 pub use cli::help::documented as command_line;
 pub use command::access::user::new_password;
@@ -34,6 +32,8 @@ pub use command::completion::{PAGES as COMPLETION_PAGES, print_script};
 pub use command::keys::{txn, watch_args};
 pub use exit::Failure;
 pub use output::write_out;
+#[doc(hidden)]
+pub use {blocking::BlockingClient, command::transfer::parse_time, file_access::inherit_access};
 
 use std::ffi::OsString;
 use std::process::ExitCode;

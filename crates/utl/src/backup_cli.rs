@@ -131,6 +131,9 @@ pub struct RestorePrefix {
     /// Also restore keys whose lease has expired, without a lease
     #[arg(long)]
     pub include_expired: bool,
+    /// Use the prefix as typed, even if it seems to lack a slash
+    #[arg(long)]
+    pub exact_prefix: bool,
     /// Directory for temporary files [default: the system's temporary directory]
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub temp_dir: Option<PathBuf>,

@@ -203,6 +203,7 @@ pub fn replace_database(path: &Path, version: Option<&str>, timeout: Duration) -
     database
         .rewrite(new.as_file_mut(), version)
         .map_err(Failure::error)?;
+    ctl::inherit_access(path, new.as_file());
     new.as_file().sync_all().map_err(failed)?;
     new.persist(path).map_err(|error| failed(error.error))?;
     support::fs::sync_parent(path).map_err(failed)?;

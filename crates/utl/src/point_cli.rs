@@ -8,7 +8,7 @@ pub(crate) struct Point {
     /// Restore the latest state in the backup
     #[arg(long)]
     pub latest: bool,
-    /// Restore the state at this time, such as 2026-12-18T16:45:00Z. The time zone defaults to local time
+    /// Restore the state at this time, such as 2026-12-18T16:45:00Z, or 10m ago. The time zone defaults to local time
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub to_time: Option<u64>,
     /// Restore the state as of this revision
@@ -26,8 +26,8 @@ fn parse_time(text: &str) -> Result<u64, String> {
         Ok::<_, jiff::Error>(time.to_zoned(jiff::tz::TimeZone::system())?.timestamp())
     };
     let time = text.parse::<jiff::Timestamp>().or_else(|_| local());
-    let time = time.map_err(|_| "expected a time such as 2026-12-18T16:45:00Z".to_owned())?;
-    u64::try_from(time.as_millisecond()).map_err(|_| "the time is before 1970".to_owned())
+    let time_ms = time.map_or_else(|_| ctl::parse_time(text), |time| Ok(time.as_millisecond()))?;
+    u64::try_from(time_ms).map_err(|_| "the time is before 1970".to_owned())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! etcd's election recipe: candidates queue as for a lock. The first one is the leader, and its value is the proclamation.
 
 use super::queue::{Holder, revision};
-use crate::{Client, Error, Result, Session, Watcher, kv, outlast_outage};
+use crate::{Client, Result, Session, Watcher, kv, outlast_outage};
 use ::lease::lock::Queue;
 use bytes::Bytes;
 use model::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest};
@@ -13,18 +13,10 @@ use std::collections::VecDeque;
 pub struct Election(Holder);
 
 impl Election {
-    /// Waits until the session is the leader of election `name`, with the proclamation `value`.
+    /// Waits until the session is the leader of election `name`, with the proclamation `value`. A canceled call leaves
+    /// the queue.
     pub async fn campaign(session: &Session, name: &str, value: Bytes) -> Result<Election> {
-        let (holder, existing) = Holder::acquire(session, name, value.clone()).await?;
-        let election = Election(holder);
-        if existing.is_some_and(|existing| existing != value)
-            && let Err(error) = election.proclaim(value).await
-        {
-            // Best effort: the key disappears with the session.
-            _ = election.resign().await;
-            return Err(error);
-        }
-        Ok(election)
+        Ok(Election(Holder::acquire(session, name, Some(value)).await?))
     }
 
     /// Returns the leader's key.
@@ -34,11 +26,7 @@ impl Election {
 
     /// Proclaims another value.
     pub async fn proclaim(&self, value: Bytes) -> Result<()> {
-        let request = self.0.entry.proclaim(self.0.lease, value);
-        match self.0.client.txn(request).await?.succeeded {
-            true => Ok(()),
-            false => Err(Error::SessionExpired),
-        }
+        self.0.proclaim(value).await
     }
 
     /// Waits until another client may lead: the key is deleted, or the lease was not renewed in time.
@@ -59,8 +47,8 @@ pub struct Observer {
     /// Watches the current leader.
     leader: Option<Watcher>,
     ready: VecDeque<(ResponseHeader, KeyValue)>,
-    /// Revision of the last returned proclamation.
-    last: i64,
+    /// The last returned proclamation. After a restore, another one can have its revision.
+    last: KeyValue,
 }
 
 impl Observer {
@@ -71,7 +59,7 @@ impl Observer {
             queue: Queue::new(name.as_bytes()),
             leader: None,
             ready: VecDeque::new(),
-            last: 0,
+            last: KeyValue::default(),
         }
     }
 
@@ -82,9 +70,9 @@ impl Observer {
                 // The watch was resumed too late. The leader is read again, and may be the same.
                 Err(error) if error.is_compacted() => self.leader = None,
                 Err(error) => return Err(error),
-                Ok((_, kv)) if kv.mod_revision == self.last => {}
+                Ok((_, kv)) if kv == self.last => {}
                 Ok((header, kv)) => {
-                    self.last = kv.mod_revision;
+                    self.last = kv.clone();
                     return Ok((header, kv));
                 }
             }

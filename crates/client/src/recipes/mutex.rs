@@ -4,13 +4,14 @@ use super::queue::Holder;
 use crate::{Result, Session};
 use bytes::Bytes;
 
-/// A held lock. Lost when its session ends or its key is deleted, and released by [`Mutex::unlock`].
+/// A held lock. Lost when its session ends or its key is deleted, and released by [`Mutex::unlock`]. Dropping it does
+/// not release it, and calls with the same session do not exclude each other.
 pub struct Mutex(Holder);
 
 impl Mutex {
-    /// Waits until the session holds the lock `name`.
+    /// Waits until the session holds the lock `name`. A canceled call leaves the queue.
     pub async fn lock(session: &Session, name: &str) -> Result<Mutex> {
-        Ok(Mutex(Holder::acquire(session, name, Bytes::new()).await?.0))
+        Ok(Mutex(Holder::acquire(session, name, None).await?))
     }
 
     /// Returns the key of the holder.

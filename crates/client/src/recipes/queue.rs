@@ -1,5 +1,6 @@
 //! A session's key in the queue of a lock or an election, by the rules of [`::lease::lock`].
 
+use super::claims::{Claim, Claims};
 use super::session::Expiry;
 use crate::call::PAUSE;
 use crate::{Client, Error, Result, Session, kv, outlast_outage};
@@ -10,49 +11,94 @@ use model::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest};
 use model::pb::mvccpb::event::EventType;
 
 /// The first key of a queue.
-pub(crate) struct Holder {
+#[derive(Clone)]
+pub struct Holder {
     pub client: Client,
     pub lease: LeaseId,
     pub entry: Entry,
     /// A revision at which the key was the first.
     pub revision: i64,
     expiry: Expiry,
+    claims: Claims,
 }
 
 impl Holder {
-    /// Waits until the session's key is the first of the queue `name`. Outlasts outages while the session does. Also
-    /// returns the value of the key if it existed before.
-    pub async fn acquire(session: &Session, name: &str, value: Bytes) -> Result<(Holder, Option<Bytes>)> {
-        let (client, lease, expiry) = (session.client(), LeaseId(session.lease()), session.expiry());
+    /// Waits until the session's key is the first of the queue `name`, with `value` if that is given. Outlasts outages
+    /// while the session does. Safe to cancel.
+    pub async fn acquire(session: &Session, name: &str, value: Option<Bytes>) -> Result<Holder> {
         let queue = Queue::new(name.as_bytes());
-        // A second execution finds the key of the first, and changes nothing.
-        let join = outlast_outage(|| client.txn(queue.join(lease, value.clone())));
-        let response = expiry.limit(join).await?;
-        let Joined {
-            entry,
-            is_first,
-            existing,
-            ..
-        } = queue.joined(lease, &response).map_err(malformed)?;
-        let mut holder = Holder {
-            client: client.clone(),
-            lease,
-            entry,
-            revision: revision(&response.header),
-            expiry,
-        };
-        if !is_first {
-            let turn = outlast_outage(|| holder.wait_for_turn(&queue));
-            match holder.expiry.limit(turn).await {
-                Ok(revision) => holder.revision = revision,
-                Err(error) => {
-                    // Best effort: the key disappears with the session.
-                    _ = holder.expiry.limit(holder.leave()).await;
-                    return Err(error);
-                }
+        let (mut holder, claim, joined) =
+            Holder::join(session, &queue, value.clone().unwrap_or_default()).await?;
+        let turn = async {
+            if !joined.is_first {
+                let turn = outlast_outage(|| holder.wait_for_turn(&queue));
+                holder.revision = holder.expiry.limit(turn).await?;
             }
+            match value.zip(joined.existing) {
+                Some((value, existing)) if value != existing => holder.proclaim(value).await,
+                _ => Ok(()),
+            }
+        };
+        let turn = turn.await;
+        match turn {
+            Ok(()) => holder.claims.grant(claim, &holder.entry),
+            Err(_) => claim.withdraw().await,
         }
-        Ok((holder, existing))
+        turn.map(|()| holder)
+    }
+
+    /// Like [`Holder::acquire`], but returns `None` instead of waiting for another key.
+    pub async fn try_acquire(session: &Session, name: &str) -> Result<Option<Holder>> {
+        let (holder, claim, joined) =
+            Holder::join(session, &Queue::new(name.as_bytes()), Bytes::new()).await?;
+        match joined.is_first {
+            true => holder.claims.grant(claim, &holder.entry),
+            false => claim.withdraw().await,
+        }
+        Ok(joined.is_first.then_some(holder))
+    }
+
+    async fn join(session: &Session, queue: &Queue, value: Bytes) -> Result<(Holder, Claim, Joined)> {
+        let lease = LeaseId(session.lease());
+        let join = {
+            let (client, expiry, queue) = (session.client().clone(), session.expiry(), queue.clone());
+            async move {
+                // A second execution finds the key of the first, and changes nothing.
+                let join = outlast_outage(|| client.txn(queue.join(lease, value.clone())));
+                let response = expiry.limit(join).await?;
+                Ok((
+                    queue.joined(lease, &response).map_err(malformed)?,
+                    revision(&response.header),
+                ))
+            }
+        };
+        let (client, expiry) = (session.client().with_own_outcome(), session.expiry());
+        let leave = move |entry: Entry| async move {
+            expiry.limit(outlast_outage(|| client.txn(entry.leave()))).await
+        };
+        let (claim, joined, revision) = session.claims.join(queue.key(lease), join, leave).await?;
+        let holder = Holder {
+            client: session.client().clone(),
+            lease,
+            entry: joined.entry.clone(),
+            revision,
+            expiry: session.expiry(),
+            claims: session.claims.clone(),
+        };
+        Ok((holder, claim, joined))
+    }
+
+    /// Changes the value of the key.
+    pub async fn proclaim(&self, value: Bytes) -> Result<()> {
+        match self
+            .client
+            .txn(self.entry.proclaim(self.lease, value))
+            .await?
+            .succeeded
+        {
+            true => Ok(()),
+            false => Err(Error::SessionExpired),
+        }
     }
 
     /// Waits until no key of the queue is older. Returns a revision at which this key was the first.
@@ -75,7 +121,7 @@ impl Holder {
         Ok(exists.then(|| revision(&response.header)))
     }
 
-    /// Waits until a key that existed at a revision may be gone: it is deleted, or its history is compacted. Returns
+    /// Waits until a key that existed at a revision may be gone: it is deleted, or the watch is interrupted. Returns
     /// whether it is deleted.
     async fn watch(&self, key: Bytes, revision: i64) -> Result<bool> {
         let mut watcher = self.client.watch(WatchCreateRequest {
@@ -84,9 +130,13 @@ impl Holder {
             ..Default::default()
         });
         loop {
-            let response = match watcher.next().await {
-                Err(error) if error.is_compacted() => return Ok(false),
-                response => response?,
+            let response = match watcher.next_or_interruption().await {
+                Ok(Some(response)) => response,
+                Err(error) if !error.is_compacted() => return Err(error),
+                _ => {
+                    tokio::time::sleep(PAUSE).await;
+                    return Ok(false);
+                }
             };
             for event in &response.events {
                 if kv::event(event)?.kind == EventType::Delete {
@@ -116,6 +166,18 @@ impl Holder {
 
     /// Deletes the key. Returns `false` if it was certainly lost before. Outlasts outages while the session does.
     pub async fn leave(&self) -> Result<bool> {
+        let holder = self.clone();
+        // In a task, because a canceled call would keep the lock for as long as the session lives.
+        let task = tokio::spawn(async move {
+            holder
+                .delete()
+                .await
+                .inspect(|_| holder.claims.release(&holder.entry))
+        });
+        task.await.unwrap_or(Err(Error::Timeout))
+    }
+
+    async fn delete(&self) -> Result<bool> {
         let delete = || self.client.txn(self.entry.leave());
         if self.expiry.has_passed() {
             return Ok(delete().await?.succeeded);

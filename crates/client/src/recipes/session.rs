@@ -1,5 +1,6 @@
 //! Sessions: leases that are kept alive as long as their owner exists.
 
+use super::claims::Claims;
 use crate::{Client, Error, Lapse, Result};
 use model::pb::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use std::time::Duration;
@@ -15,6 +16,7 @@ pub struct Session {
     expiry: Expiry,
     lapse: watch::Receiver<Lapse>,
     renewal: JoinHandle<()>,
+    pub(super) claims: Claims,
 }
 
 /// The earliest time at which the cluster lets a lease expire. The channel is closed when the renewals end.
@@ -80,6 +82,7 @@ impl Session {
             expiry: Expiry(expiry),
             lapse,
             renewal,
+            claims: Claims::default(),
         })
     }
 

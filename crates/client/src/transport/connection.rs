@@ -199,6 +199,8 @@ pub(crate) fn transport(
         .user_agent(user_agent)
         .map_err(|error| invalid(error.to_string()))?
         .origin(origin)
+        // The largest window of HTTP/2, so that watches that nobody reads cannot hold up the renewals of leases.
+        .initial_connection_window_size((1 << 31) - 1)
         .tcp_nodelay(true);
     if !options.dial_timeout.is_zero() {
         target = target.connect_timeout(options.dial_timeout);

@@ -9,6 +9,7 @@ use super::link::{Health, Link};
 use crate::{Error, Options, Result, Unreachable};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tonic::{Code, Status};
@@ -33,6 +34,8 @@ pub enum Retry {
 pub struct Failover<T> {
     /// Never empty. The first one is in use, and the others follow in the order in which they are tried.
     links: RwLock<Vec<Arc<Link<T>>>>,
+    /// Whether a failure was logged, and no call has succeeded since.
+    is_failing: AtomicBool,
 }
 
 impl<T> Failover<T> {
@@ -40,6 +43,7 @@ impl<T> Failover<T> {
     pub fn new(addresses: &[String], options: &Options, data: impl Fn(&str) -> Result<T>) -> Result<Self> {
         let failover = Failover {
             links: RwLock::default(),
+            is_failing: AtomicBool::new(false),
         };
         match failover.set_addresses(addresses, options, data)? {
             true => Ok(failover),
@@ -122,6 +126,11 @@ impl<T> Failover<T> {
                     if endpoints > 1 {
                         link.record(Health::Works);
                     }
+                    if self.is_failing.load(Ordering::Relaxed)
+                        && self.is_failing.swap(false, Ordering::Relaxed)
+                    {
+                        tracing::info!(endpoint = link.address(), "reconnected to the cluster");
+                    }
                     return Ok(response);
                 }
                 Err(status) => status,
@@ -131,6 +140,7 @@ impl<T> Failover<T> {
                 false if status.code() == Code::Unavailable || is_broken(&status) => ATTEMPTS_MAX,
                 false => return Err(status),
             };
+            self.report(&link, status.message());
             // Also if the request is not repeated: the next one should not reach this endpoint again.
             self.skip(&link);
             attempts += 1;
@@ -185,6 +195,7 @@ impl<T> Failover<T> {
         if failures[0].is_none() {
             link.reconnect();
         }
+        self.report(link, "it does not respond, or has no leader");
         self.select(&links[best]);
         true
     }
@@ -208,6 +219,17 @@ impl<T> Failover<T> {
         self.select(&links[winner]);
         self.replace(&links[winner], HEAD_START).await;
         Ok(())
+    }
+
+    /// Logs the first failure of an outage.
+    pub(crate) fn report(&self, link: &Link<T>, cause: &str) {
+        if !self.is_failing.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                endpoint = link.address(),
+                cause,
+                "an endpoint of the cluster has failed"
+            );
+        }
     }
 
     fn select(&self, chosen: &Arc<Link<T>>) {

@@ -16,8 +16,6 @@ use tokio::sync::watch;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-/// Largest window of HTTP/2. With it, calls whose responses are not read cannot use up the window of the connection.
-const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
 /// Length of the header of a frame, and of one setting (RFC 9113, 4.1 and 6.5.1).
 const FRAME_HEADER_LEN: usize = 9;
 const SETTING_LEN: usize = 6;
@@ -56,9 +54,7 @@ impl ChannelPool {
     pub fn new(endpoint: &str, options: &Options, calls_max: usize, window: u32) -> Result<ChannelPool> {
         let dialer = Dialer::new(endpoint, options, "h2")?;
         Ok(ChannelPool {
-            endpoint: transport(endpoint, &dialer, options)?
-                .initial_connection_window_size(CONNECTION_WINDOW)
-                .initial_stream_window_size(window),
+            endpoint: transport(endpoint, &dialer, options)?.initial_stream_window_size(window),
             dialer,
             calls_max,
             connections: Mutex::default(),

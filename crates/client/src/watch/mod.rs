@@ -1,5 +1,6 @@
 //! Watches that resume after a lost connection.
 
+pub(crate) mod continuity;
 pub mod progress;
 
 use crate::call::PAUSE;
@@ -7,6 +8,7 @@ use crate::transport::failure::is_broken;
 use crate::transport::link::require_leader;
 use crate::{Client, Error, Link, ProgressCheck, Result, Retry, is_resumable, kv, outlast_outage};
 use api::etcdserverpb::watch_client::WatchClient;
+use continuity::Continuity;
 use futures::StreamExt;
 use model::pb::etcdserverpb::watch_request::RequestUnion;
 use model::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse};
@@ -30,6 +32,9 @@ pub struct Watcher {
     needs_login: bool,
     /// Rejected tokens since the last successful response.
     rejections: u32,
+    /// The logins of the client before the last stream.
+    logins: u64,
+    continuity: Continuity,
 }
 
 struct WatchStream {
@@ -83,7 +88,8 @@ impl Client {
     /// Creates a watch. Sends nothing before the first [`Watcher::next`].
     ///
     /// The server ends the stream when it has no leader, and the watch then switches to another endpoint. A watch
-    /// without events follows the revision of the cluster, so that it can resume after a compaction.
+    /// without events follows the revision of the cluster, so that it can resume after a compaction. If a restore
+    /// has replaced the revisions that it has seen, it ends as if they were compacted.
     pub fn watch(&self, request: WatchCreateRequest) -> Watcher {
         Watcher {
             client: self.with_timeout(None),
@@ -92,6 +98,8 @@ impl Client {
             fragments: None,
             needs_login: false,
             rejections: 0,
+            logins: 0,
+            continuity: Continuity::default(),
         }
     }
 }
@@ -101,10 +109,21 @@ impl Watcher {
     /// after a lost connection, and then returns another confirmation. Safe to drop and call again.
     pub async fn next(&mut self) -> Result<WatchResponse> {
         loop {
+            match self.next_or_interruption().await? {
+                Some(response) => return Ok(response),
+                None => tokio::time::sleep(PAUSE).await,
+            }
+        }
+    }
+
+    /// Like [`Watcher::next`], but returns `None` when the stream breaks. The next call reconnects without a pause.
+    #[doc(hidden)]
+    pub async fn next_or_interruption(&mut self) -> Result<Option<WatchResponse>> {
+        loop {
             let stream = match &mut self.stream {
                 Some(stream) => stream,
                 None => {
-                    let stream = self.connect().await?;
+                    let stream = Box::pin(self.connect()).await?;
                     self.stream.insert(stream)
                 }
             };
@@ -118,10 +137,10 @@ impl Watcher {
                 Some(Ok(response)) => {
                     let is_hidden = stream.hides(&response);
                     if is_requested_report(&response) && !stream.check.is_reliable() {
-                        return Ok(response);
+                        return Ok(Some(response));
                     }
                     if let Some(response) = self.accept(response)?.filter(|_| !is_hidden) {
-                        return Ok(response);
+                        return Ok(Some(response));
                     }
                 }
                 Some(Err(status)) if !is_resumable(status.code()) && !is_broken(&status) => {
@@ -131,8 +150,9 @@ impl Watcher {
                 }
                 Some(Err(_)) | None => {
                     self.stream = None;
+                    failover.report(&link, "a watch was interrupted");
                     failover.skip(&link);
-                    tokio::time::sleep(PAUSE).await;
+                    return Ok(None);
                 }
             }
         }
@@ -152,9 +172,10 @@ impl Watcher {
         self.fragments = None;
         let (client, create) = (&self.client, &self.request);
         if self.needs_login {
-            outlast_outage(|| client.authenticate()).await?;
+            outlast_outage(|| client.renew_token(self.logins)).await?;
             self.needs_login = false;
         }
+        self.logins = client.logins();
         let bytes_max = client.options().response_bytes_max;
         let attempt = |link: &Arc<Link<()>>| {
             let (requests, receiver) = mpsc::channel(4);
@@ -179,7 +200,11 @@ impl Watcher {
                 }))
             }
         };
-        outlast_outage(|| client.authorized(Retry::Idempotent, attempt)).await
+        let stream = outlast_outage(|| client.authorized(Retry::Idempotent, attempt)).await?;
+        match outlast_outage(|| self.continuity.check(create, |request| client.range(request))).await? {
+            Some(ended) => Err(Error::WatchEnded(Box::new(ended))),
+            None => Ok(stream),
+        }
     }
 
     /// Prepares a new stream with a new token, if that may fix the error with this message. Returns whether it may.
@@ -209,6 +234,7 @@ impl Watcher {
             return Err(Error::WatchEnded(Box::new(response)));
         }
         self.rejections = 0;
+        self.continuity.observe(&response);
         let next = &mut self.request.start_revision;
         if let Some(last) = response.events.last() {
             *next = kv::event(last)?.kv.mod_revision + 1;

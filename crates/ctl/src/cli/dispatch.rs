@@ -6,7 +6,7 @@ use crate::command::access::{auth, role, user};
 use crate::command::cluster::{
     alarm, defrag, downgrade, endpoint, events, member, move_leader, snapshot, top,
 };
-use crate::command::coordination::{elect, lease, lock, locks, services};
+use crate::command::coordination::{elect, lease, lock, locks, register, services};
 use crate::command::exploration::{diff, du, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
 use crate::command::transfer::{export, import, rollback};
@@ -57,6 +57,7 @@ async fn run_with(context: &Context, command: Command) -> Result {
         Command::Downgrade(command) => downgrade::run(context, command).await,
         Command::Lock(flags) => lock::run(context, flags).await,
         Command::Locks(flags) => locks::run(context, flags).await,
+        Command::Register(flags) => register::run(context, flags).await,
         Command::Services(flags) => services::run(context, flags).await,
         Command::Elect(flags) => elect::run(context, flags).await,
         Command::Auth(command) => auth::run(context, command).await,

@@ -5,7 +5,7 @@ use crate::command::access::{auth, role, user};
 use crate::command::cluster::{
     alarm, defrag, downgrade, endpoint, events, member, move_leader, snapshot, top,
 };
-use crate::command::coordination::{elect, lease, lock, locks, services};
+use crate::command::coordination::{elect, lease, lock, locks, register, services};
 use crate::command::exploration::{diff, du, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
 use crate::command::transfer::{export, import, rollback};
@@ -28,7 +28,7 @@ pub const GROUPS: &[Group] = &[
     ("Undo, export and import:", &["rollback", "export", "import"]),
     (
         "Leases, locks and elections:",
-        &["lease", "lock", "elect", "locks", "services"],
+        &["lease", "register", "lock", "elect", "locks", "services"],
     ),
     (
         "Cluster maintenance:",
@@ -118,6 +118,7 @@ pub fn pages() -> Vec<Page> {
         lease::PAGES,
         lock::PAGES,
         locks::PAGES,
+        register::PAGES,
         make_mirror::PAGES,
         member::PAGES,
         migrate::PAGES,

@@ -8,7 +8,7 @@ use crate::command::access::{auth, role, user};
 use crate::command::cluster::{
     alarm, defrag, downgrade, endpoint, events, member, move_leader, snapshot, top,
 };
-use crate::command::coordination::{elect, lease, lock, locks, services};
+use crate::command::coordination::{elect, lease, lock, locks, register, services};
 use crate::command::exploration::{diff, du, history, search, tree};
 use crate::command::keys::{compact, delete, get, put, txn, watch};
 use crate::command::transfer::{export, import, rollback};
@@ -92,6 +92,8 @@ pub(crate) enum Command {
     Lock(lock::Flags),
     /// Show who holds each lock or leads each election, and who is waiting
     Locks(locks::Flags),
+    /// Keep a key registered, optionally for as long as a command runs
+    Register(register::Flags),
     /// List services and their live instances
     Services(services::Flags),
     /// Campaign in a leader election, or observe it
@@ -200,6 +202,14 @@ fn environment(matches: &ArgMatches) -> Result<Vec<OsString>> {
             continue;
         };
         if matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine) {
+            let given: Vec<_> = matches
+                .get_raw(arg.get_id().as_str())
+                .into_iter()
+                .flatten()
+                .collect();
+            if given.join(std::ffi::OsStr::new(",")) == value {
+                continue;
+            }
             let message = "conflicting environment variable is shadowed by corresponding command-line flag \
                            (either unset environment variable or disable flag))";
             log("fatal", message, &[("environment-variable", &variable)]);

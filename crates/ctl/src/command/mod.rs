@@ -12,6 +12,7 @@ pub mod coordination;
 pub mod exploration;
 pub mod keys;
 pub mod make_mirror;
+mod member_names;
 pub mod migrate;
 pub mod site;
 pub(crate) mod transfer;

@@ -214,6 +214,38 @@ pub(crate) fn events(events: &[LeasedKeyEvent]) -> String {
     table("TIME,EVENT,KEY,VALUE", 0, events.iter().map(row))
 }
 
+/// Returns a line for each watcher, and a summary.
+pub(crate) fn watchers(response: &WatchersResponse, member_name: &dyn Fn(u64) -> String) -> String {
+    let WatchersResponse {
+        revision,
+        count,
+        behind,
+        ..
+    } = response;
+    if *count == 0 {
+        return "No watchers were found for this key.\n".to_owned();
+    }
+    let rows = response.watchers.iter().map(|watcher| {
+        let mut cells = lease_cells(Some(&LeaseInfo {
+            owner: watcher.client.clone(),
+            ..Default::default()
+        }));
+        cells[0] = match watcher.state() {
+            key_watcher::State::UpToDate => "up to date",
+            key_watcher::State::Behind => "behind",
+            key_watcher::State::Filtered => "filtered out",
+        }
+        .to_owned();
+        cells.insert(
+            1,
+            member_name(watcher.client.as_ref().map_or(0, |client| client.member)),
+        );
+        cells
+    });
+    let table = table("STATE,MEMBER,USER,ADDRESS,LIBRARY", 0, rows);
+    format!("{table}Watchers: {count}. Still waiting for revision {revision}: {behind}.\n")
+}
+
 /// Returns the end of the first line of a change.
 pub(crate) fn author(author: Option<&Author>) -> String {
     match author.map(|author| (author.kind(), &*author.user)) {

@@ -67,6 +67,7 @@ pub async fn call(client: &Client, codec: &Codec, path: &str, body: &[u8]) -> Re
         "console/slow-requests" => unary!(slow_requests),
         "console/tree" => unary!(tree),
         "console/value" => unary!(value),
+        "console/watchers" => unary!(watchers),
         "kv/range" => unary!(range),
         "kv/txn" => unary!(txn),
         "lease/leases" => unary!(lease_leases),

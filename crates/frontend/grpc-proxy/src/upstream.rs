@@ -104,6 +104,11 @@ impl Upstream {
         Client::connect(options).await
     }
 
+    /// Forgets the newest revision, because a restore has replaced the cluster's history.
+    pub(crate) fn forget_revision(&self) {
+        self.newest.store(0, Ordering::Release);
+    }
+
     /// Returns the newest revision that a client has received in a response for keys; 0 before the first one.
     pub fn newest_revision(&self) -> i64 {
         self.newest.load(Ordering::Acquire)

@@ -39,6 +39,38 @@ impl RevisionTimes {
         }
     }
 
+    /// Returns each span as its first and last revision and its two times, and then the latest record as an empty span.
+    #[doc(hidden)]
+    pub fn save(&self) -> Vec<[i64; 4]> {
+        let spans = self
+            .spans
+            .iter()
+            .map(|span| [span.first, span.last, span.from_ms, span.to_ms]);
+        spans
+            .chain(
+                self.latest
+                    .map(|(revision, time_ms)| [revision + 1, revision, time_ms, time_ms]),
+            )
+            .collect()
+    }
+
+    /// Adds what was saved in the same history before a restart. The revisions in between get the whole gap as their period.
+    #[doc(hidden)]
+    pub fn restore(&mut self, saved: &[[i64; 4]]) {
+        let (recent, mut whole) = (self.save(), RevisionTimes::default());
+        for [first, last, from_ms, to_ms] in saved.iter().chain(&recent) {
+            whole.record(*from_ms, first - 1);
+            whole.record(*to_ms, *last);
+        }
+        *self = whole;
+    }
+
+    /// Returns when the latest revision was last recorded.
+    #[doc(hidden)]
+    pub fn recorded_ms(&self) -> Option<i64> {
+        self.latest.map(|(_, time_ms)| time_ms)
+    }
+
     /// Merges the neighbours whose common period is the shortest for its age, a quarter of all.
     fn coarsen(&mut self) {
         let now_ms = self.latest.map_or(0, |(_, time_ms)| time_ms);
@@ -77,6 +109,27 @@ impl RevisionTimes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_restart_keeps_the_times_and_bounds_those_of_the_gap() {
+        let [before, mut after] = [
+            [(0, 1), (1000, 3), (5000, 3)],
+            [(9000, 6), (10_000, 6), (11_000, 7)],
+        ]
+        .map(|records| {
+            let mut times = RevisionTimes::default();
+            records
+                .into_iter()
+                .for_each(|(time_ms, revision)| times.record(time_ms, revision));
+            times
+        });
+        after.restore(&before.save());
+        let times = [1, 3, 4, 7].map(|revision| after.time(revision, 12_000));
+        assert_eq!(
+            times,
+            [None, Some((500, 500)), Some((7000, 2000)), Some((10_500, 500))]
+        );
+    }
 
     #[test]
     fn real_times_are_within_the_error_and_recent_ones_precise() {

@@ -40,5 +40,11 @@ seeded_bugs::declare! {
         JoinsUnsortedRuns,
         /// The last version of a deleted key counts as present.
         KeepsTombstone,
+        /// The condition of a rehearsal holds for a missing key.
+        RehearsalWrites,
+        /// A rehearsal does not try the largest value.
+        RehearsalSkipsValues,
+        /// The keys after the first permitted prefix count as missing.
+        StaysNarrow,
     }
 }

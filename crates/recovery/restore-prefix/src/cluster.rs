@@ -59,3 +59,29 @@ pub(crate) fn call_error(key: &Bytes, source: CallError) -> Error {
         source,
     }
 }
+
+impl RunError {
+    /// Returns why the cluster has refused a call.
+    pub fn rejection(&self) -> Option<Rejection> {
+        match self {
+            RunError::Cluster(Error::Call {
+                source: CallError::Rejected(rejection),
+                ..
+            }) => Some(*rejection),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the cluster's current revision. Needs only the permission to read the first key of `range`.
+pub fn revision(cluster: &mut dyn Cluster, range: &model::KeyRange) -> Result<i64, Error> {
+    let request = RangeRequest {
+        key: range.start().clone(),
+        count_only: true,
+        ..RangeRequest::default()
+    };
+    let response = cluster
+        .range(request)
+        .map_err(|source| call_error(range.start(), source))?;
+    Ok(response.header.map_or(0, |header| header.revision))
+}

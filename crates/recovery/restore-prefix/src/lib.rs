@@ -14,8 +14,10 @@ mod cluster;
 mod compare;
 mod copy;
 mod join;
+mod neighbours;
 mod pages;
 mod plan;
+mod rehearsal;
 mod sort;
 mod spool;
 
@@ -26,9 +28,10 @@ pub use copy::run;
 #[doc(hidden)]
 pub use {
     bugs::PlanBug,
-    cluster::RunError,
+    cluster::{RunError, revision},
     copy::run_sorted,
     mvcc::Kv,
+    neighbours::Neighbours,
     pages::Pages,
     plan::{Difference, Plan, Scope},
     sort::{Sorted, Sorter, new_kv},

@@ -27,6 +27,8 @@ pub struct Pages {
     page: VecDeque<Kv>,
     keys: usize,
     keys_max: usize,
+    /// The prefix or key to which the reads are confined, because the user may not read the whole range.
+    pub(crate) permitted: Option<KeyRange>,
 }
 
 impl Pages {
@@ -39,6 +41,7 @@ impl Pages {
             page: VecDeque::new(),
             keys: FIRST_PAGE_KEYS,
             keys_max: PAGE_KEYS_MAX,
+            permitted: None,
         }
     }
 
@@ -71,9 +74,43 @@ impl Pages {
         Ok(None)
     }
 
+    /// Moves to `key`. If the range is denied, continues in the widest folder around the key that is not.
+    #[seeded_bug(PlanBug::StaysNarrow, !permitted.contains(key) => false)]
+    pub(crate) fn seek(&mut self, key: &Bytes, cluster: &mut dyn Cluster) -> Result<(), Error> {
+        let folders = (0..key.len())
+            .filter(|at| key[*at] == b'/')
+            .map(|at| KeyRange::prefix(key.slice(..=at)));
+        let mut narrower = folders.chain([KeyRange::Single(key.clone())]);
+        let mut must_narrow = self
+            .permitted
+            .as_ref()
+            .is_some_and(|permitted| !permitted.contains(key));
+        let denied = CallError::Rejected(Rejection::PermissionDenied);
+        loop {
+            if must_narrow {
+                let folder = narrower.next().ok_or_else(|| call_error(key, denied.clone()))?;
+                // From its start, because the undo needs all of it.
+                let mut trial = Pages {
+                    keys: 1,
+                    ..Pages::new(&folder, self.revision)
+                };
+                if matches!(trial.pop(cluster), Err(Error::Call { source, .. }) if source == denied) {
+                    continue;
+                }
+                (self.permitted, self.start) = (Some(folder), Some(key.clone()));
+                self.page.clear();
+            }
+            self.skip_to(key);
+            match self.pop_if(cluster, |_| false) {
+                Err(Error::Call { source, .. }) if source == denied => must_narrow = true,
+                result => return result.map(drop),
+            }
+        }
+    }
+
     /// Skips the keys before `key`, without reading further pages of them.
     #[seeded_bug(PlanBug::SkipsTooFar, key.clone() => successor(key))]
-    pub(crate) fn skip_to(&mut self, key: &Bytes) {
+    fn skip_to(&mut self, key: &Bytes) {
         while self.page.front().is_some_and(|kv| kv.key < *key) {
             self.page.pop_front();
         }
@@ -87,7 +124,10 @@ impl Pages {
     fn read(&mut self, cluster: &mut dyn Cluster, start: Bytes) -> Result<(), Error> {
         let request = RangeRequest {
             key: start.clone(),
-            range_end: self.end.clone(),
+            range_end: self
+                .permitted
+                .as_ref()
+                .map_or_else(|| self.end.clone(), KeyRange::range_end),
             revision: self.revision,
             limit: self.keys as i64,
             ..RangeRequest::default()

@@ -7,9 +7,11 @@ use crate::batch::{Batcher, Write, transaction, write_bytes};
 use crate::cluster::{Cluster, RunError, call_error};
 use crate::join::{Join, Pair};
 use crate::pages::Pages;
+use crate::rehearsal::Rehearsal;
 use crate::spool::Spool;
 use crate::{Action, PlanBug};
-use model::KeyRange;
+use bytes::Bytes;
+use model::{KeyRange, Rejection};
 use mvcc::Kv;
 use seeded_bugs::seeded_bug;
 use std::io;
@@ -54,6 +56,11 @@ pub struct Plan {
     writes: usize,
     writes_max: usize,
     bytes: usize,
+    largest_bytes: usize,
+    /// The longest common prefix of the keys to write.
+    common: Option<Vec<u8>>,
+    /// The prefixes of those keys, if the user may read only parts of the range.
+    parts: Vec<Bytes>,
 }
 
 impl Plan {
@@ -71,6 +78,9 @@ impl Plan {
             writes: 0,
             writes_max: scope.writes_max,
             bytes: 0,
+            largest_bytes: 0,
+            common: None,
+            parts: Vec::new(),
         };
         let mut live = Pages::new(&scope.range, scope.revision);
         let prune = scope.prune;
@@ -78,9 +88,9 @@ impl Plan {
             let saved = saved.transpose()?;
             if !prune {
                 let Some(saved) = &saved else { break };
-                live.skip_to(&saved.key);
+                live.seek(&saved.key, cluster)?;
             }
-            let mut join = Join::up_to(saved);
+            let (mut join, writes) = (Join::up_to(saved), plan.writes);
             while let Some(pair) = join.pair(&mut live, cluster)? {
                 match pair {
                     Pair::Saved(saved, live) => {
@@ -88,6 +98,12 @@ impl Plan {
                     }
                     Pair::Extra(live) => report(&live.key, plan.add(&live.key, Some(&live), None)?),
                 }
+            }
+            if let Some(part) = live.permitted.as_ref().map(KeyRange::start)
+                && plan.writes > writes
+                && plan.parts.last() != Some(part)
+            {
+                plan.parts.push(Bytes::copy_from_slice(part));
             }
         }
         Ok(plan)
@@ -118,6 +134,15 @@ impl Plan {
             .push(&model::encode_key_value(key, 0, modified, version, value, 0))?;
         self.writes += 1;
         self.bytes += write_bytes(key, value);
+        self.largest_bytes = self.largest_bytes.max(write_bytes(key, value));
+        let common = self.common.get_or_insert_with(|| key.to_vec());
+        common.truncate(
+            common
+                .iter()
+                .zip(key)
+                .take_while(|(one, other)| one == other)
+                .count(),
+        );
         Ok(Difference::Change { before, after })
     }
 
@@ -129,6 +154,54 @@ impl Plan {
     /// Returns whether [`Plan::apply`] writes either all keys at one revision, or none.
     pub fn is_atomic(&self) -> bool {
         self.writes <= 1 || (self.writes <= self.writes_max && self.bytes <= ATOMIC_BYTES_MAX)
+    }
+
+    /// Returns the prefixes whose rollback undoes the plan. `named` is the user's own prefix, which may be empty.
+    pub fn undo_prefixes(&self, named: &[u8]) -> Vec<Bytes> {
+        match &self.common {
+            _ if !self.parts.is_empty() => self.parts.clone(),
+            Some(common) if named.is_empty() => vec![common.clone().into()],
+            _ => vec![Bytes::copy_from_slice(named)],
+        }
+    }
+
+    /// Fails if the cluster would refuse a write for its size or for a missing permission. Changes nothing.
+    #[seeded_bug(PlanBug::RehearsalSkipsValues, Some(self.largest_bytes) => None)]
+    pub fn rehearse(&self, cluster: &mut dyn Cluster) -> Result<(), RunError> {
+        let (mut rehearsal, mut ignore) = (Rehearsal(cluster), |_: Action, _: &[u8]| {});
+        let whole = self
+            .is_atomic()
+            .then(|| self.apply_atomically(&mut rehearsal, &mut ignore));
+        if let Some(Ok(())) = whole {
+            return Ok(());
+        }
+        // The batcher finds the key to blame. If the largest value fits, the others need not be sent.
+        let mut batcher = Batcher::new(&mut rehearsal, self.writes_max, &mut ignore);
+        let mut largest = Some(self.largest_bytes);
+        for write in self.read() {
+            let mut write = write?;
+            if largest
+                .take_if(|bytes| *bytes == write_bytes(&write.key, &write.value))
+                .is_none()
+            {
+                write.value.clear();
+            }
+            batcher.add(write)?;
+        }
+        batcher.flush()?;
+        whole.unwrap_or(Ok(()))
+    }
+
+    /// Returns whether the user may write neither the first key nor the last.
+    pub fn is_read_only(&self, cluster: &mut dyn Cluster) -> bool {
+        let ends = self.read().take(1).chain(self.read().last());
+        ends.flatten().all(|write| {
+            let request = transaction(&[Write {
+                value: Bytes::new(),
+                ..write
+            }]);
+            Rehearsal(cluster).txn(request) == Err(crate::CallError::Rejected(Rejection::PermissionDenied))
+        })
     }
 
     /// Writes the keys, and reports each one after the cluster's response. A key that has changed since the comparison
@@ -173,9 +246,14 @@ impl Plan {
         Ok(())
     }
 
-    fn read(&self) -> impl Iterator<Item = io::Result<Write>> {
+    /// Returns the new versions, with the revisions of those that they replace. A deletion has version 0.
+    pub fn versions(&self) -> impl Iterator<Item = io::Result<Kv>> {
         let mut reader = self.spool.read(0..self.spool.end());
-        std::iter::from_fn(move || reader.pop().transpose()).map(|kv| kv.map(to_write))
+        std::iter::from_fn(move || reader.pop().transpose())
+    }
+
+    fn read(&self) -> impl Iterator<Item = io::Result<Write>> {
+        self.versions().map(|kv| kv.map(to_write))
     }
 }
 

@@ -21,6 +21,9 @@ struct Author {
     runs: Vec<Run>,
 }
 
+/// A user, or `None` for the end of a lease, with the first and last revisions of its runs.
+pub type SavedAuthor = (Option<String>, Vec<[i64; 2]>);
+
 pub(crate) struct Authors {
     /// The first one is the end of a lease.
     authors: Vec<Author>,
@@ -76,6 +79,36 @@ impl Authors {
             author.runs.get(next).is_some_and(|run| run.first <= revision)
         });
         Some(author?.user.as_deref())
+    }
+
+    pub(crate) fn save(&self) -> Vec<SavedAuthor> {
+        let save = |author: &Author| {
+            (
+                author.user.as_deref().map(str::to_owned),
+                author.runs.iter().map(|run| [run.first, run.last]).collect(),
+            )
+        };
+        self.authors.iter().map(save).collect()
+    }
+
+    /// Adds the runs from before a restart. The replay of the log has recorded the last of them again.
+    #[seeded_bug(LedgerBug::RestoredToLatest, self.position(..) => self.latest)]
+    pub(crate) fn restore(&mut self, (user, saved): SavedAuthor) {
+        self.latest = user.map_or(0, |user| self.position(&user));
+        let runs = &mut self.authors[self.latest].runs;
+        let (known, before) = (runs.first().map_or(i64::MAX, |run| run.first), runs.len());
+        let earlier = saved.into_iter().filter(|[first, _]| *first < known);
+        runs.splice(
+            ..0,
+            earlier.map(|[first, last]| Run {
+                first,
+                last: last.min(known - 1),
+            }),
+        );
+        self.runs += runs.len() - before;
+        while self.runs > self.runs_max {
+            self.trim_longest();
+        }
     }
 
     fn position(&mut self, user: &str) -> usize {

@@ -18,6 +18,8 @@ seeded_bugs::declare! {
         HeldSinceCreation,
         /// Claims survive a revision whose changes are unknown.
         LargeRevisionIgnored,
+        /// Saved revisions are attributed to the user who has written last.
+        RestoredToLatest,
     }
 }
 

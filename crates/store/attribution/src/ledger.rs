@@ -1,6 +1,6 @@
 //! What a member remembers of the commands that it has applied, and of the lease requests that it has served.
 
-use crate::authors::Authors;
+use crate::authors::{Authors, SavedAuthor};
 use crate::bugs::LedgerBug;
 use crate::claims::{Claim, Claims, lock_name};
 use crate::leased_version::LeasedVersion;
@@ -170,6 +170,16 @@ impl Ledger {
             user: user.to_owned(),
             ..Default::default()
         }
+    }
+
+    /// Returns the authors, to be kept over a restart.
+    pub fn save_authors(&self) -> Vec<SavedAuthor> {
+        self.authors.save()
+    }
+
+    /// Adds an author that was saved in the same history.
+    pub fn restore_author(&mut self, author: SavedAuthor) {
+        self.authors.restore(author);
     }
 
     /// Returns the revision at which the first claim of a lock became the first.

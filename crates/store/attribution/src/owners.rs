@@ -15,7 +15,7 @@ use std::time::Duration;
 /// Memory of an entry and its client apart from the names, in a tree that is half full.
 const ENTRY_BYTES: usize = 192;
 
-/// The sender of a grant or renewal.
+/// The sender of a grant, a renewal or a watch.
 pub struct LeaseClient {
     user: Box<str>,
     certificate: Box<str>,
@@ -48,6 +48,18 @@ impl LeaseClient {
     #[doc(hidden)]
     pub fn user(&self) -> &str {
         &self.user
+    }
+
+    /// Describes it as a client of `member`.
+    pub fn at(&self, member: u64) -> pb::Owner {
+        pb::Owner {
+            user: self.user.to_string(),
+            certificate: self.certificate.to_string(),
+            address: self.address.to_string(),
+            library: self.library.to_string(),
+            member,
+            ..Default::default()
+        }
     }
 
     fn bytes(&self) -> usize {
@@ -108,13 +120,9 @@ impl Owners {
             renewed,
         } = self.entries.get(&id)?;
         Some(pb::Owner {
-            user: client.user.to_string(),
-            certificate: client.certificate.to_string(),
-            address: client.address.to_string(),
-            library: client.library.to_string(),
-            member: time.map_or(0, |_| member),
             renewed: *renewed,
             age_ms: time.map_or(-1, |time| now.saturating_sub(time).as_millis() as i64),
+            ..client.at(time.map_or(0, |_| member))
         })
     }
 }

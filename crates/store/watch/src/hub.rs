@@ -20,7 +20,7 @@ use std::time::Duration;
 /// Delivers changes to watchers. Cheap to clone; all clones refer to the same hub.
 #[derive(Clone)]
 pub struct Hub {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 pub(crate) struct Shared {

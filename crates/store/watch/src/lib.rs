@@ -51,6 +51,7 @@
 //! Watchers with `progress_notify` also get one after each compaction. A client that reconnects then resumes from a
 //! revision that still exists, however long its keys have been idle.
 
+mod audience;
 mod bugs;
 mod catch_up;
 mod error;

@@ -10,7 +10,7 @@ use client::{Client, Tls};
 use ctl::{BlockingClient, Failure, go, write_out};
 use model::KeyRange;
 use model::pb::etcdserverpb::RangeRequest;
-use restore_prefix::{Action, Cluster, Policy, RunError};
+use restore_prefix::{Action, Cluster, Neighbours, Policy, RunError};
 use std::collections::BTreeMap;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -92,7 +92,7 @@ fn request(flags: &RestorePrefix) -> Result<restore::Request> {
 fn restore(
     flags: &RestorePrefix,
     revision: i64,
-    copy: impl FnOnce(Policy, &mut dyn FnMut(Action, &[u8])) -> Result<(), RunError>,
+    mut copy: impl FnMut(Policy, &mut dyn FnMut(Action, &[u8])) -> Result<(), RunError>,
 ) -> Result {
     let policy = Policy {
         apply: flags.apply,
@@ -100,6 +100,27 @@ fn restore(
         delete_extra: flags.delete_extra,
         include_expired: flags.include_expired,
     };
+    let mut neighbours = Neighbours::new(flags.args[0].as_bytes());
+    if neighbours.is_doubtful() && !flags.exact_prefix {
+        let mut note = |action: Action, key: &[u8]| {
+            neighbours.add(
+                key,
+                matches!(action, Action::Create | Action::Overwrite | Action::Delete),
+                false,
+            );
+        };
+        copy(
+            Policy {
+                apply: false,
+                ..policy
+            },
+            &mut note,
+        )
+        .map_err(Failure::error)?;
+        neighbours
+            .check()
+            .map_err(|slip| Failure::error(format!("{slip}\nNothing was changed.")))?;
+    }
     let mut counts = BTreeMap::new();
     let mut printed = Ok(());
     let mut report = |action: Action, key: &[u8]| {
@@ -147,6 +168,8 @@ fn summarize(counts: &BTreeMap<Action, u64>, revision: i64, is_applied: bool) ->
     }
     if !is_applied {
         text += "This is a preview. Add --apply to change the keys.\n";
+    } else if !counts.contains_key(&Action::Conflict) {
+        text += "The changes were applied.\n";
     }
     write_out(text.as_bytes())?;
     match counts.get(&Action::Conflict) {

@@ -189,6 +189,8 @@ methods! {
         LeasedKeys "LeasedKeys"                     Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/leased-keys"],
         Load "Load"                                 Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/load"],
         Sizes "Sizes"                               Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/sizes"],
+        Watchers "Watchers"                         Unary        Request Visible    Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/watchers"],
+        PreviewImport "PreviewImport"               Unary        None    User       Never     Encoded   Requests Read        None   Refused   Kept    None    Served   ["console/preview-import"],
     }
     Sites "quorate.sites.v1.Sites" {
         //                                          kind         keys    permission recheck   memory    quota    audit       effect namespace cache   quorum  learners JSON

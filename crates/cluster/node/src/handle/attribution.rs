@@ -12,6 +12,12 @@ impl Handle {
         &self.node.ledger
     }
 
+    /// Returns the evidence about the history that this member has applied.
+    #[doc(hidden)]
+    pub fn applied_lineage(&self) -> lineage::Lineage {
+        self.node.state.lineage(self.applied()).0
+    }
+
     /// Returns the TTL of a lease without asking another member. Only a leader knows the remaining time.
     #[doc(hidden)]
     pub fn local_time_to_live(&self, id: LeaseId) -> Option<lease::TimeToLive> {

@@ -114,6 +114,7 @@ async fn save(context: &Context, path: &str, part: &str) -> Result<String, Strin
     if size % SECTOR_LEN != CHECKSUM_LEN {
         return Err(format!("sha256 checksum not found [bytes: {size}]"));
     }
+    crate::inherit_access(Path::new(path), &file);
     file.sync_all()
         .map_err(|error| format!("could not fsync snapshot: {error}"))?;
     drop(file);

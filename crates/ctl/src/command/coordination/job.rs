@@ -1,4 +1,4 @@
-//! A command that runs under a lock, and can be stopped with all processes that it has started.
+//! A command that runs under a lock or a registration, and can be stopped with all processes that it has started.
 //!
 //! The command stays in this program's process group, so that it gets Ctrl-C and can ask for a password on the terminal.
 //! A group would also miss processes that start their own, as `timeout` does. Instead, this program adopts the orphans
@@ -52,6 +52,13 @@ impl Job {
                 return status;
             }
             self.child_exits.recv().await;
+        }
+    }
+
+    /// Sends a signal to the command alone, unless it has ended.
+    pub(super) fn signal(&mut self, signal: Signal) {
+        if self.reap().is_none() {
+            _ = kill_process(self.pid, signal);
         }
     }
 

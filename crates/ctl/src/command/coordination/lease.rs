@@ -80,7 +80,7 @@ pub enum Command {
         #[arg(hide = true)]
         args: Vec<String>,
     },
-    /// Renew a lease until interrupted
+    /// Renew a lease until interrupted. To outlast outages, use quoratectl register
     KeepAlive {
         args: Vec<String>,
         /// Renew the lease once and exit

@@ -6,4 +6,5 @@ pub mod lease;
 pub mod lock;
 mod lock_loss;
 pub(crate) mod locks;
+pub(crate) mod register;
 pub(crate) mod services;

@@ -3,6 +3,7 @@
 use crate::command::args::{single, to_bytes};
 use crate::command::attribution::{REQUIREMENT, batches, if_supported};
 use crate::command::console;
+use crate::command::member_names::MemberNames;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::grammar::parse_int;
@@ -12,7 +13,9 @@ use crate::print::Format;
 use crate::print::attribution::author;
 use crate::print::console::{json, timed_change, with_field};
 use clap::Args;
-use client::pb::quorate::attribution::v1::{Author, AuthorsRequest, AuthorsResponse, KeyRevision};
+use client::pb::quorate::attribution::v1::{
+    Author, AuthorsRequest, AuthorsResponse, KeyRevision, WatchersRequest,
+};
 use client::pb::quorate::console::v1::{Change, HistoryRequest, HistoryResponse, RevisionTime};
 use client::{Client, kv};
 use futures::StreamExt;
@@ -27,6 +30,10 @@ pub const PAGES: &[Page] = &[Page {
         (
             "See who changed a setting, and when",
             "quoratectl history --users config/web",
+        ),
+        (
+            "See whether the latest change has reached the services",
+            "quoratectl history --watchers config/web",
         ),
         (
             "List the latest changes under config/, without values",
@@ -50,6 +57,9 @@ pub struct Flags {
     /// Show who made each change and when (the default on a terminal)
     #[arg(long)]
     users: bool,
+    /// Show who watches the key instead, and whether its latest change has been sent to them
+    #[arg(long)]
+    watchers: bool,
     /// Oldest revision to show
     #[arg(value_name = "REVISION", long, default_value_t = 0, value_parser = parse_int)]
     min_rev: i64,
@@ -63,6 +73,9 @@ pub struct Flags {
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
     let key = single(&flags.args, "history command needs one argument as key")?;
+    if flags.watchers {
+        return watchers(context, key, flags.prefix).await;
+    }
     let request = HistoryRequest {
         key: to_bytes(key),
         prefix: flags.prefix,
@@ -122,11 +135,37 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             whole.changes.iter().enumerate().map(text).collect()
         })?,
     }
+    if whole.changes.is_empty() && !flags.prefix && request.key.ends_with(b"/") {
+        print_error!("This key has no history. For the keys below it, add --prefix.");
+    }
     console::note(whole.restricted, !whole.cursor.is_empty());
     if whole.compact_revision > 0 && whole.cursor.is_empty() {
         print_error!(
             "Older changes were compacted up to revision {}.",
             whole.compact_revision
+        );
+    }
+    Ok(())
+}
+
+async fn watchers(context: &Context, key: &OsString, is_prefix: bool) -> Result {
+    if is_prefix {
+        return Err(Failure::arguments(
+            "--watchers needs a single key, and includes the watchers of its prefixes",
+        ));
+    }
+    let client = context.client().await?;
+    let response = if_supported(client.watchers(WatchersRequest { key: to_bytes(key) }).await)?;
+    let response = response
+        .ok_or_else(|| Failure::error("--watchers needs Quorate 0.5 or later with --enable-console"))?;
+    let names = MemberNames::fetch(&client).await;
+    console::print(context, "WatchersResponse", &response, || {
+        Ok(crate::print::attribution::watchers(&response, &|id| names.of(id)))
+    })?;
+    if !response.missing_members.is_empty() {
+        print_error!(
+            "These members did not report their watchers: {}.",
+            names.list(&response.missing_members)
         );
     }
     Ok(())

@@ -3,14 +3,15 @@
 use super::session::{self, Session, failure, history_failure, keys};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
+use crate::file_access::copy_access;
 use crate::go;
 use crate::grammar::parse_int;
-use crate::key_file::{Syntax, Writer};
 use crate::manual::Page;
 use crate::output::write_failure;
 use crate::progress::Counter;
 use bytes::Bytes;
 use clap::{Args, ValueHint};
+use key_file::{Syntax, Writer};
 use model::KeyRange;
 use restore_prefix::Pages;
 use std::ffi::OsString;
@@ -44,8 +45,8 @@ pub(crate) struct Flags {
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     output: Option<PathBuf>,
     /// File format [default: from the file extension, otherwise json]
-    #[arg(long)]
-    format: Option<Syntax>,
+    #[arg(long, value_parser = ["json", "yaml"])]
+    format: Option<String>,
     /// Revision to export, 0 for the latest
     #[arg(long, value_name = "REVISION", default_value_t = 0, value_parser = parse_int)]
     rev: i64,
@@ -87,7 +88,14 @@ fn export(session: &mut Session, flags: &Flags, prefix: &Bytes, out: &mut dyn Wr
     };
     // A refused read must not print the beginning of a file.
     let mut next = pop()?;
-    let syntax = flags.format.or(flags.output.as_deref().and_then(Syntax::of));
+    let named = flags.format.as_deref().map(|name| {
+        if name == "yaml" {
+            Syntax::Yaml
+        } else {
+            Syntax::Json
+        }
+    });
+    let syntax = named.or(flags.output.as_deref().and_then(Syntax::of));
     let mut writer = Writer::new(out, syntax.unwrap_or(Syntax::Json), prefix).map_err(write_failure)?;
     let shows_progress = flags.output.is_some() || !io::stdout().is_terminal();
     let mut counter = Counter::new("Exporting", None);
@@ -131,10 +139,15 @@ fn replace(path: &Path, write: &mut dyn FnMut(&mut dyn Write) -> Result<String>)
         .tempfile_in(dir)
         .map_err(failed)?;
     let summary = write(&mut file)?;
-    if let Some(old) = old {
-        file.as_file()
-            .set_permissions(old.permissions())
-            .map_err(failed)?;
+    if copy_access(&target, file.as_file()).is_err() {
+        // Only root can give a file away. Writing into the old one keeps its readers too, and `import` notices a cut.
+        match File::create(&target) {
+            Ok(mut old) => {
+                io::copy(&mut file.reopen().map_err(failed)?, &mut old).map_err(failed)?;
+                return old.sync_all().map(|()| summary).map_err(failed);
+            }
+            Err(_) => crate::inherit_access(&target, file.as_file()),
+        }
     }
     file.as_file().sync_all().map_err(failed)?;
     file.persist(&target).map_err(|error| failed(error.error))?;

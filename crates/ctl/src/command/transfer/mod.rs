@@ -7,3 +7,5 @@ mod revisions;
 pub(crate) mod rollback;
 mod session;
 mod time;
+
+pub use time::parse as parse_time;

@@ -9,14 +9,15 @@ use crate::progress::Counter;
 use bytes::Bytes;
 use clap::Args;
 use client::Outcome;
-use model::KeyRange;
-use restore_prefix::{Action, Difference, Kv, Plan, Scope};
+use model::{KeyRange, Rejection};
+use restore_prefix::{Action, Difference, Kv, Neighbours, Plan, Scope};
 use serde_json::json;
 use std::io::{self, IsTerminal};
 use std::num::NonZeroUsize;
 
 /// Keys with leases that the preview names. They must not crowd out the changes.
 const LEASED_SHOWN: usize = 5;
+const UNCHANGED: &str = "Nothing was changed.";
 
 #[derive(Args, Debug)]
 pub(super) struct ReviewFlags {
@@ -26,6 +27,9 @@ pub(super) struct ReviewFlags {
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
+    /// Use the prefix as typed, even if it seems to lack a slash or to have one too many
+    #[arg(long)]
+    pub(super) exact_prefix: bool,
     /// Do not show values
     #[arg(long)]
     keys_only: bool,
@@ -70,21 +74,13 @@ struct Summary {
     delete: usize,
     unchanged: usize,
     leased: usize,
-    /// Longest common prefix of the keys to write.
-    common: Option<Vec<u8>>,
     written: usize,
     undo_revision: Option<i64>,
 }
 
 impl Summary {
     /// Counts a key, and returns what will happen to it.
-    fn add(&mut self, key: &[u8], difference: &Difference<'_>) -> &'static str {
-        if let Difference::Change { .. } = difference {
-            let common = self.common.get_or_insert_with(|| key.to_vec());
-            while !key.starts_with(common) {
-                common.pop();
-            }
-        }
+    fn add(&mut self, difference: &Difference<'_>) -> &'static str {
         let (count, verb) = match difference {
             Difference::Unchanged => (&mut self.unchanged, "keep"),
             Difference::Leased => (&mut self.leased, "skip"),
@@ -111,8 +107,8 @@ impl Review<'_> {
         let mut summary = Summary::default();
         let plan = self.compare(session, wanted, &mut summary)?;
         self.announce(session, &plan, &summary)?;
-        let mut result = Ok(());
-        if plan.writes() > 0 && !self.flags.dry_run {
+        let mut result = self.rehearse(session, &plan);
+        if result.is_ok() && plan.writes() > 0 && !self.flags.dry_run {
             result = self
                 .confirm(&summary)
                 .and_then(|()| self.apply(session, &plan, &mut summary));
@@ -141,9 +137,19 @@ impl Review<'_> {
         let shows_values = !self.flags.keys_only && (self.flags.dry_run || !self.is_import);
         let mut counter = Counter::new("Comparing", None);
         let mut printed = Ok(());
+        let mut neighbours = Neighbours::new(&self.prefix);
         let mut report = |key: &[u8], difference: Difference<'_>| {
             counter.add();
-            let verb = summary.add(key, &difference);
+            let verb = summary.add(&difference);
+            let is_in_file = matches!(
+                difference,
+                Difference::Unchanged | Difference::Change { after: Some(_), .. }
+            );
+            neighbours.add(
+                key,
+                matches!(difference, Difference::Change { .. }),
+                self.is_import && is_in_file,
+            );
             let detail = match difference {
                 Difference::Leased if summary.leased <= LEASED_SHOWN || self.flags.limit == 0 => {
                     " (lease)".to_owned()
@@ -166,7 +172,30 @@ impl Review<'_> {
         };
         let plan =
             Plan::new(wanted, &self.scope, &mut session.cluster.clone(), &mut report).map_err(failure)?;
+        if !self.flags.exact_prefix {
+            neighbours
+                .check()
+                .map_err(|slip| Failure::error(slip).with_line(Some(UNCHANGED)))?;
+        }
         printed.map(|()| plan)
+    }
+
+    /// Makes sure that the writes will not be refused halfway, or after a dry run has approved them.
+    fn rehearse(&self, session: &mut Session, plan: &Plan) -> Result {
+        match plan.rehearse(&mut session.cluster) {
+            // Pipelines preview a pull request as a user that can only read.
+            Err(error)
+                if self.flags.dry_run
+                    && error.rejection() == Some(Rejection::PermissionDenied)
+                    && plan.is_read_only(&mut session.cluster) =>
+            {
+                print_error!(
+                    "Warning: you may only read these keys, so you cannot apply these changes yourself."
+                );
+                Ok(())
+            }
+            result => result.map_err(|error| failure(error).with_line(Some(UNCHANGED))),
+        }
     }
 
     fn announce(&self, session: &Session, plan: &Plan, summary: &Summary) -> Result {
@@ -226,7 +255,7 @@ impl Review<'_> {
     fn apply(&self, session: &mut Session, plan: &Plan, summary: &mut Summary) -> Result {
         // Not the revision of the preview: an undo must keep what others wrote while the user was reading.
         let revision = session.revision(&self.scope.range)?;
-        let undo = rollback_command(&session.program, self.undo_prefix(summary), revision);
+        let undo = self.undo_commands(session, plan, revision);
         if !plan.is_atomic() {
             session.say(&format!(
                 "If this is interrupted, run it again, or roll back to revision {revision}."
@@ -261,7 +290,7 @@ impl Review<'_> {
                 keys(plan.writes())
             ))?;
         } else {
-            session.say("Nothing was changed.")?;
+            session.say(UNCHANGED)?;
         }
         result.map_err(failure)?;
         if conflicts > 0 {
@@ -273,10 +302,34 @@ impl Review<'_> {
         Ok(())
     }
 
-    fn undo_prefix<'a>(&'a self, summary: &'a Summary) -> &'a [u8] {
-        match &summary.common {
-            Some(common) if self.prefix.is_empty() => common,
-            _ => &self.prefix,
-        }
+    fn undo_commands(&self, session: &mut Session, plan: &Plan, revision: i64) -> String {
+        let command = |prefix: Bytes| {
+            let mut neighbours = Neighbours::new(&prefix);
+            if neighbours.is_doubtful() {
+                let folder = KeyRange::prefix([&prefix[..], b"/"].concat().into());
+                let present = restore_prefix::Pages::new(&folder, 0)
+                    .pop(&mut session.cluster)
+                    .ok()
+                    .flatten();
+                for kv in plan
+                    .versions()
+                    .flatten()
+                    .chain(present)
+                    .filter(|kv| kv.key.starts_with(&prefix))
+                {
+                    neighbours.add(&kv.key, true, false);
+                }
+            }
+            let command = rollback_command(&session.program, &prefix, revision);
+            match neighbours.check() {
+                Ok(()) => command,
+                Err(_) => command.replacen(" --to-revision ", " --exact-prefix --to-revision ", 1),
+            }
+        };
+        plan.undo_prefixes(&self.prefix)
+            .into_iter()
+            .map(command)
+            .collect::<Vec<_>>()
+            .join("\n  ")
     }
 }

@@ -5,12 +5,13 @@ use super::time::History;
 use crate::context::{Context, revision};
 use crate::exit::Result;
 use crate::output::print_line;
-use crate::print::console::time;
+use crate::print::console::{columns, padded, printable, time};
 use crate::replay::Replay;
 use crate::{go, progress};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use client::pb::mvccpb::KeyValue;
+use client::pb::quorate::attribution::v1::{Author, AuthorsRequest, KeyRevision, author::Kind};
 use client::pb::quorate::console::v1::RevisionTime;
 use client::{Client, kv};
 use model::KeyRange;
@@ -25,6 +26,7 @@ const FIRST_WINDOW: i64 = 1000;
 struct Row {
     revision: i64,
     time: Option<RevisionTime>,
+    author: Author,
     created: u64,
     changed: u64,
     deleted: u64,
@@ -44,6 +46,13 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
             break;
         };
         row.time = change.and_then(|change| change.time);
+        let changes = vec![KeyRevision {
+            key: row.first_key.clone().into(),
+            revision: row.revision,
+        }];
+        if let Ok(mut response) = client.authors(AuthorsRequest { changes }).await {
+            row.author = response.authors.pop().unwrap_or_default();
+        }
     }
     if is_json {
         return print_line(json!({ "revisions": rows.iter().map(Row::json).collect::<Vec<_>>() }));
@@ -54,12 +63,16 @@ pub(super) async fn list(context: &Context, prefix: &Bytes, limit: usize) -> Res
             .iter()
             .map(|row| row.time().chars().count())
             .fold(20, usize::max);
+        let key_width = rows
+            .iter()
+            .map(|row| columns(&go::quote(&row.first_key)).min(60))
+            .fold(9, usize::max);
         print_line(format!(
-            "{:>width$}  {:<time_width$}  CREATED  CHANGED  DELETED  FIRST KEY",
-            "REVISION", "TIME"
+            "{:>width$}  {:<time_width$}  CREATED  CHANGED  DELETED  {:<key_width$}  USER",
+            "REVISION", "TIME", "FIRST KEY"
         ))?;
         rows.iter()
-            .try_for_each(|row| print_line(row.line(width, time_width)))?;
+            .try_for_each(|row| print_line(row.line(width, time_width, key_width)))?;
         let command = rollback_command(&context.program, prefix, newest.revision - 1);
         print_line(format!(
             "\nTo undo revision {}, return to the one before it:\n  {command}",
@@ -143,7 +156,7 @@ impl Row {
         }
     }
 
-    fn line(&self, width: usize, time_width: usize) -> String {
+    fn line(&self, width: usize, time_width: usize, key_width: usize) -> String {
         let Row {
             revision,
             created,
@@ -152,8 +165,16 @@ impl Row {
             ..
         } = self;
         let time = self.time();
-        let key = go::quote(&self.first_key);
-        format!("{revision:>width$}  {time:<time_width$}  {created:>7}  {changed:>7}  {deleted:>7}  {key}")
+        let key = padded(&go::quote(&self.first_key), key_width);
+        let user = match (self.author.kind(), self.author.user.as_bytes()) {
+            (Kind::Write, []) => "-".to_owned(),
+            (Kind::Write, user) => printable(user),
+            (Kind::LeaseEnded, _) => "(lease ended)".to_owned(),
+            (Kind::Unknown, _) => "unknown".to_owned(),
+        };
+        format!(
+            "{revision:>width$}  {time:<time_width$}  {created:>7}  {changed:>7}  {deleted:>7}  {key}  {user}"
+        )
     }
 
     fn json(&self) -> serde_json::Value {
@@ -161,6 +182,7 @@ impl Row {
             "revision": self.revision,
             "time_ms": self.time.map(|time| time.time_ms),
             "error_ms": self.time.map(|time| time.error_ms),
+            "user": (self.author.kind() == Kind::Write).then_some(&self.author.user),
             "created": self.created,
             "changed": self.changed,
             "deleted": self.deleted,

@@ -5,12 +5,12 @@ use super::session::{self, Session, failure, history_failure};
 use super::{revisions, time};
 use crate::context::Context;
 use crate::exit::{Failure, Result};
-use crate::key_file::{Syntax, Writer};
 use crate::manual::Page;
 use crate::progress::Counter;
 use crate::shell;
 use bytes::Bytes;
 use clap::Args;
+use key_file::{Syntax, Writer};
 use model::KeyRange;
 use restore_prefix::{Pages, Sorted, Sorter};
 use std::ffi::OsString;
@@ -93,7 +93,13 @@ fn roll_back(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, revision
                  {} import {} --prune{}",
                 session.program,
                 shell::quote(path.as_os_str().as_bytes()),
-                if review.prefix.is_empty() { " --all" } else { "" }
+                if review.prefix.is_empty() {
+                    " --all"
+                } else if flags.exact_prefix {
+                    " --exact-prefix"
+                } else {
+                    ""
+                }
             ),
             Err(error) => print_error!("Warning: cannot save the keys of revision {revision}: {error}"),
         }

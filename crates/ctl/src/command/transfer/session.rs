@@ -129,9 +129,10 @@ pub(super) fn failure(error: impl Into<RunError>) -> Failure {
         }) => match rejection {
             Rejection::Compacted => Some("A compaction interrupted the command. Run it again."),
             Rejection::TooManyOps => Some("Set --max-txn-ops to the limit of the servers."),
-            Rejection::RequestTooLarge => {
-                Some("Lower --max-txn-ops, or raise max-request-bytes on the servers.")
-            }
+            Rejection::RequestTooLarge => Some(
+                "A value, or a transaction of several, exceeds max-request-bytes on the servers (1.5 MiB by default). \
+                     Raise that, split the value, or lower --max-txn-ops.",
+            ),
             _ => None,
         },
         RunError::Cluster(_) => None,

@@ -15,7 +15,7 @@ use futures::StreamExt;
 use model::KeyRange;
 
 /// Parses a time, or a duration before now, to milliseconds since 1970.
-pub(super) fn parse(text: &str) -> Result<i64, String> {
+pub fn parse(text: &str) -> Result<i64, String> {
     let now_ms = now_ms();
     if let Ok(ago) = go::parse_duration(text.trim_start_matches('-').trim_end_matches(" ago")) {
         return Ok(now_ms - ago.as_millis() as i64);
@@ -39,7 +39,7 @@ pub(super) fn parse(text: &str) -> Result<i64, String> {
 #[derive(Clone, Copy)]
 pub(super) struct Change {
     revision: i64,
-    /// `None` for a revision from before the member's start.
+    /// `None` for a revision that is older than the member's record.
     pub time: Option<RevisionTime>,
 }
 
@@ -169,7 +169,7 @@ pub(super) async fn revision_at(context: &Context, prefix: &Bytes, time_ms: i64)
     if !history.reaches(before, time_ms).await.map_err(failure)? {
         let advice = after.map(|_| format!("To undo the changes that it can date, run:\n  {command}"));
         let message = format!(
-            "the member cannot tell the state at {}, because it has started or compacted its history since",
+            "the member cannot tell the state at {}, because its history does not reach back that far",
             time(time_ms)
         );
         let sources = (history.compacted > 0).then_some(OTHER_SOURCES);

@@ -3,6 +3,7 @@
 //! They are those of the service, and run here. They read through etcd's API, and so more than in a member. Load, events,
 //! sizes and slow requests are missing.
 
+mod import;
 mod overview;
 mod source;
 
@@ -67,6 +68,7 @@ impl Plain {
             "authors" | "load" | "owners" | "sizes" => {
                 Err(CallError::new(UNIMPLEMENTED, format!("this needs {REQUIREMENT}")))
             }
+            "preview-import" => reply(codec, &import::preview(&self.client, codec.parse(body)?).await?),
             "history" => Ok(self.lines(codec, Query::history(codec.parse(body)?, host)?)),
             "diff" => Ok(self.lines(codec, Query::diff(codec.parse(body)?, host)?)),
             "search" => {

@@ -212,6 +212,8 @@ impl Services {
             Rpc::LeasedKeys => unary!(self.console, request, leased_keys),
             Rpc::Load => unary!(self.console, request, load),
             Rpc::Sizes => unary!(self.console, request, sizes),
+            Rpc::Watchers => unary!(self.console, request, watchers),
+            Rpc::PreviewImport => unary!(self.console, request, preview_import),
             Rpc::SiteState => unary!(self.sites, request, state),
             Rpc::SiteSwitch => unary!(self.sites, request, switch),
             Rpc::SitePromote => unary!(self.sites, request, promote),

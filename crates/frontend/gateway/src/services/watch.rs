@@ -57,7 +57,10 @@ impl Watch {
             .node
             .watch_hub()
             .open_charged(options, Some(memory.of_queue()));
+        let owner = crate::shared::attribution::lease_client(&request);
+        control.set_client(owner.clone());
         let stream = WatchStream {
+            owner,
             permissions: WatchPermissions::new(&self.0),
             credentials: Credentials::of(&request),
             library: Library::from_headers(request.metadata().as_ref()),
@@ -90,6 +93,8 @@ struct WatchStream {
     shared: Arc<Shared>,
     credentials: Credentials,
     library: Library,
+    /// The client, as the list of a key's watchers shows it.
+    owner: Arc<attribution::LeaseClient>,
     client: Option<Arc<ClientIdentity>>,
     /// `None` once the client has half-closed the call. It can still receive responses.
     requests: Option<Streaming<pb::WatchRequest>>,
@@ -238,6 +243,8 @@ impl WatchStream {
             match permission {
                 Ok(None) => self.start(&request, None),
                 Ok(Some(caller)) => {
+                    self.owner = Arc::clone(&self.owner).with_user(&caller.username);
+                    self.control.set_client(self.owner.clone());
                     self.start(&request, Some(&caller.username));
                     self.permissions.set_user(caller);
                 }

@@ -299,6 +299,12 @@ fn table(leases: &Leases) -> Vec<Row> {
             ["a/", "a", ""].map(|prefix| attribution::SizesRequest { prefix: prefix.into(), ..Default::default() }),
             ["b", "a0"].map(|prefix| attribution::SizesRequest { prefix: prefix.into(), ..Default::default() }),
         ), none()),
+        ("/quorate.attribution.v1.Attribution/Watchers", keys(
+            [attribution::WatchersRequest { key: "a/1".into() }],
+            ["a", "b"].map(|key| attribution::WatchersRequest { key: key.into() }),
+        ), none()),
+        // Each of its reads is checked as the caller's own.
+        ("/quorate.attribution.v1.Attribution/PreviewImport", Users, none()),
         ("/quorate.console.v1.Console/Overview", Users, none()),
         ("/quorate.console.v1.Console/SlowRequests", Users, none()),
         // A prefix with some readable keys is accepted, and the response has only these.

@@ -11,7 +11,8 @@ use crate::namespace::Namespace;
 use crate::upstream::{Connection, Lane, Upstream, connection_failure};
 use crate::watch_hub::{Action, Caller, Limits, NO_WATCH, WatchHub};
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
-use client::ProgressCheck;
+use api::etcdserverpb::kv_client::KvClient;
+use client::{Continuity, ProgressCheck};
 use futures::StreamExt;
 use http::HeaderMap;
 use http::uri::PathAndQuery;
@@ -61,6 +62,13 @@ struct UpstreamTask {
     task: AbortHandle,
     /// Makes the task request a progress response.
     progress: Arc<Notify>,
+}
+
+/// What an upstream watch carries from one stream to the next.
+#[derive(Default)]
+struct Resumption {
+    outage: Outage,
+    continuity: Continuity,
 }
 
 /// The part of a client's stream that other tasks use.
@@ -173,7 +181,7 @@ impl Watches {
 
     /// Receives the responses of an upstream watch. Continues it after a lost connection.
     async fn follow(self: Arc<Self>, id: u64, progress: Arc<Notify>) {
-        let mut outage = Outage::default();
+        let mut resumption = Resumption::default();
         loop {
             let request = self.state.lock().hub.upstream_request(id);
             let Some((mut request, caller)) = request else {
@@ -184,13 +192,13 @@ impl Watches {
             let connection = failover.current();
             let error = tokio::select! {
                 biased;
-                error = self.receive(id, &connection, request, &caller, &progress, &mut outage) => error,
+                error = self.receive(id, &connection, request, &caller, &progress, &mut resumption) => error,
                 () = failover.replaced(&connection, PROBE_INTERVAL) => continue,
             };
             let is_leaderless = client::is_leaderless(&error);
             let error = match connection_failure(error) {
                 error if !client::is_resumable(error.code()) => Some(error),
-                _ if caller.requires_leader => outage.failed(is_leaderless, Instant::now()),
+                _ if caller.requires_leader => resumption.outage.failed(is_leaderless, Instant::now()),
                 _ => None,
             };
             if let Some(error) = error {
@@ -210,15 +218,32 @@ impl Watches {
         request: WatchCreateRequest,
         caller: &Caller,
         progress: &Notify,
-        outage: &mut Outage,
+        Resumption { outage, continuity }: &mut Resumption,
     ) -> Status {
         let wants_progress = Arc::new(Notify::new());
         // Boxed, because its state would stay allocated as long as the watch.
-        let opened = Box::pin(self.create(connection, request, caller, Arc::clone(&wants_progress)));
+        let opened = Box::pin(self.create(connection, request.clone(), caller, Arc::clone(&wants_progress)));
         let (mut responses, _pooled) = match opened.await {
             Ok(opened) => opened,
             Err(status) => return status,
         };
+        let read = |range| async {
+            let mut range = Request::new(range);
+            set_caller(range.metadata_mut(), caller);
+            Ok(KvClient::new(connection.channel())
+                .range(range)
+                .await?
+                .into_inner())
+        };
+        match Box::pin(continuity.check(&request, read)).await {
+            Ok(None) => {}
+            Ok(Some(ended)) => {
+                self.upstream.forget_revision();
+                self.update(|hub| hub.receive(id, ended));
+            }
+            Err(client::Error::Rejected { message, .. }) => return Status::unavailable(message),
+            Err(error) => return Status::unavailable(error.to_string()),
+        }
         // First fragments of a response.
         let mut fragments: Option<WatchResponse> = None;
         let mut check = ProgressCheck::default();
@@ -251,6 +276,7 @@ impl Watches {
                 continue;
             }
             awaits_progress &= response.watch_id != NO_WATCH;
+            continuity.observe(&response);
             self.namespace.strip_events(&mut response.events);
             if let Some(mut first) = fragments.take() {
                 first.events.append(&mut response.events);

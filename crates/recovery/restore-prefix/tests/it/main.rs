@@ -2,6 +2,7 @@
 //! expire, limits, and calls that fail before or after they are executed.
 
 mod plans;
+mod restricted;
 
 use apply::{Client, StateMachine};
 use bytes::Bytes;

@@ -14,7 +14,7 @@ const SEEDS: u64 = 200;
 /// The announced value of each key that changes.
 type Preview = BTreeMap<Bytes, Option<Bytes>>;
 
-fn ensure(holds: bool, rule: &'static str) -> Result<(), &'static str> {
+pub(crate) fn ensure(holds: bool, rule: &'static str) -> Result<(), &'static str> {
     if holds { Ok(()) } else { Err(rule) }
 }
 
@@ -170,6 +170,7 @@ fn check_history(seed: u64, value_bytes_max: u64) -> Result<(), &'static str> {
 
 fn check(seed: u64) -> Result<(), &'static str> {
     check_history(seed, 4)?;
+    crate::restricted::check(seed)?;
     check_plans(seed)
 }
 

@@ -194,6 +194,26 @@ fn run(seeds: std::ops::Range<u64>) {
             world.check(&ledger, is_tight || has_gaps);
             assert!(!is_tight || ledger.events(usize::MAX, |_| true).len() <= TIGHT.events);
         }
+        // A restart, after which the end of the log is replayed before the saved authors are read.
+        let mut restarted = Ledger::new(if is_tight { TIGHT } else { Limits::for_memory(0) });
+        for (revision, author) in (1..).zip(&world.authors).skip(random.below(100) as usize) {
+            let request = author.map_or(Request::LeaseRevoke(Default::default()), |_| {
+                Request::Txn(Default::default())
+            });
+            restarted.applied(
+                &command(author.unwrap_or("root"), request),
+                Some(Revision(revision)),
+            );
+        }
+        ledger
+            .save_authors()
+            .into_iter()
+            .for_each(|author| restarted.restore_author(author));
+        World {
+            authors: world.authors,
+            ..World::default()
+        }
+        .check(&restarted, is_tight || has_gaps);
     }
 }
 

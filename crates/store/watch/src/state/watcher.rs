@@ -128,6 +128,11 @@ impl WatcherSlab {
         self.entries.len() - self.free.len()
     }
 
+    /// Returns the end of the ids in use.
+    pub(crate) fn slots(&self) -> Id {
+        self.entries.len() as Id
+    }
+
     pub fn insert(&mut self, entry: Entry) -> Id {
         match self.free.pop() {
             Some(id) => {

@@ -40,6 +40,12 @@ impl WatchSender {
             .update(|state, wakers| state.create(self.stream, request, wakers))
     }
 
+    /// Names the client for [`Hub::audience`](crate::Hub::audience).
+    #[doc(hidden)]
+    pub fn set_client(&self, client: Arc<dyn std::any::Any + Send + Sync>) {
+        self.queue.set_client(client);
+    }
+
     /// Rejects a create request for a reason outside the hub, such as missing permissions.
     pub fn reject(&self, reason: &str) {
         self.shared

@@ -14,7 +14,7 @@ use model::pb::etcdserverpb::{ResponseHeader, WatchResponse};
 use model::{Revision, pb};
 use mvcc::LargeRevision;
 use seeded_bugs::seeded_bug;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -73,7 +73,12 @@ struct Inner {
     closed: bool,
     receiver: Option<Waker>,
     sender: Option<Waker>,
+    client: Option<Client>,
+    /// The watcher whose events the receiver has taken. It asks for the next response when it has sent them.
+    sending: Option<i64>,
 }
+
+type Client = Arc<dyn std::any::Any + Send + Sync>;
 
 /// Queued responses of a closed stream. There can be one for each watcher, and dropping them takes time: do it without the
 /// hub's lock.
@@ -95,6 +100,21 @@ enum ItemKind {
 }
 
 impl Item {
+    /// Returns the watch id, if this response has events.
+    fn recipient(&self) -> Option<i64> {
+        match &self.stored {
+            Some(stored) => Some(stored.message.watch_id),
+            None => (self.response.events() > 0).then_some(self.response.message.watch_id),
+        }
+    }
+
+    fn first_revision(&self) -> Option<Revision> {
+        self.stored
+            .as_ref()
+            .map(|stored| stored.revision.revision())
+            .or_else(|| self.response.first_revision())
+    }
+
     /// Returns whether this is a progress response for `watch_id`.
     fn is_progress(&self, watch_id: i64) -> bool {
         let is_event = matches!(self.kind, ItemKind::Events { .. });
@@ -315,6 +335,7 @@ impl Queue {
     /// Returns the next response; `None` once the queue is closed and empty.
     pub fn poll_next_response(&self, cx: &mut Context<'_>) -> Poll<Option<DequeuedResponse>> {
         let mut inner = self.inner.lock();
+        inner.sending = inner.items.front().and_then(Item::recipient);
         // Not only when the queue is empty: the small events of other watchers may keep it from ever being so.
         if let Some(bytes) = inner.needed.take() {
             return Poll::Ready(Some(DequeuedResponse {
@@ -377,6 +398,23 @@ impl Queue {
             fragment,
             has_room,
         }))
+    }
+
+    pub(crate) fn set_client(&self, client: Client) {
+        self.inner.lock().client = Some(client);
+    }
+
+    /// Returns the client, and the watchers that may still lack events up to `revision`.
+    pub(crate) fn unsent(&self, revision: Revision) -> (Option<Client>, HashSet<i64>) {
+        let inner = self.inner.lock();
+        let early = inner
+            .items
+            .iter()
+            .filter(|item| item.first_revision() <= Some(revision));
+        (
+            inner.client.clone(),
+            early.filter_map(Item::recipient).chain(inner.sending).collect(),
+        )
     }
 
     /// Wakes the receiver without a response.

@@ -33,6 +33,16 @@ impl Response {
         }
     }
 
+    /// Returns the revision of the first event.
+    pub(crate) fn first_revision(&self) -> Option<model::Revision> {
+        let event = match &self.encoded {
+            Some(encoded) => encoded.clone().split().next()?,
+            None => self.message.events.first()?.clone(),
+        };
+        let event: model::pb::mvccpb::Event = prost::Message::decode(event).ok()?;
+        Some(model::Revision(mvcc::Kv::decode(event.kv).ok()?.modified))
+    }
+
     /// Converts the response to a single message.
     pub fn into_message(self) -> WatchResponse {
         let Response { mut message, encoded } = self;

@@ -1,5 +1,6 @@
 //! Tests of the hub's public interface: scripts with recorded output, and the guarantees under random operations.
 
+mod audience;
 mod guarantees;
 mod many;
 mod reserve;

@@ -12,6 +12,7 @@ mod bitnami;
 mod bursts;
 mod client_limits;
 mod client_memory;
+mod configuration;
 mod console;
 mod console_operations;
 mod console_pages;

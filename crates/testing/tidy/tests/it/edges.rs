@@ -185,6 +185,9 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "gateway",
         &[
+            "key-file",
+            "lineage",
+            "restore-prefix",
             "distributed-tracing",
             "failpoint",
             "admission",
@@ -206,7 +209,11 @@ const INTERNAL: &[(&str, &[&str])] = &[
         ],
     ),
     // lease: the rules of locks and elections.
-    ("client", &["api", "lease", "model", "net", "tls"]),
+    ("client", &["api", "lease", "model", "net", "seeded-bugs", "tls"]),
+    ("quorate-client", &["client", "model", "seeded-bugs", "support"]),
+    ("key-file", &["model", "restore-prefix", "seeded-bugs"]),
+    ("client-tests", &[]),
+    ("tutorials", &["quorate-client"]),
     ("discovery", &["client", "model", "support"]),
     // Knows a cluster only through its API. gateway: its transport.
     (
@@ -223,6 +230,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "support",
             "console",
             "console-ui",
+            "key-file",
+            "quorate-client",
             "restore-prefix",
         ],
     ),
@@ -436,6 +445,8 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     (
         "tokio",
         &[
+            "quorate-client",
+            "tutorials",
             "startup",
             "archive-source",
             "restore-cluster",
@@ -470,6 +481,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     (
         "tonic",
         &[
+            "shared-features",
             "api",
             "otlp",
             "peer",
@@ -487,7 +499,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("rocksdb", &["storage-rocksdb"]),
     ("fjall", &["storage-fjall"]),
     ("lsm-tree", &["storage-fjall"]),
-    ("serde_yaml", &["config"]),
+    ("serde_yaml", &["config", "quorate-client"]),
     (
         "anyhow",
         &[

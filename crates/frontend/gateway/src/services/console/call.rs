@@ -65,19 +65,29 @@ impl Call {
         Box::new(MemberLeases(self.shared.node.clone()))
     }
 
-    /// Compiles the pattern of a search. That cannot pause, so only the caller's own queries wait for it.
-    pub async fn matcher(&self, request: &SearchRequest) -> Result<Matcher, Status> {
+    /// Runs work that cannot pause, so that only the caller's own queries wait for it.
+    pub(super) async fn alone<R: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> R + Send + 'static,
+    ) -> Result<R, Status> {
         let turn = self.shared.queries.turn(&self.client).await;
-        let charge = self.memory.charge(Matcher::preparation_bytes(&request.query))?;
-        let (query, is_regex, case_sensitive) =
-            (request.query.clone(), request.regex, request.case_sensitive);
+        let task = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            work()
+        });
+        task.await
+            .map_err(|_| Status::internal("internal error: the query failed"))
+    }
+
+    /// Compiles the pattern of a search.
+    pub async fn matcher(&self, request: &SearchRequest) -> Result<Matcher, Status> {
+        let (memory, request) = (Arc::clone(&self.memory), request.clone());
         let compile = move || {
-            let _held = (turn, charge);
-            Matcher::new(&query, is_regex, case_sensitive)
+            let _charge = memory.charge(Matcher::preparation_bytes(&request.query))?;
+            let matcher = Matcher::new(&request.query, request.regex, request.case_sensitive);
+            matcher.map_err(|error| Status::invalid_argument(error.to_string()))
         };
-        let matcher = tokio::task::spawn_blocking(compile).await;
-        let matcher = matcher.map_err(|_| Status::internal("internal error: the query failed"))?;
-        matcher.map_err(|error| Status::invalid_argument(error.to_string()))
+        self.alone(compile).await?
     }
 
     /// Runs a query that has one response.

@@ -8,6 +8,7 @@ mod faults;
 mod query_thread;
 mod recorder;
 mod revision_times;
+mod saved_authors;
 mod status;
 
 pub(crate) use self::attribution::observations_for_peer;

@@ -1,5 +1,6 @@
 //! Feeds the timeline of the console with what this member observes.
 
+use super::saved_authors::SavedAuthors;
 use super::{revision_times, status};
 use crate::shared::Shared;
 use crate::shared::metrics::gather_used;
@@ -30,6 +31,7 @@ pub(crate) struct Recording {
     shared: Arc<Shared>,
     /// `None` until the file has been read: an earlier write would lose its events.
     file: Arc<Mutex<Option<EventsFile>>>,
+    authors: SavedAuthors,
 }
 
 impl Recording {
@@ -37,6 +39,7 @@ impl Recording {
         Recording {
             shared: Arc::clone(shared),
             file: Arc::default(),
+            authors: SavedAuthors::new(shared),
         }
     }
 
@@ -65,7 +68,8 @@ impl Recording {
             cluster,
             revision_times::observe(shared),
             observe_member(shared),
-            keep
+            keep,
+            self.authors.run()
         );
     }
 
@@ -74,7 +78,12 @@ impl Recording {
         if self.shared.options.console.enabled {
             let own = self.shared.node.member_id().0;
             self.shared.recorder.0.lock().take_logged(own);
-            let _ = tokio::time::timeout(FILE_TIMEOUT, self.save()).await;
+            revision_times::finish(&self.shared);
+            let _ = tokio::time::timeout(
+                FILE_TIMEOUT,
+                futures::future::join(self.save(), self.authors.save()),
+            )
+            .await;
         }
     }
 

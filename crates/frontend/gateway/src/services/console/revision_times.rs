@@ -34,8 +34,25 @@ pub(super) async fn observe(shared: &Shared) {
     }
 }
 
+/// Records the last revisions before a stop, if the member was following the cluster until now.
+pub(super) fn finish(shared: &Shared) {
+    let (revision, now_ms, is_current) = (
+        shared.node.view().revision().0,
+        time_ms(),
+        status::is_current(shared),
+    );
+    let times = &mut shared.recorder.0.lock().revisions;
+    if is_current
+        && times
+            .recorded_ms()
+            .is_some_and(|last_ms| now_ms - last_ms < 2 * TICK.as_millis() as i64)
+    {
+        times.record(now_ms, revision);
+    }
+}
+
 /// Passes a read barrier that stays out of the metrics and warnings about clients' reads.
-async fn catch_up(shared: &Shared) -> bool {
+pub(super) async fn catch_up(shared: &Shared) -> bool {
     let (sender, receiver) = tokio::sync::oneshot::channel();
     shared.node.raft().read_index(Box::new(move |result| {
         let _ = sender.send(result.is_ok());

@@ -1,7 +1,7 @@
 //! The file that keeps the events over a restart. Nothing depends on it, so no failure here stops the member.
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Write};
+use super::side_file;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use timeline::Events;
 
@@ -25,7 +25,7 @@ impl EventsFile {
     /// Returns the intact events in the file.
     pub fn load(&self) -> Events {
         let (mut events, file) = (Events::default(), self.path.display());
-        match self.read() {
+        match side_file::read(&self.path, Events::FILE_BYTES_MAX as u64) {
             Ok(contents) if events.add_file(&contents) => {
                 tracing::warn!(%file, "file of console events is damaged; some earlier events may be missing");
             }
@@ -45,7 +45,7 @@ impl EventsFile {
 
     /// Replaces the contents. After a crash of the process, the file has the old or the new ones.
     pub fn save(&mut self, contents: Vec<u8>) {
-        let result = self.write(&contents);
+        let result = side_file::write(&self.path, &contents);
         match &result {
             Ok(()) => self.saved = contents,
             // The gateway runs without a data directory, or that was removed. It is never created here.
@@ -56,33 +56,13 @@ impl EventsFile {
         }
         self.has_failed = result.is_err();
     }
-
-    fn read(&self) -> io::Result<Vec<u8>> {
-        // Opening a pipe would block.
-        if !fs::metadata(&self.path)?.is_file() {
-            return Err(io::Error::other("not a regular file"));
-        }
-        let mut contents = Vec::new();
-        let mut file = File::open(&self.path)?.take(Events::FILE_BYTES_MAX as u64);
-        file.read_to_end(&mut contents)?;
-        Ok(contents)
-    }
-
-    fn write(&self, contents: &[u8]) -> io::Result<()> {
-        let unfinished = self.path.with_extension("unfinished");
-        // If this fails, so does the creation, which never follows a link.
-        let _ = fs::remove_file(&unfinished);
-        let mut file = File::create_new(&unfinished)?;
-        file.write_all(contents)?;
-        // Not synced, like a log file: a failed sync would have to stop the member.
-        fs::rename(&unfinished, &self.path)
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use console::pb::ClusterEvent;
+    use std::fs::{self, File};
 
     /// Fault: what a crash or a broken disk has left keeps events from being saved, or is followed to another file.
     #[test]

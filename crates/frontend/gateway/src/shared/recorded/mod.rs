@@ -1,7 +1,9 @@
 //! The timeline of the console, as far as this member has recorded it.
 
+pub(crate) mod authors_file;
 mod events_file;
 mod gauges;
+pub(crate) mod side_file;
 
 pub(crate) use events_file::EventsFile;
 pub(crate) use gauges::Gauges;

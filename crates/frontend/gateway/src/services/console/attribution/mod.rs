@@ -2,10 +2,14 @@
 
 #[cfg(feature = "console")]
 mod authors;
+#[cfg(feature = "console")]
+mod import;
 mod load;
 mod observations;
 #[cfg(feature = "console")]
 mod owners;
+#[cfg(feature = "console")]
+mod watchers;
 
 pub(crate) use observations::observations_for_peer;
 
@@ -47,6 +51,28 @@ impl Attribution for Console {
             owners::leased_keys(&self.0, &call, request)
                 .await
                 .map(Response::new)
+        })
+    }
+
+    async fn watchers(
+        &self,
+        request: Request<pb::WatchersRequest>,
+    ) -> Result<Response<pb::WatchersResponse>, Status> {
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            watchers::watchers(&self.0, &call, request)
+                .await
+                .map(Response::new)
+        })
+    }
+
+    async fn preview_import(
+        &self,
+        request: Request<pb::PreviewImportRequest>,
+    ) -> Result<Response<pb::PreviewImportResponse>, Status> {
+        with_queries!(request, {
+            let (call, request) = Call::open(&self.0, request).await?;
+            import::preview(&self.0, &call, request).await.map(Response::new)
         })
     }
 

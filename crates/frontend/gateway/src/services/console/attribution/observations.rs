@@ -2,13 +2,15 @@
 
 use crate::shared::Shared;
 use crate::shared::recorded::time_ms;
-use attribution::pb;
+use attribution::pb::key_watcher::State;
+use attribution::{LeaseClient, pb};
 use futures::future::join_all;
-use model::{LeaseId, LogIndex};
+use model::{EventKind, LeaseId, LogIndex, Revision};
 use std::time::Duration;
 
 /// Time after which a member counts as missing.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
+const WATCHERS_MAX: usize = 1000;
 
 /// Returns the observations of the other members, and the IDs of those that sent none.
 pub(super) async fn of_peers(
@@ -19,7 +21,9 @@ pub(super) async fn of_peers(
     let fetch = |id| async move {
         let fetched = exchange?.fetch_observations(id, request.clone());
         let observations = tokio::time::timeout(FETCH_TIMEOUT, fetched).await.ok()??;
-        Some((observations, shared.started.elapsed()))
+        // Version 0.4 ignores the question about watchers.
+        (request.watched.is_some() == observations.watchers.is_some())
+            .then(|| (observations, shared.started.elapsed()))
     };
     let mut peers: Vec<_> = shared.node.cluster().members().map(|member| member.id).collect();
     peers.retain(|id| *id != shared.node.member_id());
@@ -55,6 +59,12 @@ pub(crate) async fn observations_for_peer(
 ) -> Option<pb::Observations> {
     let applied = shared.node.wait_applied(LogIndex(request.applied_index));
     tokio::time::timeout(FETCH_TIMEOUT, applied).await.ok()?.ok()?;
+    let watchers = match request.watched {
+        Some(_) => tokio::task::spawn_blocking(watchers(shared, &request))
+            .await
+            .ok()?,
+        None => None,
+    };
     let report = |load: pb::LoadRequest| shared.load.report(load.totals, shared.started.elapsed());
     let leases = request.leases.iter().filter_map(|id| lease(shared, *id));
     let times = |key| {
@@ -70,8 +80,51 @@ pub(crate) async fn observations_for_peer(
             .filter(|lease| lease.owner.is_some() || lease.remaining_ms >= 0)
             .collect(),
         keys: request.keys.iter().map(times).collect(),
+        watchers,
         ..request.load.map(report).unwrap_or_default()
     })
+}
+
+/// Returns the search for this member's watchers of a change. It visits all watchers, so it needs a thread that may block.
+pub(super) fn watchers(
+    shared: &Shared,
+    request: &pb::ObservationsRequest,
+) -> impl FnOnce() -> Option<pb::WatchersResponse> + use<> {
+    let (hub, member, change) = (
+        shared.node.watch_hub().clone(),
+        shared.node.member_id().0,
+        request.watched.clone(),
+    );
+    let kind = if request.watched_deletion {
+        EventKind::Delete
+    } else {
+        EventKind::Put
+    };
+    move || {
+        let (change, mut found) = (change?, pb::WatchersResponse::default());
+        hub.audience(&change.key, Revision(change.revision), kind, |client, state| {
+            // The member's own watches, such as those for locks, have no client.
+            let Some(client) = client.and_then(|client| client.downcast_ref::<LeaseClient>()) else {
+                return;
+            };
+            found.count += 1;
+            found.behind += i64::from(state == State::Behind);
+            found.watchers.push(pb::KeyWatcher {
+                state: state.into(),
+                client: Some(client.at(member)),
+            });
+            if found.watchers.len() == 2 * WATCHERS_MAX {
+                keep_first_watchers(&mut found.watchers);
+            }
+        });
+        keep_first_watchers(&mut found.watchers);
+        Some(found)
+    }
+}
+
+pub(super) fn keep_first_watchers(watchers: &mut Vec<pb::KeyWatcher>) {
+    watchers.sort_by_key(|watcher| watcher.state() != State::Behind);
+    watchers.truncate(WATCHERS_MAX);
 }
 
 /// Returns what this member knows about a lease, if it exists.

@@ -173,7 +173,7 @@ async fn complete(
         applied_index: shared.node.applied().0,
         leases: ids.into_iter().collect(),
         keys: questions,
-        load: None,
+        ..Default::default()
     };
     let (reports, missing) = observations::of_peers(shared, &request).await;
     let own = request

@@ -1,0 +1,32 @@
+//! One login for all calls whose token was rejected. After a restart of the cluster, that is every watch and every lease
+//! of a client, and each login costs a member a password hash.
+
+use crate::Result;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+/// Time after which a call stops waiting for the login of another, whose connection may be dead.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+#[derive(Default)]
+pub(crate) struct Logins {
+    count: AtomicU64,
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl Logins {
+    /// Returns the number of logins so far. Read it before the token.
+    pub(crate) fn count(&self) -> u64 {
+        self.count.load(Ordering::Acquire)
+    }
+
+    /// Runs `login`, unless another one has succeeded since `count` was read.
+    pub(crate) async fn renew(&self, count: u64, login: impl Future<Output = Result<()>>) -> Result<()> {
+        let _turn = tokio::time::timeout(PATIENCE, self.turn.lock()).await;
+        if self.count() == count {
+            login.await?;
+            self.count.fetch_add(1, Ordering::Release);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,83 @@
+//! Who may read a file that replaces another.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::{MetadataExt, fchown};
+use std::path::Path;
+
+/// Gives `new` the owner, the group and the permissions of the file at `old`, if there is one. After an error, `new` is
+/// as private as it was.
+pub(crate) fn copy_access(old: &Path, new: &File) -> io::Result<()> {
+    let Some(metadata) = old.metadata().ok().filter(|metadata| metadata.is_file()) else {
+        return Ok(());
+    };
+    let own = new.metadata()?;
+    // Some file systems refuse even a change to the same owner.
+    if (own.uid(), own.gid()) != (metadata.uid(), metadata.gid()) {
+        fchown(new, Some(metadata.uid()), Some(metadata.gid()))?;
+    }
+    #[cfg(target_os = "linux")]
+    copy_acl(old, new)?;
+    new.set_permissions(metadata.permissions())
+}
+
+#[cfg(target_os = "linux")]
+fn copy_acl(old: &Path, new: &File) -> io::Result<()> {
+    use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, getxattr};
+    use rustix::io::Errno;
+    const ACL: &str = "system.posix_acl_access";
+    let mut acl = vec![0; 64 << 10];
+    let result = match getxattr(old, ACL, &mut acl[..]) {
+        Ok(len) => fsetxattr(new, ACL, &acl[..len], XattrFlags::empty()),
+        // The new file may have inherited one from its directory.
+        Err(Errno::NODATA) => fremovexattr(new, ACL),
+        Err(error) => Err(error),
+    };
+    match result {
+        Err(Errno::NODATA | Errno::NOTSUP) => Ok(()),
+        result => Ok(result?),
+    }
+}
+
+/// Keeps the readers of a file that must be replaced in one step, such as a backup. Warns if only root could do that.
+pub fn inherit_access(old: &Path, new: &File) {
+    if let Err(error) = copy_access(old, new) {
+        print_error!(
+            "Warning: cannot keep the owner and permissions of {}, so only you can read it: {error}",
+            old.display()
+        );
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[test]
+    fn a_replacement_has_the_same_readers() {
+        let [old, new] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
+        old.as_file()
+            .set_permissions(PermissionsExt::from_mode(0o640))
+            .unwrap();
+        // These need root, and a file system with ACLs. The entries let user 77 read, but not the group.
+        _ = fchown(old.as_file(), Some(12), Some(34));
+        let acl = [2u32, 0x6_0001, !0, 0x4_0002, 77, 0x4, !0, 0x4_0010, !0, 0x20, !0]
+            .map(u32::to_le_bytes)
+            .concat();
+        _ = rustix::fs::setxattr(
+            old.path(),
+            "system.posix_acl_access",
+            &acl,
+            rustix::fs::XattrFlags::empty(),
+        );
+
+        copy_access(old.path(), new.as_file()).unwrap();
+        let [old, new] = [old, new].map(|file| {
+            let (metadata, mut acl) = (file.path().metadata().unwrap(), [0u8; 64]);
+            _ = rustix::fs::getxattr(file.path(), "system.posix_acl_access", &mut acl[..]);
+            (metadata.uid(), metadata.gid(), metadata.mode(), acl)
+        });
+        assert_eq!(old, new);
+    }
+}

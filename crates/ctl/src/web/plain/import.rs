@@ -1,0 +1,35 @@
+//! Previews an import here, so that it works with any cluster.
+
+use crate::blocking::BlockingClient;
+use crate::web::json::{CallError, INTERNAL, INVALID_ARGUMENT};
+use client::Client;
+use client::pb::quorate::attribution::v1::{PreviewImportRequest, PreviewImportResponse};
+use key_file::{PreviewError, Previewer};
+
+/// The default of the servers.
+const TXN_OPS_MAX: usize = 128;
+
+pub(super) async fn preview(
+    client: &Client,
+    request: PreviewImportRequest,
+) -> Result<PreviewImportResponse, CallError> {
+    let mut cluster = BlockingClient::new(client.clone(), tokio::runtime::Handle::current());
+    let preview = move || {
+        Previewer {
+            cluster: &mut cluster,
+            writes_max: TXN_OPS_MAX,
+            temp_dir: std::env::temp_dir(),
+            reserve: &|_| true,
+        }
+        .preview(&request)
+    };
+    let result = tokio::task::spawn_blocking(preview)
+        .await
+        .map_err(|error| CallError::new(INTERNAL, error))?;
+    result.map_err(|error| match error {
+        PreviewError::File(message) => CallError::new(INVALID_ARGUMENT, message),
+        PreviewError::Cluster(error) => {
+            CallError::new(error.rejection().map_or(INTERNAL, |_| INVALID_ARGUMENT), error)
+        }
+    })
+}

@@ -1,0 +1,235 @@
+//! Reads TOML one statement at a time. Numbers and dates stay as they were typed.
+
+use crate::FileBug;
+use crate::contents::Builder;
+use crate::diagnosis::syntax_error;
+use crate::lines::{quote, utf8};
+use crate::options::check_depth;
+use crate::syntax::below;
+use seeded_bugs::seeded_bug;
+use std::collections::{HashMap, HashSet};
+use std::hash::BuildHasher;
+use std::io::{Error, Read, Result};
+use toml_parser::lexer::{Token, TokenKind};
+use toml_parser::parser::{Event, EventKind, parse_document};
+use toml_parser::{Expected, ParseError, Source};
+
+/// The lexer needs the whole text.
+const FILE_BYTES_MAX: usize = 64 << 20;
+
+pub(super) fn read(input: &mut dyn Read, builder: &mut Builder<'_>) -> Result<()> {
+    let mut text = Vec::new();
+    if input.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut text)? > FILE_BYTES_MAX {
+        return Err(Error::other("a TOML file can have at most 64 MiB"));
+    }
+    let text = utf8(text)?;
+    let tokens_max = builder.options.held_bytes_max / (size_of::<Token>() + size_of::<Event>());
+    let mut reader = Reader {
+        source: Source::new(&text),
+        builder,
+        offset: 0,
+        tables: Tables::default(),
+    };
+    let (mut statement, mut depth) = (Vec::new(), 0usize);
+    for token in Source::new(&text).lex() {
+        statement.push(token);
+        match token.kind() {
+            TokenKind::LeftSquareBracket | TokenKind::LeftCurlyBracket => depth += 1,
+            TokenKind::RightSquareBracket | TokenKind::RightCurlyBracket => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        check_depth(depth)?;
+        if statement.len() > tokens_max {
+            return Err(Error::other(
+                "a list or an inline table is too long, or lacks its closing bracket",
+            ));
+        }
+        if token.kind() == TokenKind::Eof || (token.kind() == TokenKind::Newline && depth == 0) {
+            reader.statement(&statement)?;
+            reader.move_to(token.span().end());
+            statement.clear();
+        }
+    }
+    let Tables { empty, parents, .. } = reader.tables;
+    let mut leaves = empty
+        .iter()
+        .filter(|path| !parents.contains(&parents.hasher().hash_one(path)));
+    leaves.try_for_each(|path| builder.plain(path, b""))
+}
+
+struct Reader<'a, 'b> {
+    source: Source<'a>,
+    builder: &'a mut Builder<'b>,
+    /// The position up to which lines are counted.
+    offset: usize,
+    tables: Tables,
+}
+
+/// The headers so far. Most are known only by the hashes of their paths.
+#[derive(Default)]
+struct Tables {
+    current: Option<Vec<u8>>,
+    /// The number of elements in each list of tables.
+    lengths: HashMap<u64, u64>,
+    defined: HashSet<u64>,
+    parents: HashSet<u64>,
+    /// Tables without values, which are leaves unless they are parents, and their size.
+    empty: Vec<Vec<u8>>,
+    empty_bytes: usize,
+}
+
+type Events = std::vec::IntoIter<Event>;
+
+impl Reader<'_, '_> {
+    fn statement(&mut self, tokens: &[Token]) -> Result<()> {
+        let (mut events, mut error): (Vec<Event>, Option<ParseError>) = (Vec::new(), None);
+        parse_document(tokens, &mut events, &mut error);
+        self.check(error)?;
+        use EventKind::{Comment, KeySep, Newline, ValueSep, Whitespace};
+        events.retain(|event| !matches!(event.kind(), Whitespace | Comment | Newline | KeySep | ValueSep));
+        let mut events = events.into_iter();
+        match events.as_slice().first().map(Event::kind) {
+            None => Ok(()),
+            Some(EventKind::SimpleKey) => {
+                let Tables {
+                    current,
+                    empty,
+                    empty_bytes,
+                    ..
+                } = &mut self.tables;
+                *empty_bytes -= empty
+                    .pop_if(|path| Some(&*path) == current.as_ref())
+                    .map_or(0, |path| path.len());
+                self.pair(self.tables.current.clone(), &mut events)
+            }
+            Some(kind) => {
+                events.next();
+                let names = self.names(&mut events)?;
+                self.header(&names, kind == EventKind::ArrayTableOpen)
+            }
+        }
+    }
+
+    #[seeded_bug(FileBug::FirstElementWins, length - 1 => if is_last { _ } else { 0 })]
+    fn header(&mut self, names: &[String], is_element: bool) -> Result<()> {
+        self.builder.options.check_nesting(names.len())?;
+        let tables = &mut self.tables;
+        let hasher = tables.parents.hasher().clone();
+        let mut path: Option<Vec<u8>> = None;
+        for (position, name) in names.iter().enumerate() {
+            let is_last = position + 1 == names.len();
+            tables
+                .parents
+                .extend(path.as_ref().map(|parent| hasher.hash_one(parent)));
+            let named = child(path, name)?;
+            if is_last && is_element {
+                *tables.lengths.entry(hasher.hash_one(&named)).or_default() += 1;
+            }
+            path = Some(match tables.lengths.get(&hasher.hash_one(&named)) {
+                Some(length) => below(&named, (length - 1).to_string())?,
+                None => named,
+            });
+        }
+        let path = tables.current.insert(path.unwrap_or_default());
+        if !tables.defined.insert(hasher.hash_one(&*path)) {
+            return Err(Error::other(format!("the table {} occurs twice", quote(path))));
+        }
+        tables.empty_bytes += path.len();
+        tables.empty.push(path.clone());
+        let bytes = tables.empty_bytes + 32 * tables.empty.len() + 16 * tables.parents.len();
+        match bytes <= self.builder.options.held_bytes_max {
+            true => Ok(()),
+            false => Err(Error::other("the file has too many tables")),
+        }
+    }
+
+    /// Reads a dotted name, and what closes it.
+    fn names(&mut self, events: &mut Events) -> Result<Vec<String>> {
+        events
+            .take_while(|event| event.kind() == EventKind::SimpleKey)
+            .map(|event| self.text(event))
+            .collect()
+    }
+
+    fn pair(&mut self, table: Option<Vec<u8>>, events: &mut Events) -> Result<()> {
+        let names = self.names(events)?;
+        if names.len() > 1 {
+            self.builder.options.check_nesting(names.len())?;
+        }
+        let path = names
+            .iter()
+            .try_fold(table, |path, name| child(path, name).map(Some))?;
+        self.value(&path.unwrap_or_default(), events)
+    }
+
+    fn value(&mut self, path: &[u8], events: &mut Events) -> Result<()> {
+        let first = events
+            .next()
+            .ok_or_else(|| syntax_error("the value is missing"))?;
+        if first.kind() == EventKind::Scalar {
+            let text = self.text(first)?;
+            return self.builder.plain(path, text.as_bytes());
+        }
+        self.builder.options.check_nesting(0)?;
+        let mut count: u64 = 0;
+        loop {
+            match events.as_slice().first().map(Event::kind) {
+                None | Some(EventKind::ArrayClose | EventKind::InlineTableClose) => break,
+                Some(EventKind::SimpleKey) => self.pair(Some(path.to_vec()), events)?,
+                Some(_) => self.value(&below(path, count.to_string())?, events)?,
+            }
+            count += 1;
+        }
+        events.next();
+        if count == 0 {
+            self.builder.plain(path, b"")
+        } else {
+            Ok(())
+        }
+    }
+
+    fn text(&mut self, event: Event) -> Result<String> {
+        let span = event.span();
+        self.move_to(span.start());
+        let typed = self.source.input()[span.start()..span.end()].replace("\r\n", "\n");
+        let raw = toml_parser::Raw::new_unchecked(&typed, event.encoding(), span);
+        let (mut text, mut error): (String, Option<ParseError>) = (String::new(), None);
+        if event.kind() == EventKind::SimpleKey {
+            raw.decode_key(&mut text, &mut error);
+        } else if raw.decode_scalar(&mut text, &mut error) != toml_parser::decoder::ScalarKind::String {
+            text.clone_from(&typed);
+        }
+        if error.is_some() && event.kind() == EventKind::Scalar && event.encoding().is_none() {
+            return Err(syntax_error(
+                "in TOML, a value needs quotes unless it is a number, a date, true or false",
+            ));
+        }
+        self.check(error).map(|()| text)
+    }
+
+    fn check(&mut self, error: Option<ParseError>) -> Result<()> {
+        let Some(error) = error else { return Ok(()) };
+        self.move_to(error.unexpected().map_or(0, |span| span.start()));
+        let expected = match error.expected() {
+            Some([Expected::Literal(what) | Expected::Description(what)]) => {
+                format!(", expected {}", what.escape_debug())
+            }
+            _ => String::new(),
+        };
+        Err(syntax_error(format!(
+            "invalid TOML: {}{expected}",
+            error.description()
+        )))
+    }
+
+    fn move_to(&mut self, offset: usize) {
+        if let Some(passed) = self.source.input().as_bytes().get(self.offset..offset) {
+            self.builder.line += passed.iter().filter(|byte| **byte == b'\n').count() as u64;
+            self.offset = offset;
+        }
+    }
+}
+
+fn child(parent: Option<Vec<u8>>, name: &str) -> Result<Vec<u8>> {
+    parent.map_or_else(|| Ok(name.into()), |parent| below(&parent, name))
+}

@@ -1,0 +1,121 @@
+//! Replaces YAML's aliases with the nodes that they stand for. Only anchored nodes are kept in memory.
+
+use crate::FileBug;
+use crate::options::{Options, check_depth};
+use crate::yaml_events::{Event, Kind, Parser};
+use seeded_bugs::seeded_bug;
+use std::collections::HashMap;
+use std::io::{Error, Read, Result};
+use std::ops::Range;
+
+pub(super) struct Events<'a> {
+    parser: Parser<'a>,
+    options: &'a Options,
+    /// The events of anchored nodes, without aliases.
+    recorded: Vec<Event>,
+    anchors: HashMap<String, Range<usize>>,
+    /// Anchored nodes that have not ended, with their depths and their starts in `recorded`.
+    open: Vec<(String, usize, usize)>,
+    depth: usize,
+    /// What remains of the current alias.
+    replay: Range<usize>,
+    recorded_bytes: usize,
+    replayed_bytes: u64,
+}
+
+impl<'a> Events<'a> {
+    pub(super) fn new(input: &'a mut dyn Read, options: &'a Options) -> Events<'a> {
+        Events {
+            parser: Parser::new(input, options.value_bytes_max as u64 / 2 * 3),
+            options,
+            recorded: Vec::new(),
+            anchors: HashMap::new(),
+            open: Vec::new(),
+            depth: 0,
+            replay: 0..0,
+            recorded_bytes: 0,
+            replayed_bytes: 0,
+        }
+    }
+
+    /// Returns the line of the last event or error.
+    pub(super) fn line(&self) -> u64 {
+        self.parser.line
+    }
+
+    #[seeded_bug(FileBug::FirstAnchorWins, self.anchors.insert(..) => {
+        Some(self.anchors.entry(name).or_insert(start..self.recorded.len()).clone())
+    })]
+    pub(super) fn event(&mut self) -> Result<Event> {
+        let mut event = self.resolved()?;
+        if let Some(name) = event.anchor.take() {
+            if event.kind == Kind::Empty {
+                return Err(Error::other(
+                    "& starts an anchor, so the value is missing; quote text that begins with &",
+                ));
+            }
+            self.recorded_bytes += name.len();
+            self.open.push((name, self.depth, self.recorded.len()));
+        }
+        self.depth = depth_after(self.depth, &event);
+        check_depth(self.depth)?;
+        if !self.open.is_empty() {
+            hold(&mut self.recorded_bytes, &event, self.options)?;
+            self.recorded.push(event.clone());
+        }
+        if let Some((name, _, start)) = self.open.pop_if(|(_, depth, _)| *depth == self.depth) {
+            self.anchors.insert(name, start..self.recorded.len());
+        }
+        Ok(event)
+    }
+
+    fn resolved(&mut self) -> Result<Event> {
+        loop {
+            if let Some(event) = self.replay.next().map(|position| &self.recorded[position]) {
+                self.replayed_bytes += 32 + event.text.len() as u64;
+                return match self.replayed_bytes <= self.options.total_bytes_max {
+                    true => Ok(Event {
+                        line: self.parser.line,
+                        ..event.clone()
+                    }),
+                    false => Err(too_large(self.options.total_bytes_max)),
+                };
+            }
+            let event = self.parser.event()?;
+            if event.kind != Kind::Alias {
+                return Ok(event);
+            }
+            let unknown = || {
+                Error::other(
+                    "* starts an alias, but no such anchor ends before it; quote text that begins with *",
+                )
+            };
+            self.replay = self.anchors.get(&event.text).cloned().ok_or_else(unknown)?;
+        }
+    }
+}
+
+pub(super) fn depth_after(depth: usize, event: &Event) -> usize {
+    match event.kind {
+        Kind::Mapping | Kind::List => depth + 1,
+        Kind::Close => depth.saturating_sub(1),
+        _ => depth,
+    }
+}
+
+/// Adds the memory of an event to `bytes`.
+pub(super) fn hold(bytes: &mut usize, event: &Event, options: &Options) -> Result<()> {
+    *bytes += size_of::<Event>() + event.text.len() + event.tag.as_ref().map_or(0, String::len);
+    if *bytes <= options.held_bytes_max {
+        Ok(())
+    } else {
+        Err(too_large(options.held_bytes_max as u64))
+    }
+}
+
+fn too_large(limit: u64) -> Error {
+    Error::other(format!(
+        "the anchors and aliases expand to more than the limit of {} MiB",
+        limit >> 20
+    ))
+}

@@ -1,0 +1,95 @@
+use client::ClientBug;
+use e2e_tests::{Cluster, Setup, binary, etcd_binary};
+use etcd_client::GetOptions;
+use quorate_client::{Client, Snapshot};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// So long that no key disappears merely because its lease has expired.
+pub(crate) const FOREVER: Duration = Duration::from_secs(3600);
+
+#[derive(Clone, Copy)]
+pub(crate) enum Store {
+    Quorate,
+    Etcd,
+}
+
+impl Store {
+    pub(crate) fn prepare(self, size: usize) -> Cluster {
+        let setup = Setup::default()
+            .flag("--bcrypt-cost=4")
+            .flag("--heartbeat-interval=50")
+            .flag("--election-timeout=500");
+        let mut cluster = setup.prepare(size);
+        if let Store::Etcd = self {
+            cluster
+                .members
+                .iter_mut()
+                .for_each(|member| member.set_binary(&etcd_binary()));
+        }
+        cluster
+    }
+
+    pub(crate) async fn start(self) -> (Cluster, Client) {
+        let mut cluster = self.prepare(1);
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let client = Client::connect(cluster.endpoints()).await.unwrap();
+        (cluster, client.with_ttl(FOREVER))
+    }
+
+    /// Returns the store's own `ctl` or `utl`.
+    pub(crate) fn tool(self, suffix: &str) -> PathBuf {
+        match self {
+            Store::Quorate => binary(
+                &format!("QUORATE{}_BIN", suffix.to_uppercase()),
+                &format!("quorate{suffix}"),
+            ),
+            Store::Etcd => etcd_binary().with_file_name(format!("etcd{suffix}")),
+        }
+    }
+}
+
+/// Panics if the future hangs.
+#[track_caller]
+pub(crate) fn soon<T>(future: impl Future<Output = T>) -> impl Future<Output = T> {
+    let caller = std::panic::Location::caller();
+    let seconds = if ClientBug::ALL.iter().any(|bug| bug.is_on()) {
+        6
+    } else {
+        60
+    };
+    let limited = tokio::time::timeout(Duration::from_secs(seconds), Box::pin(future));
+    async move { limited.await.unwrap_or_else(|_| panic!("{caller} hangs")) }
+}
+
+#[track_caller]
+pub(crate) fn until(mut holds: impl AsyncFnMut() -> bool) -> impl Future<Output = ()> {
+    soon(async move {
+        while !holds().await {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    })
+}
+
+/// Returns `key=value` for the keys that the cluster has.
+pub(crate) async fn stored(cluster: &Cluster, prefix: &str) -> Vec<String> {
+    let found = cluster
+        .client()
+        .await
+        .get(prefix, Some(GetOptions::new().with_prefix()))
+        .await
+        .unwrap();
+    found
+        .kvs()
+        .iter()
+        .map(|kv| format!("{}={}", kv.key_str().unwrap(), kv.value_str().unwrap()))
+        .collect()
+}
+
+pub(crate) fn shown(snapshot: &Snapshot) -> Vec<String> {
+    snapshot
+        .iter()
+        .map(|kv| format!("{}={}", kv.key_text(), kv.text()))
+        .collect()
+}

@@ -1,0 +1,172 @@
+//! Imports that must not do damage, history that outlasts restarts, and the watchers of a key.
+
+use e2e_tests::{Cluster, Setup, binary, etcd_binary, eventually};
+use prerequisites::needs;
+use std::process::Command;
+use std::time::Duration;
+
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Runs a tool against the first member. Fails unless it ends with this code and prints `part`.
+fn run(cluster: &Cluster, line: &str, code: i32, part: &str) -> anyhow::Result<String> {
+    let (variable, name) = if line.starts_with("backup ") {
+        ("QUORATEUTL_BIN", "quorateutl")
+    } else {
+        ("QUORATECTL_BIN", "quoratectl")
+    };
+    let mut command = Command::new(binary(variable, name));
+    command
+        .args(line.split(' '))
+        .current_dir(cluster.dir())
+        .env("TMPDIR", cluster.dir());
+    let output = command
+        .env("ETCDCTL_ENDPOINTS", cluster.members[0].endpoint())
+        .output()?;
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    anyhow::ensure!(
+        output.status.code() == Some(code) && text.contains(part),
+        "{line}: {text}"
+    );
+    Ok(text)
+}
+
+fn script(cluster: &Cluster, lines: &str) {
+    lines
+        .split("; ")
+        .for_each(|line| drop(run(cluster, line, 0, "").unwrap()));
+}
+
+const ACCOUNTS: &str = "user add root:r; user grant-role root root; user add shop:s; role add shop; user grant-role shop shop; \
+    role grant-permission shop readwrite a/ --prefix; role grant-permission shop readwrite c/ --prefix; \
+    role grant-permission shop read d/ --prefix; auth enable";
+
+#[tokio::test]
+async fn a_missing_slash_changes_no_neighbour() -> anyhow::Result<()> {
+    let cluster = Cluster::start(1).await;
+    script(
+        &cluster,
+        "put shop/a 1; export shop -o shop.yaml; snapshot save db",
+    );
+    for line in [
+        "import shop.yaml --prune",
+        "rollback shop --to-revision 2 -y",
+        "backup restore-prefix shop --from db --delete-extra --apply",
+    ] {
+        script(&cluster, "put shop-eu/a kept");
+        run(&cluster, line, 1, "You probably mean \"shop/\"")?;
+        run(&cluster, "get shop-eu/a", 0, "kept")?;
+        let output = run(
+            &cluster,
+            &format!("{line} --exact-prefix"),
+            0,
+            "delete \"shop-eu/a\"",
+        )?;
+        if let Some((_, undo)) = output.split_once("quoratectl ") {
+            run(
+                &cluster,
+                &format!("{} -y", undo.trim()),
+                0,
+                "create \"shop-eu/a\"",
+            )?;
+        }
+    }
+    Ok(())
+}
+
+#[needs(etcd)]
+#[tokio::test]
+async fn a_dry_run_predicts_the_import() -> anyhow::Result<()> {
+    for server in [e2e_tests::server_binary(), etcd_binary()] {
+        let mut cluster = Setup::default().flag("--bcrypt-cost=4").prepare(1);
+        cluster.members[0].set_binary(&server);
+        cluster.start_all();
+        cluster.wait_ready().await;
+        script(&cluster, ACCOUNTS);
+        let many: String = (0..300).map(|number| format!("a/{number}=1\n")).collect();
+        let write = |text: String| std::fs::write(cluster.dir().join("f.env"), text);
+        let large = |bytes| format!("c/big={}", "x".repeat(bytes));
+        for (last, cause) in [
+            (large(1_700_000), "max-request-bytes"),
+            (large(3_000_000), "c/big"),
+            ("d/x=1".into(), "d/x"),
+        ] {
+            write(format!("{many}{last}"))?;
+            run(&cluster, "--user shop:s import f.env --dry-run", 1, cause)?;
+            run(&cluster, "--user shop:s import f.env", 1, cause)?;
+        }
+        write("d/x=1".into())?;
+        run(
+            &cluster,
+            "--user shop:s import f.env --dry-run",
+            0,
+            "you may only read",
+        )?;
+        write(format!("{many}c/x=1"))?;
+        let output = run(&cluster, "--user shop:s import f.env", 0, "Changed 301 of 301")?;
+        assert!(
+            output.contains("rollback a/ --to-revision 1\n") && output.contains("rollback c/ "),
+            "{output}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn authors_and_times_outlast_a_restart_but_not_damage() -> anyhow::Result<()> {
+    let mut cluster = Setup::default().flag("--bcrypt-cost=4").start(1).await;
+    script(&cluster, ACCOUNTS);
+    let file = cluster.members[0].data_dir().join("member/authors");
+    eventually(PATIENCE, || async { Ok(file.metadata()?) }).await;
+    script(&cluster, "--user shop:s put a/mode fast");
+    for is_damaged in [false, false, true] {
+        cluster.members[0].stop().await;
+        if is_damaged {
+            std::fs::write(&file, &std::fs::read(&file)?[1..])?;
+        }
+        cluster.members[0].start();
+        let user = if is_damaged {
+            "\"a/mode\"   unknown"
+        } else {
+            "\"a/mode\"   shop"
+        };
+        let list = eventually(PATIENCE, || async {
+            run(&cluster, "--user root:r rollback a/", 0, user)
+        })
+        .await;
+        assert_eq!(list.contains("unknown"), is_damaged, "{list}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn watchers_of_all_members_are_listed() -> anyhow::Result<()> {
+    let mut cluster = Setup::default().flag("--bcrypt-cost=4").start(3).await;
+    script(&cluster, ACCOUNTS);
+    let options = etcd_client::ConnectOptions::new().with_user("shop", "s");
+    let mut client = eventually(PATIENCE, || async {
+        Ok(etcd_client::Client::connect([cluster.members[1].endpoint()], Some(options.clone())).await?)
+    })
+    .await;
+    let _watch = client
+        .watch("a/", Some(etcd_client::WatchOptions::new().with_prefix()))
+        .await?;
+    client.put("a/mode", "fast", None).await?;
+    let ask = "--user shop:s history --watchers a/mode";
+    eventually(PATIENCE, || async {
+        run(&cluster, ask, 0, "up to date  m1      shop  127.0.0.1")
+    })
+    .await;
+    run(&cluster, "--user shop:s history --watchers c/x", 0, "No watchers")?;
+    run(
+        &cluster,
+        "--user shop:s history --watchers b",
+        1,
+        "permission denied",
+    )?;
+    cluster.members[1].kill();
+    eventually(PATIENCE, || async {
+        run(&cluster, ask, 0, "did not report their watchers: m1")
+    })
+    .await;
+    Ok(())
+}
