@@ -155,7 +155,24 @@ impl Client {
             });
         }
         let attempt = |link: &Arc<Link<()>>| call(link.channel(), self.request(request.clone()));
-        self.within(self.authorized(retry, attempt)).await
+        let logins = self.logins();
+        let result = self.within(self.authorized(retry, attempt)).await;
+        if matches!(result, Err(Error::Timeout)) {
+            self.doubt_token(logins);
+        }
+        result
+    }
+
+    /// Logs in again in the background. A token names an index of the log, and after a restore, etcd waits for that index
+    /// instead of rejecting the token.
+    fn doubt_token(&self, logins: u64) {
+        if self.login == Login::Ordinary
+            && self.options().credentials.is_some()
+            && self.shared.logins.may_doubt()
+        {
+            let client = self.clone();
+            tokio::spawn(async move { client.within(client.renew_token(logins)).await });
+        }
     }
 
     /// Opens a stream. The timeout does not apply to it.

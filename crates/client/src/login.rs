@@ -3,7 +3,7 @@
 
 use crate::Result;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Time after which a call stops waiting for the login of another, whose connection may be dead.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -12,12 +12,26 @@ const PATIENCE: Duration = Duration::from_secs(3);
 pub(crate) struct Logins {
     count: AtomicU64,
     turn: tokio::sync::Mutex<()>,
+    doubted: std::sync::Mutex<Option<Instant>>,
 }
 
 impl Logins {
     /// Returns the number of logins so far. Read it before the token.
     pub(crate) fn count(&self) -> u64 {
         self.count.load(Ordering::Acquire)
+    }
+
+    /// Returns whether a timeout may cause another login. A cluster that is merely slow must not get many.
+    pub(crate) fn may_doubt(&self) -> bool {
+        let mut doubted = self
+            .doubted
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let may = doubted.is_none_or(|time| time.elapsed() >= 3 * PATIENCE);
+        if may {
+            *doubted = Some(Instant::now());
+        }
+        may
     }
 
     /// Runs `login`, unless another one has succeeded since `count` was read.

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::{MetadataExt, fchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::Path;
 
 /// Gives `new` the owner, the group and the permissions of the file at `old`, if there is one. After an error, `new` is
@@ -41,18 +41,28 @@ fn copy_acl(old: &Path, new: &File) -> io::Result<()> {
 
 /// Keeps the readers of a file that must be replaced in one step, such as a backup. Warns if only root could do that.
 pub fn inherit_access(old: &Path, new: &File) {
-    if let Err(error) = copy_access(old, new) {
-        print_error!(
-            "Warning: cannot keep the owner and permissions of {}, so only you can read it: {error}",
-            old.display()
-        );
-    }
+    let Err(error) = copy_access(old, new) else { return };
+    print_error!(
+        "Warning: cannot keep the owner of {}; check who can read it: {error}",
+        old.display()
+    );
+    let Ok(metadata) = old.metadata() else { return };
+    let has_group = fchown(new, None, Some(metadata.gid())).is_ok();
+    #[cfg(target_os = "linux")]
+    let has_group = copy_acl(old, new).is_ok() && has_group;
+    // Another group gets only what everybody has.
+    let mode = metadata.mode()
+        & if has_group {
+            0o777
+        } else {
+            0o707 | (metadata.mode() & 0o7) << 3
+        };
+    _ = new.set_permissions(PermissionsExt::from_mode(mode));
 }
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
 
     #[test]
     fn a_replacement_has_the_same_readers() {

@@ -1,4 +1,5 @@
-//! Turns the manual into web pages, so that the advice of the console works without the internet.
+//! Turns the manual into web pages, so that the advice of the console works without the internet, and prepares the
+//! console's own files.
 
 use pulldown_cmark::{Alignment, Event, Options, Parser, Tag, TagEnd, html};
 use std::fmt::Write;
@@ -32,7 +33,20 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         Path::new(&std::env::var("OUT_DIR")?).join("manual.rs"),
         format!("&[{pages}]"),
     )?;
-    Ok(())
+    println!("cargo:rerun-if-changed=web");
+    Ok(copy_without_docs(Path::new("web"), Path::new(&std::env::var("OUT_DIR")?))?)
+}
+
+/// Copies files without their one-line JSDoc comments, which only the type checker needs. Line numbers stay the same.
+fn copy_without_docs(path: &Path, out: &Path) -> std::io::Result<()> {
+    if path.is_dir() {
+        std::fs::create_dir_all(out.join(path))?;
+        return std::fs::read_dir(path)?.try_for_each(|entry| copy_without_docs(&entry?.path(), out));
+    }
+    let is_doc = |line: &str| line.starts_with("/** ") && line.find("*/") == Some(line.len() - 2);
+    let text = String::from_utf8_lossy(&std::fs::read(path)?).into_owned();
+    let lines = text.split_inclusive('\n').map(|line| if is_doc(line.trim()) { "\n" } else { line });
+    std::fs::write(out.join(path), lines.collect::<String>())
 }
 
 /// Returns the table of contents with only the pages in `names`, and the sections that have any.

@@ -2,7 +2,8 @@
 
 use crate::retry::Retries;
 use crate::revocation::{OwnedLease, Revocations};
-use crate::{Error, Options, Result};
+use crate::{Error, Result};
+use client::{Options};
 use client::Outcome;
 use std::fmt;
 use std::sync::Arc;

@@ -33,7 +33,7 @@ pub struct LockGuard {
 ///
 /// Every call is a contender of its own, so two tasks exclude each other even if they share a client. The keys are those
 /// of Go's `concurrency` package and of `quoratectl lock` and `elect`. They lie below `name/`, where you must not keep
-/// anything else, not even other locks.
+/// anything else, not even other locks. Spell the name the same way everywhere: `job` and `job/` are different locks.
 impl Client {
     /// Waits for a lock. Waiters are served in order, and a canceled call leaves the queue. A waiter that is cut off for
     /// longer than the TTL goes to the back.
@@ -41,8 +41,11 @@ impl Client {
         self.acquire(name, None).await
     }
 
-    /// Like [`Client::lock`], but returns `None` if it doesn't get the lock in time.
+    /// Like [`Client::lock`], but returns `None` if it doesn't get the lock in time, even if that is due to an outage.
     pub async fn lock_timeout(&self, name: &str, timeout: Duration) -> Result<Option<LockGuard>> {
+        if timeout.is_zero() {
+            return self.try_lock(name).await;
+        }
         tokio::time::timeout(timeout, self.lock(name))
             .await
             .ok()
@@ -74,7 +77,7 @@ impl Client {
     }
 
     /// Returns an endless stream with the current leader of an election, and then each new leader or value. An item is
-    /// `None` while there is no leader.
+    /// `None` while there is no leader. During an outage, the last known leader stands.
     pub async fn leaders(&self, name: &str) -> Result<Updates<Option<KeyValue>>> {
         let candidates = self.cache(format!("{name}/")).await?.updates();
         let mut reported = None;
@@ -142,6 +145,7 @@ impl LockGuard {
         poll_fn(|context| {
             // After a pause of the process, the work can wake up before the timer has fired. The clock is never late.
             if self.session.lapse(self.margin()).is_some() || lost.as_mut().poll(context).is_ready() {
+                tracing::warn!(key = %self.holder.entry.key.escape_ascii(), "lost a lock, stopping its work");
                 return Poll::Ready(Err(Error::LockLost));
             }
             work.as_mut().poll(context).map(Ok)
@@ -179,7 +183,7 @@ impl LockGuard {
     }
 
     /// Returns a number that grows from holder to holder. Send it with your writes to other systems, and let them reject
-    /// tokens that are lower than one that they have seen.
+    /// tokens that are lower than one that they have seen. A restore that lowers the revision hands out tokens again.
     pub fn fencing_token(&self) -> i64 {
         self.holder.entry.created
     }

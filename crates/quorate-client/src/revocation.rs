@@ -112,6 +112,8 @@ impl Revocation {
             .persist(|| revoke(&revocations.raw, *id))
             .await
         {
+            // A runtime that shuts down can drop the connection before this task.
+            crate::retry::pause().await;
             tracing::warn!(%error, "cannot revoke a lease, so its key stays until it expires");
         }
         revocations.pending().remove(id);

@@ -129,7 +129,7 @@ impl<T> Failover<T> {
                     if self.is_failing.load(Ordering::Relaxed)
                         && self.is_failing.swap(false, Ordering::Relaxed)
                     {
-                        tracing::info!(endpoint = link.address(), "reconnected to the cluster");
+                        tracing::info!(target: "quorate_client", endpoint = link.address(), "reconnected to the cluster");
                     }
                     return Ok(response);
                 }
@@ -222,9 +222,10 @@ impl<T> Failover<T> {
     }
 
     /// Logs the first failure of an outage.
-    pub(crate) fn report(&self, link: &Link<T>, cause: &str) {
+    fn report(&self, link: &Link<T>, cause: &str) {
         if !self.is_failing.swap(true, Ordering::Relaxed) {
             tracing::warn!(
+                target: "quorate_client",
                 endpoint = link.address(),
                 cause,
                 "an endpoint of the cluster has failed"

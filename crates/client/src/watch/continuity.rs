@@ -33,6 +33,11 @@ struct Witness {
 }
 
 impl Continuity {
+    /// Returns whether [`Continuity::check`] has made this response.
+    pub fn has_ended(response: &WatchResponse) -> bool {
+        response.cancel_reason == HISTORY_REPLACED
+    }
+
     /// Takes each response of the watch.
     pub fn observe(&mut self, response: &WatchResponse) {
         // A member that lags does not take back what another one has shown.

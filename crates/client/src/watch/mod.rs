@@ -81,6 +81,7 @@ impl WatchStream {
 
 /// Interval at which the endpoint of an idle watch is probed, if there are others.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Logins in a row. A new token can be outdated at once by a change of users or roles.
 const LOGINS_MAX: u32 = 3;
 
@@ -150,7 +151,7 @@ impl Watcher {
                 }
                 Some(Err(_)) | None => {
                     self.stream = None;
-                    failover.report(&link, "a watch was interrupted");
+                    tracing::debug!(target: "quorate_client", endpoint = link.address(), "a watch was interrupted");
                     failover.skip(&link);
                     return Ok(None);
                 }
@@ -200,11 +201,20 @@ impl Watcher {
                 }))
             }
         };
-        let stream = outlast_outage(|| client.authorized(Retry::Idempotent, attempt)).await?;
-        match outlast_outage(|| self.continuity.check(create, |request| client.range(request))).await? {
-            Some(ended) => Err(Error::WatchEnded(Box::new(ended))),
-            None => Ok(stream),
-        }
+        // With a timeout, so that a token from before a restore is replaced. The stream then needs the new one too.
+        let reader = client.with_timeout(Some(CHECK_TIMEOUT));
+        outlast_outage(|| async {
+            let stream = client.authorized(Retry::Idempotent, attempt).await?;
+            match self
+                .continuity
+                .check(create, |request| reader.range(request))
+                .await?
+            {
+                Some(ended) => Err(Error::WatchEnded(Box::new(ended))),
+                None => Ok(stream),
+            }
+        })
+        .await
     }
 
     /// Prepares a new stream with a new token, if that may fix the error with this message. Returns whether it may.

@@ -127,7 +127,7 @@ pub(crate) enum Command {
     Rollback(rollback::Flags),
     /// Save a prefix as a readable JSON or YAML file
     Export(export::Flags),
-    /// Import keys from a JSON or YAML file
+    /// Import keys from an export or a configuration file
     Import(import::Flags),
     /// Show cluster health, load, and the busiest users and prefixes
     Top(top::Flags),

@@ -41,7 +41,7 @@ pub const SECURITY_HEADERS: &[(&str, &str)] = &[
 macro_rules! files {
     ($($path:literal,)*) => {
         /// Files of `web/` with their paths.
-        const FILES: &[(&str, &[u8])] = &[$(($path, include_bytes!(concat!("../web/", $path))),)*];
+        const FILES: &[(&str, &[u8])] = &[$(($path, include_bytes!(concat!(env!("OUT_DIR"), "/web/", $path))),)*];
     };
 }
 
@@ -216,7 +216,7 @@ mod tests {
     #[test]
     fn the_pages_stay_small() {
         let bytes: usize = FILES.iter().map(|(_, content)| content.len()).sum();
-        assert!(bytes < 320_000, "{bytes} bytes");
+        assert!(bytes < 300_000, "{bytes} bytes");
     }
 
     /// Fault: a key or value with markup is interpreted as a part of the page, or the page loads files of other hosts.

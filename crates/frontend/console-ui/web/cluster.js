@@ -20,6 +20,13 @@ export const overview = resource(async (signal) => {
   const request = { with_timeline: interval === FAST_MS, samples_after_ms: String(recorded.at(-1)?.time ?? 0) };
   const response = await api.read('console/overview', request, signal);
   record(response);
+  // The first problem of each cause quotes its other symptoms.
+  const said = new Set();
+  response.problems = response.problems?.filter(({ description, advice = '' }) => {
+    const isNew = !said.has(description);
+    for (const line of [description, ...advice.split('\n')]) said.add(line);
+    return isNew;
+  });
   oldAt = Date.now() + interval + RESPONSE_MS;
   clearTimeout(oldTimer);
   oldTimer = setTimeout(redraw, interval + RESPONSE_MS + 50);

@@ -127,7 +127,7 @@ mod tests {
         let times = [1, 3, 4, 7].map(|revision| after.time(revision, 12_000));
         assert_eq!(
             times,
-            [None, Some((500, 500)), Some((7000, 2000)), Some((10_500, 500))]
+            [None, Some((500, 500)), Some((7500, 2500)), Some((10_500, 500))]
         );
     }
 

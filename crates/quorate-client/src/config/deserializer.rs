@@ -56,6 +56,11 @@ impl de::Error for Problem {
         }
     }
 
+    /// Leaves out the value, which may be a password.
+    fn invalid_type(_: de::Unexpected<'_>, expected: &dyn de::Expected) -> Problem {
+        Problem::custom(format!("expected {expected}"))
+    }
+
     fn missing_field(field: &'static str) -> Problem {
         Problem {
             missing_field: Some(field),
@@ -258,7 +263,11 @@ impl<'a> Deserializer<'a> for Node<'a> {
     }
 
     fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value> {
-        match self.below.is_empty() && self.value.is_none_or(<[u8]>::is_empty) {
+        match self.below.is_empty()
+            && self
+                .value
+                .is_none_or(|value| matches!(value, b"" | b"null" | b"~"))
+        {
             true => visitor.visit_none(),
             false => visitor.visit_some(self),
         }

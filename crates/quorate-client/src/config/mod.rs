@@ -33,11 +33,15 @@ impl Client {
     /// | `database/host` | `db1` | `database: Database`, which has `host: String` |
     /// | `hosts/0` and `hosts/1` | `a` and `b` | `hosts: Vec<String>` |
     /// | `ports` | `[80, 443]` | `ports: Vec<u16>` |
-    /// | `limit` | empty or missing | `limit: Option<u32>`, which is `None` |
+    /// | `limit` | empty, `null`, `~` or missing | `limit: Option<u32>`, which is `None` |
     ///
     /// If a setting is missing or invalid now, the call fails with [`Error::InvalidSetting`], which names its key. If
     /// that happens later, the last valid settings stay, and the error is logged and reported. For rules of your own, use
     /// serde's `try_from` attribute.
+    ///
+    /// With serde's `flatten`, `tag` and `untagged`, the type of a field isn't known while its key is read. `8080` and
+    /// `true` then can't be strings, and `0.50` can't be a number. Store such settings as a document, as well as maps
+    /// whose names contain a slash.
     pub async fn config<T: DeserializeOwned + Send + Sync + 'static>(&self, name: &str) -> Result<Config<T>> {
         let range = match name.ends_with('/') {
             true => KeyRange::prefix(bytes(name)),

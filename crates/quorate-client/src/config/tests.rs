@@ -80,6 +80,7 @@ fn keys_and_documents_give_the_same_settings() {
         ("workers", "8\r\n"),
         ("open", "True"),
         ("limit", ""),
+        ("even", "null"),
         ("mode", "fast\n"),
         ("other/x", "?"),
     ];

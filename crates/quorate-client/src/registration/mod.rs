@@ -61,6 +61,7 @@ impl Registration {
     }
 
     /// Deletes the key, and waits for the cluster to confirm that. After an error, the attempts continue in the background.
+    /// A key that somebody else has overwritten stays.
     pub async fn deregister(self) -> Result<()> {
         drop(self.task);
         Ok(self.lease.revoke().await?)

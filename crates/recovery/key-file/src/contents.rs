@@ -2,7 +2,7 @@
 
 use crate::format::Format;
 use crate::lines::quote;
-use crate::options::Options;
+use crate::options::{Nesting, Options};
 use crate::syntax::{END, KEYS, PREFIX};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
@@ -60,6 +60,17 @@ impl Contents {
             .unwrap_or_else(|| KeyRange::prefix(self.prefix.clone()))
     }
 
+    /// Returns whether there are names, and all begin with the prefix.
+    fn repeats_prefix(&self) -> Result<bool> {
+        let mut names = self.names.iter().peekable();
+        let applies = names.peek().is_some() && !self.prefix.is_empty();
+        Ok(applies
+            && names
+                .find(|kv| !kv.as_ref().is_ok_and(|kv| kv.key.starts_with(&self.prefix)))
+                .transpose()?
+                .is_none())
+    }
+
     fn key(&self, kv: &Kv) -> Bytes {
         let prefix: &[u8] = if self.has_whole_keys { &[] } else { &self.prefix };
         [prefix, &kv.key].concat().into()
@@ -112,7 +123,11 @@ fn ends_in_word(prefix: &[u8]) -> bool {
 /// Refuses a prefix that runs into a name, or that doubles its slash.
 fn check_joint(prefix: &[u8], name: &[u8]) -> Result<()> {
     let meant = match (prefix, name) {
-        ([rest @ .., b'/'], [b'/', ..]) => rest.to_vec(),
+        ([rest @ .., b'/'], _)
+            if name.starts_with(b"/") || (rest.ends_with(b"/") && !rest.ends_with(b":/")) =>
+        {
+            rest.to_vec()
+        }
         (_, [first, ..]) if ends_in_word(prefix) && ends_in_word(&[*first]) => [prefix, b"/"].concat(),
         _ => return Ok(()),
     };
@@ -138,6 +153,7 @@ pub(super) struct Builder<'a> {
     listed: Sorter,
     listed_count: u64,
     has_values: bool,
+    is_consul: bool,
     fields: BTreeMap<&'static str, Vec<u8>>,
     notes: Vec<String>,
     bytes: u64,
@@ -155,6 +171,7 @@ impl<'a> Builder<'a> {
             listed: Sorter::new(&options.temp_dir),
             listed_count: 0,
             has_values: false,
+            is_consul: false,
             fields: BTreeMap::new(),
             notes: Vec::new(),
             bytes: 0,
@@ -208,6 +225,11 @@ impl<'a> Builder<'a> {
         {
             self.fields.insert(field, value.to_vec());
         }
+        if self.options.nesting == Nesting::Flatten && matches!(value, b"null" | b"~") {
+            self.note(
+                "The values null and ~ are stored as that text. To leave a setting out, remove its line.",
+            );
+        }
         self.leased(name, value, 0)
     }
 
@@ -229,6 +251,7 @@ impl<'a> Builder<'a> {
     /// Adds an entry of `consul kv export`, or of Consul's HTTP API.
     pub(super) fn consul(&mut self, kv: &Value) -> Result<()> {
         let field = |names: [&str; 2]| names.into_iter().find_map(|name| kv.get(name));
+        self.is_consul = true;
         // Without the flags, this could be any list, whose values are not base64.
         let (Some(Value::String(key)), Some(flags), Some(value)) = (
             field(["key", "Key"]),
@@ -316,10 +339,16 @@ impl<'a> Builder<'a> {
             .cloned()
             .unwrap_or_default();
         // An export whose new prefix ends like the old one keeps the joints that its keys had.
-        let ending = |prefix: &[u8]| (prefix.ends_with(b"/"), ends_in_word(prefix));
+        let ending = |prefix: &[u8]| {
+            (
+                prefix.ends_with(b"/"),
+                prefix.ends_with(b"//"),
+                ends_in_word(prefix),
+            )
+        };
         let keeps_joints =
             is_response || recorded.is_some_and(|recorded| ending(recorded) == ending(&prefix));
-        let contents = Contents {
+        let mut contents = Contents {
             prefix: prefix.into(),
             notes: self.notes,
             span: None,
@@ -331,6 +360,17 @@ impl<'a> Builder<'a> {
             .finish()?,
             has_whole_keys: is_response,
         };
+        if !is_export && !is_response && !options.exact_prefix && contents.repeats_prefix()? {
+            contents.has_whole_keys = self.is_consul;
+            // A single folder, such as shop/, can well be the root of a document too.
+            if !self.is_consul && contents.prefix.split(|byte| *byte == b'/').count() > 2 {
+                return Err(Error::other(format!(
+                    "all names already begin with {}. Leave out the prefix, or add --exact-prefix to have it twice",
+                    quote(&contents.prefix)
+                )));
+            }
+        }
+        let keeps_joints = keeps_joints || contents.has_whole_keys;
         // Java and the shell take the last value.
         contents.check(
             matches!(format, Format::Properties | Format::Env),
@@ -346,7 +386,7 @@ impl<'a> Builder<'a> {
 
     fn check_plain(&self, format: Format) -> Result<()> {
         if !matches!(format, Format::Json | Format::Yaml) {
-            return self.require_keys();
+            self.require_keys()?;
         }
         let names: Vec<String> = self
             .first_names
@@ -354,11 +394,14 @@ impl<'a> Builder<'a> {
             .map(|name| String::from_utf8_lossy(name).into_owned())
             .collect();
         let is_error = match &names[..] {
-            [] => false,
-            [name] => {
-                name.eq_ignore_ascii_case("error") || name == "errors" || matches!(name.parse(), Ok(400..600))
+            _ if matches!(self.options.nesting, Nesting::AsKey(_)) => false,
+            [name] => ["Error", "errors"].contains(&name.as_str()) || matches!(name.parse(), Ok(400..600)),
+            _ => {
+                let is_telling = |name: &String| name.starts_with("error") || name == "documentation_url";
+                format == Format::Json
+                    && names.iter().any(is_telling)
+                    && names.iter().all(|name| ERROR_FIELDS.contains(&name.as_str()))
             }
-            _ => format == Format::Json && names.iter().all(|name| ERROR_FIELDS.contains(&name.as_str())),
         };
         match is_error && self.options.format.is_none() {
             true => Err(Error::other(

@@ -59,7 +59,7 @@ pub(crate) fn explain(text: &mut dyn BufRead, format: Format, number: u64, error
 
 fn punctuation_slip(line: &str) -> Option<&'static str> {
     let outside_quotes: String = line.split('"').step_by(2).collect();
-    if has_full_width_separator(line) {
+    if outside_quotes.contains(['：', '＝']) {
         Some(FULL_WIDTH)
     } else if outside_quotes.contains(['“', '”', '，']) {
         Some("typographic quotes and full-width commas must be an ASCII \" or ,")

@@ -41,7 +41,11 @@ fn split(line: &str) -> Option<(&str, &str)> {
         .filter(|rest| rest.starts_with([' ', '\t']))
         .map_or(name, str::trim);
     // A colon without a value would be a heading of nested YAML.
-    let is_entry = rest.starts_with('=') || rest.trim_end().starts_with(": ");
+    let is_entry = rest.starts_with('=')
+        || rest
+            .trim_end()
+            .strip_prefix(": ")
+            .is_some_and(|value| !value.starts_with(['|', '>']));
     (is_entry && is_word(&name.replace(['[', ']', '/'], ""))).then_some((name, &rest[1..]))
 }
 

@@ -153,7 +153,7 @@ impl Reader<'_> {
     fn name(&mut self) -> Result<String> {
         if self.peek()?.ok_or_else(truncated)? != b'"' {
             return Err(syntax_error(
-                "expected a name in double quotes; JSON has no trailing commas",
+                "expected a name in double quotes (or no comma before the closing bracket)",
             ));
         }
         let name = self.text()?;

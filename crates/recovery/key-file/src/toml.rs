@@ -40,9 +40,10 @@ pub(super) fn read(input: &mut dyn Read, builder: &mut Builder<'_>) -> Result<()
         }
         check_depth(depth)?;
         if statement.len() > tokens_max {
-            return Err(Error::other(
-                "a list or an inline table is too long, or lacks its closing bracket",
-            ));
+            return Err(Error::other(format!(
+                "a list or an inline table has more than {} values, or lacks its closing bracket",
+                tokens_max / 4
+            )));
         }
         if token.kind() == TokenKind::Eof || (token.kind() == TokenKind::Newline && depth == 0) {
             reader.statement(&statement)?;

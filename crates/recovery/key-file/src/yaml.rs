@@ -87,6 +87,11 @@ impl Reader<'_, '_> {
         let (mut merged, held_before) = (Vec::new(), self.held_bytes);
         while let Some(name) = item(next)? {
             let (line, is_merge) = (name.line, name.kind == Kind::Plain && name.text == "<<");
+            if name.kind == Kind::Plain && name.text.starts_with(char::is_whitespace) {
+                return Err(Error::other(
+                    "the line is indented with no-break or full-width spaces; use ordinary ones",
+                ));
+            }
             let name = plain(name)?;
             let is_new = is_merge || mapping.names.insert(mapping.names.hasher().hash_one(&name));
             if !is_new && !is_merged {
@@ -163,6 +168,13 @@ impl Reader<'_, '_> {
             Kind::Empty if flattens => {
                 self.empty_lines.push(first.line);
                 true
+            }
+            Kind::Plain
+                if is_on_next_line && first.text.starts_with('-') && first.text.parse::<f64>().is_err() =>
+            {
+                return Err(Error::other(
+                    "the dash of a list needs a space behind it; quote the text if it is a value",
+                ));
             }
             // To YAML, an indented `host:db1` is text.
             Kind::Plain if is_on_next_line && lacks_space(&first.text) => return Err(Error::other(NO_SPACE)),

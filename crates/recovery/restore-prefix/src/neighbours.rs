@@ -23,12 +23,11 @@ impl Neighbours {
         !self.are_meant
     }
 
-    /// Takes each key. `is_named` says that the user has chosen it in another way than by the prefix.
-    pub fn add(&mut self, key: &[u8], is_written: bool, is_named: bool) {
+    /// Takes each key. `is_written` says that the run changes it only because it has the prefix.
+    pub fn add(&mut self, key: &[u8], is_written: bool) {
         match key.get(self.prefix.len()) {
             None => {}
             Some(b'/') => self.has_folder = true,
-            Some(_) if is_named => self.are_meant = true,
             Some(_) if is_written && self.first_written.is_none() => self.first_written = Some(key.to_vec()),
             Some(_) => {}
         }

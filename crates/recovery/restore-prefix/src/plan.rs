@@ -19,6 +19,8 @@ use std::path::PathBuf;
 
 /// The default request limit of servers, less room for the header of the log entry.
 const ATOMIC_BYTES_MAX: usize = (1536 - 4) << 10;
+/// More commands than this are no help.
+const UNDO_PREFIXES_MAX: usize = 10;
 
 /// What a plan covers.
 pub struct Scope {
@@ -57,9 +59,7 @@ pub struct Plan {
     writes_max: usize,
     bytes: usize,
     largest_bytes: usize,
-    /// The longest common prefix of the keys to write.
-    common: Option<Vec<u8>>,
-    /// The prefixes of those keys, if the user may read only parts of the range.
+    /// The folders that the user may read, if not the whole range.
     parts: Vec<Bytes>,
 }
 
@@ -79,7 +79,7 @@ impl Plan {
             writes_max: scope.writes_max,
             bytes: 0,
             largest_bytes: 0,
-            common: None,
+
             parts: Vec::new(),
         };
         let mut live = Pages::new(&scope.range, scope.revision);
@@ -135,14 +135,6 @@ impl Plan {
         self.writes += 1;
         self.bytes += write_bytes(key, value);
         self.largest_bytes = self.largest_bytes.max(write_bytes(key, value));
-        let common = self.common.get_or_insert_with(|| key.to_vec());
-        common.truncate(
-            common
-                .iter()
-                .zip(key)
-                .take_while(|(one, other)| one == other)
-                .count(),
-        );
         Ok(Difference::Change { before, after })
     }
 
@@ -158,11 +150,31 @@ impl Plan {
 
     /// Returns the prefixes whose rollback undoes the plan. `named` is the user's own prefix, which may be empty.
     pub fn undo_prefixes(&self, named: &[u8]) -> Vec<Bytes> {
-        match &self.common {
-            _ if !self.parts.is_empty() => self.parts.clone(),
-            Some(common) if named.is_empty() => vec![common.clone().into()],
-            _ => vec![Bytes::copy_from_slice(named)],
+        if !named.is_empty() && self.parts.is_empty() {
+            return vec![Bytes::copy_from_slice(named)];
         }
+        // One for each permitted or top-level folder, and no wider than its keys, because others write beside them.
+        let mut prefixes: Vec<Bytes> = Vec::new();
+        for key in self.versions().flatten().map(|kv| kv.key) {
+            let part = self.parts[..self.parts.partition_point(|part| *part <= key)].last();
+            let folder = part.map_or_else(
+                || {
+                    key.iter()
+                        .skip(1)
+                        .position(|byte| *byte == b'/')
+                        .map_or(1, |at| at + 2)
+                },
+                Bytes::len,
+            );
+            match prefixes.last_mut().map(|last| (shared_len(last, &key), last)) {
+                Some((shared, last)) if shared >= folder.min(last.len()) => last.truncate(shared),
+                _ => prefixes.push(Bytes::copy_from_slice(&key)),
+            }
+            if prefixes.len() > UNDO_PREFIXES_MAX && self.parts.is_empty() {
+                prefixes = vec![key.slice(..shared_len(&prefixes[0], &key))];
+            }
+        }
+        prefixes
     }
 
     /// Fails if the cluster would refuse a write for its size or for a missing permission. Changes nothing.
@@ -255,6 +267,13 @@ impl Plan {
     fn read(&self) -> impl Iterator<Item = io::Result<Write>> {
         self.versions().map(|kv| kv.map(to_write))
     }
+}
+
+fn shared_len(one: &[u8], other: &[u8]) -> usize {
+    one.iter()
+        .zip(other)
+        .take_while(|(one, other)| one == other)
+        .count()
 }
 
 fn to_write(kv: Kv) -> Write {

@@ -58,6 +58,9 @@ enum Kind {
     None,
 }
 
+// Released programs can rely on this. The shared table is behind a lock, as it was before it was shared.
+impl std::panic::UnwindSafe for Tokens {}
+
 impl Tokens {
     /// Parses `--auth-token`: `simple`, `jwt,sign-method=…,pub-key=…,priv-key=…,ttl=…`, or empty to disable tokens.
     /// Reads the key files. `ttl` is `--auth-token-ttl`, for simple tokens.

@@ -106,7 +106,6 @@ fn restore(
             neighbours.add(
                 key,
                 matches!(action, Action::Create | Action::Overwrite | Action::Delete),
-                false,
             );
         };
         copy(

@@ -55,6 +55,10 @@ impl Job {
         }
     }
 
+    pub(super) fn shares_process_group(&self) -> bool {
+        rustix::process::getpgid(Some(self.pid)) == Ok(rustix::process::getpgrp())
+    }
+
     /// Sends a signal to the command alone, unless it has ended.
     pub(super) fn signal(&mut self, signal: Signal) {
         if self.reap().is_none() {

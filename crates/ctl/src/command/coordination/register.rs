@@ -8,7 +8,7 @@ use crate::manual::Page;
 use clap::Args;
 use quorate_client::{Client, Error, RegistrationState, Updates};
 use rustix::process::Signal;
-use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
+use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};
 use signal_hook::iterator::{Handle, SignalsInfo, exfiltrator::WithRawSiginfo};
 use std::ffi::OsString;
 use std::io::ErrorKind;
@@ -57,6 +57,13 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
             "register takes a key, a value and an optional command",
         ));
     };
+    // An empty shell variable must not turn the command into the value.
+    let after_dashes = std::env::args_os().skip_while(|arg| arg != "--").skip(1).count();
+    if flags.args.len() == after_dashes + 1 {
+        return Err(Failure::arguments(
+            "register needs both a key and a value before --",
+        ));
+    }
     let raw = context
         .client_without_timeout()
         .await?
@@ -71,7 +78,7 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     };
     tokio::spawn(report(key.display().to_string(), registration.updates()));
     let result = match command.split_first() {
-        Some((program, arguments)) => supervise(program, arguments, signals).await,
+        Some((program, arguments)) => supervise(program, arguments, &mut signals).await,
         None => {
             signals.received.recv().await;
             Ok(())
@@ -79,6 +86,11 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
     };
     if let Err(error) = registration.deregister().await {
         print_error!("Warning: the key stays until its TTL runs out, because {error}");
+    }
+    // A shell ends its script only if Ctrl-C has killed the program that it waits for.
+    let was_typed = signals.was_typed || signals.received.try_recv().is_ok_and(|(_, is_typed)| is_typed);
+    if was_typed && result == Err(Failure::silent(128 + SIGINT as u8)) {
+        _ = signal_hook::low_level::emulate_default_handler(SIGINT);
     }
     result
 }
@@ -100,7 +112,7 @@ async fn report(key: String, mut states: Updates<RegistrationState>) {
 }
 
 /// Runs a command, and ends with the status that a shell would give it.
-async fn supervise(program: &OsString, arguments: &[OsString], mut signals: Signals) -> Result {
+async fn supervise(program: &OsString, arguments: &[OsString], signals: &mut Signals) -> Result {
     let mut command = Command::new(program);
     command.args(arguments);
     let mut job = Job::start(command).map_err(|error| {
@@ -115,16 +127,18 @@ async fn supervise(program: &OsString, arguments: &[OsString], mut signals: Sign
         )
     })?;
     // Only now, so that the command inherits what `nohup` has set.
-    for signal in [SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2] {
+    for signal in [SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGALRM, SIGWINCH] {
         signals.handle.add_signal(signal).map_err(Failure::io)?;
     }
     let status = loop {
         tokio::select! {
             status = job.wait() => break status,
-            Some(received) = signals.received.recv() => {
-                if let Some(signal) = received {
+            // A second Ctrl-C makes many servers quit hard.
+            Some((signal, is_typed)) = signals.received.recv() => {
+                if !(is_typed && job.shares_process_group()) {
                     job.signal(signal);
                 }
+                signals.was_typed |= is_typed;
             }
         }
     };
@@ -136,8 +150,9 @@ async fn supervise(program: &OsString, arguments: &[OsString], mut signals: Sign
 
 struct Signals {
     handle: Handle,
-    /// `None` for a key such as Ctrl-C, whose signal the command has got too. A second one makes many servers quit hard.
-    received: mpsc::UnboundedReceiver<Option<Signal>>,
+    /// With whether the terminal has sent it to the whole process group.
+    received: mpsc::UnboundedReceiver<(Signal, bool)>,
+    was_typed: bool,
 }
 
 impl Signals {
@@ -147,9 +162,13 @@ impl Signals {
         std::thread::spawn(move || {
             for info in &mut signals {
                 let is_typed = info.si_code == SI_KERNEL && info.si_signo != SIGHUP;
-                _ = sender.send(Signal::from_named_raw(info.si_signo).filter(|_| !is_typed));
+                _ = Signal::from_named_raw(info.si_signo).map(|signal| sender.send((signal, is_typed)));
             }
         });
-        Ok(Signals { handle, received })
+        Ok(Signals {
+            handle,
+            received,
+            was_typed: false,
+        })
     }
 }

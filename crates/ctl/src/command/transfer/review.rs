@@ -141,15 +141,9 @@ impl Review<'_> {
         let mut report = |key: &[u8], difference: Difference<'_>| {
             counter.add();
             let verb = summary.add(&difference);
-            let is_in_file = matches!(
-                difference,
-                Difference::Unchanged | Difference::Change { after: Some(_), .. }
-            );
-            neighbours.add(
-                key,
-                matches!(difference, Difference::Change { .. }),
-                self.is_import && is_in_file,
-            );
+            let is_unnamed =
+                matches!(difference, Difference::Change { after, .. } if after.is_none() || !self.is_import);
+            neighbours.add(key, is_unnamed);
             let detail = match difference {
                 Difference::Leased if summary.leased <= LEASED_SHOWN || self.flags.limit == 0 => {
                     " (lease)".to_owned()
@@ -317,7 +311,7 @@ impl Review<'_> {
                     .chain(present)
                     .filter(|kv| kv.key.starts_with(&prefix))
                 {
-                    neighbours.add(&kv.key, true, false);
+                    neighbours.add(&kv.key, true);
                 }
             }
             let command = rollback_command(&session.program, &prefix, revision);

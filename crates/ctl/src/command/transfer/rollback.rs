@@ -86,7 +86,11 @@ fn roll_back(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, revision
         is_import: false,
     };
     let is_done = review.run(session, &mut old.iter());
-    if is_done != Ok(true) {
+    // Importing the saved keys would make the very changes that were refused.
+    let is_slip = is_done
+        .as_ref()
+        .is_err_and(|failure| failure.message.iter().any(|text| text.contains("--exact-prefix")));
+    if is_done != Ok(true) && !is_slip {
         match keep(&old, &review.prefix, revision) {
             Ok(path) => print_error!(
                 "The old keys are saved in case revision {revision} gets compacted. Delete the file, or apply it with:\n  \

@@ -124,6 +124,22 @@ impl Shared {
         .await
     }
 
+    /// Rejects a token from before a restore, which names an index that the cluster has not reached. The node would wait for
+    /// that index for longer than most clients wait for a response, so they would never log in again.
+    async fn identify_token(&self, token: &str) -> node::Result<Caller> {
+        let is_from_the_future = async {
+            // Most waits are for a login at another member, and end sooner.
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            let is_ahead = || self.node.tokens().required_index(token) > Some(self.node.applied());
+            is_ahead() && self.node.read_barrier().await.is_ok() && is_ahead()
+        };
+        tokio::select! {
+            biased;
+            result = self.node.identify(token) => result,
+            true = is_from_the_future => Err(model::Rejection::InvalidAuthToken.into()),
+        }
+    }
+
     /// Returns whether a request promotes a replica that has lost its voters. Its own users are then the only ones left.
     fn promotes_without_quorum(&self, method: Rpc) -> bool {
         method == Rpc::SitePromote && self.node.serves_as_learner() && self.node.leader().is_none()
@@ -133,7 +149,7 @@ impl Shared {
     pub async fn identify(&self, credentials: &Credentials) -> Result<Caller, Status> {
         match (self.identify_now(credentials), credentials) {
             (Some(result), _) => result,
-            (None, Credentials::Token(token)) => self.node.identify(token).await.map_err(status),
+            (None, Credentials::Token(token)) => Box::pin(self.identify_token(token)).await.map_err(status),
             (None, _) => Ok(Caller::anonymous()),
         }
     }

@@ -198,7 +198,7 @@ impl WatchHub {
         };
         let compacted = response.compact_revision;
         for (watcher_id, from) in shared.watchers {
-            if compacted > 0 && from >= compacted {
+            if compacted > 0 && from >= compacted && !client::Continuity::has_ended(response) {
                 // Joined ahead of the watch, and needs none of the compacted history.
                 let id = self.subscribe(watcher_id, &shared.interest, from);
                 self.confirm(watcher_id, id);

@@ -130,6 +130,9 @@ fn errors_name_the_line_and_the_slip() {
         ("a.env", "A=1\nB=\"x\nC=1", "line 2: the closing quote"),
         ("a.env", "db:\n  host: x", "line 1: expected NAME=value"),
         ("-", "MOTD=Note: closed", "--format env"),
+        ("a.env", "404: Not Found", "error message"),
+        ("a.yml", "a:\n\u{a0}b: 1", "line 2: the line is indented"),
+        ("a.yml", "a:\n  -b\n  -c", "line 2: the dash"),
         ("README.md", "Note: closed", "not a set of keys"),
     ] {
         let error = import_with(
@@ -185,6 +188,8 @@ fn a_prefix_must_fit_the_names() {
         (export("a/", "x"), "b", true),
         (export("a", "/x"), "b/", true),
         ("x: 1".into(), "b", true),
+        ("a/b/x: 1".into(), "a/b/", true),
+        (export("a/", "x"), "b//", true),
         (export("web", "1"), "api", false),
         (export("a/", "/x"), "b/", false),
         ("x: 1".into(), "b.", false),
@@ -201,6 +206,13 @@ fn a_prefix_must_fit_the_names() {
         };
         assert!(import_with(file.as_bytes(), &insisting).is_ok());
     }
+}
+
+#[test]
+fn consuls_keys_get_a_prefix_unless_they_have_it() {
+    let file = br#"[{"key": "a/x", "flags": 0, "value": ""}]"#;
+    assert_eq!(import(file, Some(b"a/")), Ok(keys(&[("a/x", "")])));
+    assert_eq!(import(file, Some(b"b/")), Ok(keys(&[("b/a/x", "")])));
 }
 
 #[test]

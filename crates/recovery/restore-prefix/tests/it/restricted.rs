@@ -86,9 +86,12 @@ pub(crate) fn check(seed: u64) -> Result<(), &'static str> {
         "exactly the plans that pass a rehearsal can be applied",
     )?;
     let can_undo = |key: &String| {
-        READABLE
-            .iter()
-            .any(|prefix| key.starts_with(prefix) && undo.iter().any(|undo| undo == prefix))
+        READABLE.iter().any(|prefix| {
+            key.starts_with(prefix)
+                && undo
+                    .iter()
+                    .any(|undo| undo.starts_with(prefix.as_bytes()) && key.as_bytes().starts_with(undo))
+        })
     };
     ensure(wanted.keys().all(can_undo), "the user may run the undo")
 }
@@ -103,10 +106,8 @@ fn a_prefix_is_a_slip_if_it_names_a_folder_and_changes_its_neighbour() {
         ("", "/a", "b", false),
     ] {
         let mut neighbours = Neighbours::new(prefix.as_bytes());
-        neighbours.add(written.as_bytes(), true, false);
-        neighbours.add(kept.as_bytes(), false, false);
+        neighbours.add(written.as_bytes(), true);
+        neighbours.add(kept.as_bytes(), false);
         assert_eq!(neighbours.check().is_err(), is_slip, "{prefix}");
-        neighbours.add(b"shop-eu/b", false, true);
-        assert_eq!(neighbours.check(), Ok(()));
     }
 }

@@ -8,18 +8,26 @@ use std::process::Command;
 use std::time::Duration;
 
 on_both!(
+    a_login_from_before_a_restore_is_replaced,
     an_outage_longer_than_the_ttl_ends_only_locks,
     a_cut_off_client_catches_up_after_a_compaction,
     a_restore_leaves_nobody_waiting
 );
 
+#[needs(namespaces)]
+#[tokio::test]
+async fn one_failed_member_of_quorate_costs_nothing() {
+    fail_one_member(Store::Quorate, "faults::one_failed_member_of_quorate_costs_nothing").await;
+}
+
 #[needs(etcd, namespaces)]
 #[tokio::test]
-async fn one_failed_member_costs_nothing() {
-    if !inside("faults::one_failed_member_costs_nothing") {
-        return;
-    }
-    for store in [Store::Quorate, Store::Etcd] {
+async fn one_failed_member_of_etcd_costs_nothing() {
+    fail_one_member(Store::Etcd, "faults::one_failed_member_of_etcd_costs_nothing").await;
+}
+
+async fn fail_one_member(store: Store, test: &str) {
+    if inside(test) {
         let mut cluster = store.prepare(3);
         let network = Network::around(&mut cluster).unwrap();
         cluster.start_all();
@@ -220,4 +228,35 @@ pub(crate) async fn a_restore_leaves_nobody_waiting(store: Store) {
         soon(overtaken.next()).await,
         Some(Err(Error::HistoryLost))
     ));
+}
+
+async fn a_login_from_before_a_restore_is_replaced(store: Store) {
+    let (mut cluster, _) = store.start().await;
+    cluster.members[0].save_snapshot(&cluster.dir().join("snapshot"));
+    let enable_auth = async |cluster: &Cluster| {
+        let mut root = cluster.client().await;
+        root.user_add("root", "secret", None).await.unwrap();
+        root.user_grant_role("root", "root").await.unwrap();
+        root.auth_enable().await.unwrap();
+    };
+    for _ in 0..50 {
+        cluster.client().await.put("lost", "", None).await.unwrap();
+    }
+    enable_auth(&cluster).await;
+    let credentials = Some(("root".into(), "secret".into()));
+    let options = quorate_client::Options {
+        endpoints: cluster.endpoints(),
+        credentials,
+        ..Default::default()
+    };
+    let client = Client::connect_with(options).await.unwrap();
+    let mut events = client.watch("quiet").await.unwrap();
+
+    restore(store, &mut cluster).await;
+    enable_auth(&cluster).await;
+    if let Store::Quorate = store {
+        // It rejects the token instead of letting the call time out, which helps every library.
+        assert_eq!(client.get("lost").await.unwrap(), None);
+    }
+    assert!(matches!(soon(events.next()).await, Some(Err(Error::HistoryLost))));
 }

@@ -237,7 +237,10 @@ async fn every_member_names_owners_authors_and_load_across_a_failover() {
 
     // Only the leader has seen bob's connection, but his name is in the log.
     fixture.cluster.members[leader].kill();
+    let now_ms = || std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    let sent_at = now_ms();
     let missed = fixture.put(second, "bob", "app/setting", 0).await;
+    let written_by = now_ms();
     assert_eq!(
         fixture.claim(third, 1).await["lease"]["owner"],
         json!({"user": "bob", "age_ms": "-1"})
@@ -247,14 +250,16 @@ async fn every_member_names_owners_authors_and_load_across_a_failover() {
     assert_eq!([&owner["user"], &owner["address"]], ["ada", "127.0.0.1"]);
     assert_eq!(owner["renewed"], true);
 
-    // A restarted member gets the lock's times from the others, and does not date what it replays or catches up on.
+    // A restarted member gets the lock's times from the others, and at most bounds the time of what it catches up on.
     fixture.cluster.members[leader].start();
     assert_eq!(fixture.claim(leader, 0).await["lease"]["owner"]["user"], "ada");
     let author = fixture.author(leader, "ada", "app/setting", missed).await;
-    assert_eq!(
-        (&author["user"], &author["time_ms"]),
-        (&json!("bob"), &Value::Null)
-    );
+    assert_eq!(author["user"], "bob");
+    let period = |author: &Value| {
+        let [time, error] = ["time_ms", "error_ms"].map(|field| author[field].as_str().map(|ms| ms.parse::<i64>().unwrap()));
+        Some(time? - error.unwrap_or(0)..=time? + error.unwrap_or(0))
+    };
+    assert!(period(&author).is_none_or(|period| *period.start() <= written_by && *period.end() >= sent_at), "{author}");
     assert_eq!(
         fixture.author(leader, "ada", "app/api/host", registered).await["time_ms"],
         Value::Null

@@ -104,7 +104,7 @@ async fn a_dry_run_predicts_the_import() -> anyhow::Result<()> {
         write(format!("{many}c/x=1"))?;
         let output = run(&cluster, "--user shop:s import f.env", 0, "Changed 301 of 301")?;
         assert!(
-            output.contains("rollback a/ --to-revision 1\n") && output.contains("rollback c/ "),
+            output.contains("rollback a/ --to-revision 1\n") && output.contains("rollback c/x "),
             "{output}"
         );
     }
