@@ -3,7 +3,8 @@
 
 use crate::Result;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Time after which a call stops waiting for the login of another, whose connection may be dead.
 const PATIENCE: Duration = Duration::from_secs(3);

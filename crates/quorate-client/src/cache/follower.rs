@@ -137,7 +137,7 @@ impl Follower {
             .is_none_or(|known| known.cause.to_string() != cause.to_string())
         {
             tracing::warn!(prefix = %self.range.start().escape_ascii(), %cause, "the cache is stale");
-            let since = known.map_or_else(Instant::now, |known| known.since);
+            let since = known.map_or_else(|| tokio::time::Instant::now().into_std(), |known| known.since);
             self.state
                 .send_modify(|state| state.staleness = Some(Staleness { since, cause }));
         }

@@ -7,7 +7,8 @@ use etcd_client::{Txn, TxnOp};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_client::Client;
 use rustix::time::{ClockId, clock_gettime};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 
