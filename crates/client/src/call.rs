@@ -165,7 +165,7 @@ impl Client {
 
     /// Logs in again in the background. A token names an index of the log, and after a restore, etcd waits for that index
     /// instead of rejecting the token.
-    fn doubt_token(&self, logins: u64) {
+    pub(crate) fn doubt_token(&self, logins: u64) {
         if self.login == Login::Ordinary
             && self.options().credentials.is_some()
             && self.shared.logins.may_doubt()

@@ -34,7 +34,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         format!("&[{pages}]"),
     )?;
     println!("cargo:rerun-if-changed=web");
-    Ok(copy_without_docs(Path::new("web"), Path::new(&std::env::var("OUT_DIR")?))?)
+    Ok(copy_without_docs(
+        Path::new("web"),
+        Path::new(&std::env::var("OUT_DIR")?),
+    )?)
 }
 
 /// Copies files without their one-line JSDoc comments, which only the type checker needs. Line numbers stay the same.
@@ -45,7 +48,9 @@ fn copy_without_docs(path: &Path, out: &Path) -> std::io::Result<()> {
     }
     let is_doc = |line: &str| line.starts_with("/** ") && line.find("*/") == Some(line.len() - 2);
     let text = String::from_utf8_lossy(&std::fs::read(path)?).into_owned();
-    let lines = text.split_inclusive('\n').map(|line| if is_doc(line.trim()) { "\n" } else { line });
+    let lines = text
+        .split_inclusive('\n')
+        .map(|line| if is_doc(line.trim()) { "\n" } else { line });
     std::fs::write(out.join(path), lines.collect::<String>())
 }
 

@@ -3,7 +3,7 @@
 use crate::retry::Retries;
 use crate::revocation::{OwnedLease, Revocations};
 use crate::{Error, Result};
-use client::{Options};
+use client::Options;
 use client::Outcome;
 use std::fmt;
 use std::sync::Arc;

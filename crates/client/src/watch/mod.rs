@@ -204,7 +204,15 @@ impl Watcher {
         // With a timeout, so that a token from before a restore is replaced. The stream then needs the new one too.
         let reader = client.with_timeout(Some(CHECK_TIMEOUT));
         outlast_outage(|| async {
-            let stream = client.authorized(Retry::Idempotent, attempt).await?;
+            let (logins, opening) = (client.logins(), client.authorized(Retry::Idempotent, attempt));
+            let stream = tokio::select! {
+                biased;
+                stream = opening => stream?,
+                () = tokio::time::sleep(CHECK_TIMEOUT), if client.options().credentials.is_some() => {
+                    reader.doubt_token(logins);
+                    return Err(Error::Timeout);
+                }
+            };
             match self
                 .continuity
                 .check(create, |request| reader.range(request))

@@ -43,9 +43,9 @@ pub(crate) fn remove_force(disk: &Disk, layout: &Layout) -> Result<()> {
     if layout.force().exists() {
         disk.remove_file(&layout.force())?;
         disk.sync_dir(&layout.member)?;
-    }
-    if layout.force_state().exists() {
-        disk.remove_file(&layout.force_state())?;
+        if layout.force_state().exists() {
+            disk.remove_file(&layout.force_state())?;
+        }
     }
     Ok(())
 }

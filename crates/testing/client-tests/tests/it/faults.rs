@@ -17,7 +17,11 @@ on_both!(
 #[needs(namespaces)]
 #[tokio::test]
 async fn one_failed_member_of_quorate_costs_nothing() {
-    fail_one_member(Store::Quorate, "faults::one_failed_member_of_quorate_costs_nothing").await;
+    fail_one_member(
+        Store::Quorate,
+        "faults::one_failed_member_of_quorate_costs_nothing",
+    )
+    .await;
 }
 
 #[needs(etcd, namespaces)]

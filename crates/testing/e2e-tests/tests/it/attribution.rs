@@ -256,13 +256,19 @@ async fn every_member_names_owners_authors_and_load_across_a_failover() {
     let author = fixture.author(leader, "ada", "app/setting", missed).await;
     assert_eq!(author["user"], "bob");
     let period = |author: &Value| {
-        let [time, error] = ["time_ms", "error_ms"].map(|field| author[field].as_str().map(|ms| ms.parse::<i64>().unwrap()));
+        let [time, error] =
+            ["time_ms", "error_ms"].map(|field| author[field].as_str().map(|ms| ms.parse::<i64>().unwrap()));
         Some(time? - error.unwrap_or(0)..=time? + error.unwrap_or(0))
     };
-    assert!(period(&author).is_none_or(|period| *period.start() <= written_by && *period.end() >= sent_at), "{author}");
-    assert_eq!(
-        fixture.author(leader, "ada", "app/api/host", registered).await["time_ms"],
-        Value::Null
+    assert!(
+        period(&author).is_none_or(|period| *period.start() <= written_by && *period.end() >= sent_at),
+        "{author}"
+    );
+    // What it replays has the time that it saved before the kill, if any.
+    let author = fixture.author(leader, "ada", "app/api/host", registered).await;
+    assert!(
+        period(&author).is_none_or(|period| *period.start() < sent_at),
+        "{author}"
     );
 }
 
