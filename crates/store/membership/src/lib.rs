@@ -14,6 +14,8 @@ mod id;
 mod initial;
 mod join;
 mod member;
+#[doc(hidden)]
+pub mod next_revision;
 mod replacement;
 mod rows;
 mod strict_reconfig;

@@ -10,10 +10,6 @@ use model::{MemberId, Revision};
 const DEMOTE: &str = "quorate:demote";
 const RAISE_REVISION: &str = "quorate:raise-revision:";
 
-/// Revisions that a promotion skips at least. Clients can have seen revisions that the standby lacks. At 10,000 writes a
-/// second, this covers a day.
-const REVISIONS_SKIPPED: i64 = 1_000_000_000;
-
 /// A change that belongs to a switch of sites, or to the promotion of a standby.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SiteChange {
@@ -55,7 +51,7 @@ impl SiteChange {
 
     /// Returns the revision with which a store at `current` continues after [`SiteChange::RaiseRevision`] to `lowest`.
     pub fn raised(current: Revision, lowest: Revision) -> Revision {
-        Revision(current.0.saturating_add(REVISIONS_SKIPPED)).max(lowest)
+        Revision(current.0.saturating_add(crate::next_revision::MARGIN)).max(lowest)
     }
 }
 

@@ -3,7 +3,6 @@
 use super::switch::name;
 use super::{SiteBug, SiteError};
 use crate::{Caller, Handle};
-use membership::SiteChange;
 use model::pb::quorate::sites::v1::{PromoteRequest, PromoteResponse, StateResponse};
 use model::{MemberId, Rejection, Revision};
 use seeded_bugs::seeded_bug;
@@ -11,11 +10,6 @@ use startup::Supervisor;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::sleep;
-
-/// The new history also begins no lower than this many revisions for each second since 1970. If the promoted replica is
-/// lost before the others have followed it, the next promotion therefore does not repeat its revisions. The result stays
-/// below 10^14, which Lua still prints as an integer.
-const REVISIONS_PER_SECOND: i64 = 10_000;
 
 /// Time for which a replica holds its log, within which it must learn of the promotion.
 const HOLD_TIME: Duration = Duration::from_secs(10);
@@ -107,8 +101,11 @@ impl Handle {
                 name(&cluster, *id)
             ));
         }
-        let lowest = Revision((self.time_of_day().as_secs() as i64).saturating_mul(REVISIONS_PER_SECOND));
-        let revision = SiteChange::raised(Revision(self.header().revision), lowest);
+        let now_ms = self.time_of_day().as_millis() as u64;
+        let revision = Revision(membership::next_revision::after_promotion(
+            self.header().revision,
+            now_ms,
+        ));
         if !request.dry_run {
             let founding = self.node.options.environment.random();
             let begun = supervisor.begin_promotion(founding, &replicas, revision).await;

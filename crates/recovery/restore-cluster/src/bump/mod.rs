@@ -1,10 +1,11 @@
 //! The revisions that a restore on start skips. They depend only on the listing, so all members skip the same number.
 
-use archive::{Catalog, Timeline};
-use std::collections::BTreeSet;
+#[cfg(test)]
+mod model;
 
-/// Clients can have seen revisions that the backup lacks. At 10,000 writes a second, this covers a day.
-const STEP: u64 = 1_000_000_000;
+use archive::{Catalog, Timeline};
+use membership::next_revision::{MARGIN, after_restore_on_start};
+use std::collections::BTreeSet;
 
 /// Returns the number to add to `revision`, which is the end of the timeline `restored`.
 pub(crate) fn revision_bump(listing: &[(String, u64)], restored: Timeline, revision: i64) -> u64 {
@@ -30,7 +31,11 @@ pub(crate) fn revision_bump(listing: &[(String, u64)], restored: Timeline, revis
                 && !catalog.timelines.contains_key(timeline)
         })
         .collect();
-    (lead.div_ceil(STEP) + lost.len() as u64 + 1).saturating_mul(STEP)
+    let lost_ms = Vec::from_iter(lost.iter().map(|timeline| timeline.started_ms));
+    // Rounded as in earlier versions, whose members must get the same number.
+    let highest =
+        revision.saturating_add_unsigned(lead.div_ceil(MARGIN as u64).saturating_mul(MARGIN as u64));
+    after_restore_on_start(highest, &lost_ms).abs_diff(revision)
 }
 
 pub(crate) fn catalog(listing: &[(String, u64)]) -> Catalog {
@@ -61,6 +66,6 @@ mod tests {
         let bump = |other| revision_bump(&[snapshot(first, 7), other], first, 7);
         assert_eq!(bump(snapshot(second, 5)), 1_000_000_000, "as in version 0.3");
         assert_eq!(bump(snapshot(second, 5_000_000_012)), 7_000_000_000);
-        assert_eq!(bump((format!("{second}/mark"), 0)), 2_000_000_000);
+        assert_eq!(7 + bump((format!("{second}/mark"), 0)), 18_987_655_170_120);
     }
 }

@@ -1,0 +1,74 @@
+//! The revision at which a cluster continues after it has lost writes. Clients may have seen those, so it must be higher.
+//!
+//! One cluster can go through all three kinds of recovery, and each must outrun the others. The model of the crate
+//! `restore-cluster` mixes them.
+
+use seeded_bugs::seeded_bug;
+use std::ops::Range;
+
+/// The result stays below 10^14, which Lua still prints as an integer.
+const REVISIONS_PER_MS: u64 = 10;
+/// A clock outside of the years 2025 to 2199 is certainly wrong.
+pub const PLAUSIBLE_MS: Range<u64> = 1_735_689_600_000..7_258_118_400_000;
+/// Revisions to skip if the clock is of no use. At 10,000 writes a second, this covers a day.
+pub const MARGIN: i64 = 1_000_000_000;
+
+/// A forced recovery, a promotion or a high write rate puts a cluster ahead of the clock. A machine that has lost its data
+/// cannot know by how much, so it follows a clock with this lead, and so do the restores after it.
+const LEAD: i64 = 1000 * MARGIN;
+
+seeded_bugs::declare! {
+    /// Bugs that the model must find.
+    pub enum RevisionBug {
+        /// A fixed number is added to the highest known revision.
+        IgnoresClock,
+        /// The clock counts even if it is behind the data.
+        IgnoresData,
+        /// Any clock counts.
+        TrustsAbsurdClock,
+        /// The margin is added although the clock suffices, and a later restore without data falls behind.
+        OutrunsClock,
+        /// A machine without data assumes that the cluster was not ahead of the clock.
+        NoLead,
+        /// A promotion does not follow the clock.
+        PromotionIgnoresClock,
+        /// A restore on start assumes that a cluster which has uploaded no data was a restore on start too.
+        StartIgnoresClock,
+    }
+}
+
+/// For `quorateutl member restore` and `force`. Returns a revision above `highest`. It follows the clock whenever it can,
+/// because after the loss of all disks the clock is the only record of an earlier restore.
+#[seeded_bug(RevisionBug::IgnoresClock, return highest + MARGIN)]
+#[seeded_bug(RevisionBug::IgnoresData, by_clock > highest => true)]
+#[seeded_bug(RevisionBug::TrustsAbsurdClock, PLAUSIBLE_MS.contains(..) => true)]
+#[seeded_bug(RevisionBug::OutrunsClock, if highest > MARGIN { return highest + MARGIN; })]
+#[seeded_bug(RevisionBug::NoLead, has_data => true)]
+pub fn after_restore(highest: i64, has_data: bool, now_ms: u64) -> i64 {
+    let mut by_clock = now_ms.saturating_mul(REVISIONS_PER_MS) as i64;
+    if !has_data || highest.saturating_sub(by_clock) > LEAD / 2 {
+        by_clock = by_clock.saturating_add(LEAD);
+    }
+    if PLAUSIBLE_MS.contains(&now_ms) && by_clock > highest {
+        return by_clock;
+    }
+    highest.saturating_add(MARGIN)
+}
+
+/// For the promotion of a standby whose store is at `current`. If the promoted replica is lost before the others have
+/// followed it, the clock keeps the next promotion from repeating its revisions.
+#[seeded_bug(RevisionBug::PromotionIgnoresClock, return current + MARGIN)]
+pub fn after_promotion(current: i64, now_ms: u64) -> i64 {
+    let by_clock = (now_ms - now_ms % 1000).saturating_mul(REVISIONS_PER_MS) as i64;
+    by_clock.max(current.saturating_add(MARGIN))
+}
+
+/// For a restore on start, whose members must agree without a clock. Returns a revision above `highest`, and above those of
+/// the clusters that began at the times in `lost_ms`, and were lost before they had uploaded any data.
+#[seeded_bug(RevisionBug::StartIgnoresClock, after_restore(..) => highest)]
+pub fn after_restore_on_start(highest: i64, lost_ms: &[u64]) -> i64 {
+    let lost = lost_ms.iter().fold(highest, |highest, began_ms| {
+        after_restore(highest, false, *began_ms).max(highest.saturating_add(MARGIN))
+    });
+    lost.saturating_add(MARGIN)
+}
