@@ -306,7 +306,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} is not ready, because its settings do not fit the cluster"
+          summary: "The settings of {{ $labels.instance }} don't match its cluster"
           runbook_url: http://localhost:2379/console/docs/monitoring.md#settingsdonotfit
       - alert: WorkKeepsFailing
         expr: quorate_problem{kind="failing_work"} == 1

@@ -259,6 +259,12 @@ impl Running {
         }
         info!("ready to serve client requests");
         log_listeners(config);
+        if let Some(reason) = gateway::lone_member_warning(&node, &listed_members(config)) {
+            warn!(
+                reason,
+                "this member runs alone, although --initial-cluster lists others"
+            );
+        }
         service.ready(&format!(
             "serving clients on {}",
             texts(&config.listen_client).join(", ")
@@ -373,6 +379,7 @@ impl Running {
         let (node, registry) = (self.node.clone(), self.prepared.registry.clone());
         let mut more = gateway::MoreOptions::default();
         more.reserved_connections = self.prepared.fd_budget.probes();
+        more.listed_members = listed_members(config);
         more.leader_loss_all_clients = config.leader_loss_all_clients;
         let serving = gateway::serve_with(options, more, clients, node, registry, async {
             drop(stopped.await)
@@ -492,6 +499,20 @@ fn failure(node: &Handle, error: node::Error, what: &'static str) -> anyhow::Err
         Some(damage) => error.context(Corrupt(damage)),
         None => error,
     }
+}
+
+/// Returns the names of the other members in `--initial-cluster`.
+fn listed_members(config: &Config) -> Vec<String> {
+    let listed = membership::InitialCluster::parse(&config.initial_cluster).unwrap_or_default();
+    // A single entry is this member, whatever its name.
+    if listed.members.len() < 2 {
+        return Vec::new();
+    }
+    listed
+        .members
+        .into_keys()
+        .filter(|name| *name != config.name)
+        .collect()
 }
 
 fn log_listeners(config: &Config) {

@@ -105,6 +105,8 @@ pub use options::{
 };
 pub use serve::{serve, serve_with};
 pub use serve_service::serve_service;
+#[doc(hidden)]
+pub use shared::health::alone::lone_member_warning;
 pub use shared::recorded::record_log_message;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};
 pub use status::{rejected, status};

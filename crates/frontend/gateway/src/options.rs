@@ -97,6 +97,8 @@ pub struct MoreOptions {
     pub leader_loss_all_clients: bool,
     /// Connections beyond [`Options::connections_max`], which get only health checks, metrics and the status.
     pub reserved_connections: usize,
+    /// The names of the other members in `--initial-cluster`.
+    pub listed_members: Vec<String>,
 }
 
 /// Options of the console service.

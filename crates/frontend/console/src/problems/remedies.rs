@@ -21,7 +21,7 @@ pub(super) fn advice(kind: Kind) -> String {
     let (steps, section) = match kind {
         Kind::NoLeader => (
             "Its clients wait or fail, while the others serve. Repair the link between it and the leader. Or let a member \
-             lead that reaches all: run `quoratectl move-leader ID` at the leader, with its ID from `quoratectl member list`.",
+             lead that reaches all: run `quoratectl move-leader NAME` at the leader.",
             "troubleshooting.md#no-leader-or-requests-time-out",
         ),
         Kind::LeaderChanges => (
@@ -107,7 +107,7 @@ pub(super) fn advice(kind: Kind) -> String {
             "emergency.md#two-histories-have-met",
         ),
         Kind::Settings => (
-            "It is not ready. Give it the settings of the other members, and restart it.",
+            "Compare its settings with those of the other members.",
             "monitoring.md#settingsdonotfit",
         ),
         Kind::FailingWork => ("Its log names the cause.", "monitoring.md#workkeepsfailing"),

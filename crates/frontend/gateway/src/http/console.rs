@@ -47,6 +47,18 @@ pub(super) fn handle(
     page(path, headers)
 }
 
+/// Returns a page of the manual or one of its files, on a port that has no API for the console itself.
+pub(super) fn manual(method: &Method, path: &str, headers: &HeaderMap) -> Response<ResponseBody> {
+    if path != "/console/" {
+        return handle(method, path, headers, true);
+    }
+    let mut response = text(StatusCode::TEMPORARY_REDIRECT, "");
+    response
+        .headers_mut()
+        .insert(header::LOCATION, HeaderValue::from_static("docs/"));
+    response
+}
+
 #[cfg(not(feature = "console"))]
 fn page(_path: &str, _headers: &HeaderMap) -> Response<ResponseBody> {
     let reason = "This member was built without the feature `console`. Run `quoratectl console` instead.\n";

@@ -81,6 +81,10 @@ async fn route(connection: &Connection, request: Request<ClientBody>) -> Respons
         _ if path.starts_with("/livez") || path.starts_with("/readyz") => {
             health::probe(shared, request.method(), request.uri()).await
         }
+        // The client port may require a certificate, which a browser lacks.
+        _ if is_metrics_only && shared.options.console.enabled && console::is_console_path(path) => {
+            console::manual(request.method(), path, request.headers())
+        }
         _ if is_metrics_only => not_found(),
         "/version" => version(connection, request.method()),
         "/debug/vars" => metrics::debug_vars(),

@@ -1,5 +1,6 @@
 //! The list of this member's problems: those that its node knows, and those that show in its metrics.
 
+pub(crate) mod alone;
 pub(crate) mod auth_failures;
 mod history;
 mod interval;
@@ -34,6 +35,7 @@ impl Shared {
         }
         findings.extend_from_slice(&self.health.symptoms.lock().findings);
         findings.extend(self.health.auth_failures.finding());
+        findings.extend(alone::finding(self));
         findings
     }
 

@@ -1,0 +1,31 @@
+//! Finds a member that was started alone before it was configured as part of a cluster.
+//!
+//! As in etcd, its data directory decides, so it remains a cluster of one. It keeps serving, because the operator may be
+//! about to add the other members.
+
+use super::Shared;
+use console::pb::Finding;
+use console::pb::finding::Kind;
+
+/// Returns the warning for a member whose `--initial-cluster` names these other members.
+pub fn lone_member_warning(node: &node::Handle, listed: &[String]) -> Option<String> {
+    let cluster = node.cluster();
+    // A cluster that was forced or scaled down has had other members, and often keeps its old settings.
+    let was_always_alone = cluster.members().all(|member| member.id == node.member_id())
+        && cluster.members().len() == 1
+        && cluster.removed().next().is_none();
+    if listed.is_empty() || !was_always_alone {
+        return None;
+    }
+    Some(format!(
+        "it is a cluster of its own, and does not share its writes with {}, because its data directory was created \
+         without this initial-cluster. To form one cluster, stop the members, run `quorateutl member set-aside` on each, \
+         and start them empty. To keep this member's data, replace the others instead. If it should run alone, remove them \
+         from initial-cluster. See docs/troubleshooting.md#each-member-is-a-cluster-of-its-own",
+        listed.join(", ")
+    ))
+}
+
+pub(super) fn finding(shared: &Shared) -> Option<Finding> {
+    lone_member_warning(&shared.node, &shared.more.listed_members).map(|detail| Kind::Settings.found(detail))
+}
