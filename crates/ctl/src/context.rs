@@ -107,8 +107,17 @@ impl Context {
             .with_timeout(Some(timeout)))
     }
 
+    /// Like [`Context::client`], for one of the endpoints.
+    pub async fn client_of(&self, endpoint: &str) -> Result<Client> {
+        self.client_among(vec![endpoint.to_owned()], Purpose::Any).await
+    }
+
     async fn client_of_any(&self, purpose: Purpose) -> Result<Client> {
-        let connected = self.connect(self.valid_endpoints(), purpose).await;
+        self.client_among(self.valid_endpoints(), purpose).await
+    }
+
+    async fn client_among(&self, endpoints: Vec<String>, purpose: Purpose) -> Result<Client> {
+        let connected = self.connect(endpoints, purpose).await;
         connected.map_err(|error| {
             let client::Error::Unreachable(endpoints) = error else {
                 return connect_failure(error);

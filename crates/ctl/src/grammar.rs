@@ -92,7 +92,19 @@ const SYNONYMS: &[(&[&str], &str)] = &[
     (&["remove", "rm"], "delete"),
     (&["ls"], "list"),
     (&["ttl"], "timetolive"),
+    (&["undo", "revert"], "rollback"),
     (&["cluster-health", "health", "status"], "endpoint"),
+];
+
+/// Words that people try in quoratectl, and the commands that they need.
+const ELSEWHERE: &[(&str, &str)] = &[
+    ("restore", "quorateutl member restore"),
+    ("member restore", "quorateutl member restore"),
+    ("member force", "quorateutl member force"),
+    ("member export", "quorateutl member export"),
+    ("member set-aside", "quorateutl member set-aside"),
+    ("backup", "quoratectl snapshot save' or 'quorateutl backup"),
+    ("setup", "quorateutl setup"),
 ];
 
 /// Converts a parse error to cobra's message, with a suggestion for a mistyped command or flag. Prints the help if the
@@ -159,6 +171,10 @@ fn similar(grammar: &clap::Command, path: &str, typed: &str) -> Option<String> {
     let parent = parents.fold(grammar, |parent, name| {
         parent.find_subcommand(name).unwrap_or(parent)
     });
+    let line = Vec::from_iter(path.split(' ').skip(1).chain([typed])).join(" ");
+    if let Some((_, command)) = ELSEWHERE.iter().find(|(words, _)| *words == line) {
+        return Some((*command).to_owned());
+    }
     let mut synonyms = SYNONYMS.iter().filter(|(words, _)| words.contains(&typed));
     if let Some((_, name)) = synonyms.find(|(_, name)| parent.find_subcommand(name).is_some()) {
         return Some((*name).to_owned());

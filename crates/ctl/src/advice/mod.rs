@@ -17,8 +17,8 @@ pub const NO_LEADER: &str = "The member has no leader, or lags far behind it: 'q
                          members. See docs/emergency.md#no-quorum";
 const NO_RESPONSE: &str = "No endpoint responds in time. A member that accepts connections without responding is frozen, \
      overloaded, or waits for its first quorum since its start. See docs/emergency.md#no-member-responds";
-const NO_LOGIN: &str = "No endpoint completes the login in time. The members are frozen or overloaded, or lack a quorum: check \
-     that a majority runs, or raise --dial-timeout. See docs/emergency.md#no-member-responds";
+const NO_LOGIN: &str = "Login timed out. Check that most members are running. If they are only slow, raise --dial-timeout. \
+     See docs/emergency.md#no-member-responds";
 pub const EXPECTS_TLS: &str = "The server expects TLS, or this is its peer port: use https:// with --cacert, and a client URL in --endpoints.";
 const PEER_PORT: &str =
     "This looks like the peer port (2380 by default): set --endpoints to a client URL (2379 by default).";

@@ -1,8 +1,8 @@
 //! Parts of the commands that use the attribution service, which etcd and version 0.3 do not have.
 
 use super::console;
+use super::member_names::MemberNames;
 use crate::exit::{Failure, Result};
-use crate::print::attribution::member_ids;
 use bytes::Bytes;
 use client::Client;
 use client::pb::quorate::attribution::v1::{OwnersRequest, OwnersResponse};
@@ -69,14 +69,14 @@ pub(crate) fn add_missing(missing: &mut Vec<u64>, more: Vec<u64>) {
 }
 
 /// Explains on standard error why owners are unknown or may be stale.
-pub(crate) fn note(is_supported: bool, missing_members: &[u64]) {
+pub(crate) async fn note(client: &Client, is_supported: bool, missing_members: &[u64]) {
     if !is_supported {
         print_error!("Owners and times are unknown, because they need {REQUIREMENT}.");
     }
     if !missing_members.is_empty() {
         print_error!(
             "Owners may be out of date, because these members did not report: {}.",
-            member_ids(missing_members)
+            MemberNames::fetch(client).await.list(missing_members)
         );
     }
 }

@@ -1,7 +1,26 @@
 //! Names of members, which people know better than their IDs.
 
+use super::args::member_id;
+use crate::context::Context;
+use crate::exit::{Failure, Result};
 use client::Client;
 use client::pb::etcdserverpb::{Member, MemberListRequest};
+
+/// Returns the ID of the member that an argument names. An ID comes first, as in etcdctl.
+pub(crate) async fn resolve(context: &Context, text: &str) -> Result<u64> {
+    /// IDs have up to 16 digits, and hardly ever fewer than this. Names such as `db1` are hexadecimal too.
+    const ID_DIGITS_MIN: usize = 12;
+    let id = member_id(text);
+    if id.is_ok() && text.len() >= ID_DIGITS_MIN {
+        return id;
+    }
+    // An outdated list could give the name to a member that has been replaced.
+    let request = MemberListRequest { linearizable: true };
+    match context.client().await?.member_list(request).await {
+        Ok(list) => MemberNames(list.members).find(text),
+        Err(error) => id.map_err(|_| error.into()),
+    }
+}
 
 #[derive(Default)]
 pub(crate) struct MemberNames(Vec<Member>);
@@ -13,6 +32,30 @@ impl MemberNames {
             .member_list(MemberListRequest { linearizable: false })
             .await;
         MemberNames(list.unwrap_or_default().members)
+    }
+
+    fn find(&self, text: &str) -> Result<u64> {
+        let id = member_id(text);
+        if self.0.iter().any(|member| Ok(member.id) == id) {
+            return id;
+        }
+        let named = self
+            .0
+            .iter()
+            .filter(|member| member.name == text && !text.is_empty());
+        match Vec::from_iter(named.map(|member| member.id))[..] {
+            [only] => Ok(only),
+            [] => id.map_err(|failure| {
+                let all = Vec::from_iter(self.0.iter().map(|member| member.id));
+                failure.with_line(Some(&format!(
+                    "No member has this name. A member gets its name when it first starts. The members are: {}",
+                    self.list(&all)
+                )))
+            }),
+            _ => Err(Failure::arguments(format!(
+                "several members are named {text}; use an ID from `member list`"
+            ))),
+        }
     }
 
     pub(crate) fn of(&self, id: u64) -> String {
@@ -28,5 +71,23 @@ impl MemberNames {
 
     pub(crate) fn list(&self, ids: &[u64]) -> String {
         ids.iter().map(|id| self.of(*id)).collect::<Vec<_>>().join(", ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: `member remove` takes another member than the operator means.
+    #[test]
+    fn an_id_precedes_a_name_and_a_name_must_be_unique() {
+        let members = [(0xa1, "db1"), (2, "a1"), (3, "twin"), (4, "twin"), (5, "")];
+        let names = MemberNames(Vec::from(members.map(|(id, name)| Member {
+            id,
+            name: name.to_owned(),
+            ..Default::default()
+        })));
+        let found = ["db1", "a1", "ff", "twin", "nobody", ""].map(|text| names.find(text).ok());
+        assert_eq!(found, [Some(0xa1), Some(0xa1), Some(0xff), None, None, None]);
     }
 }

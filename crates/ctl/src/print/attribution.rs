@@ -257,7 +257,7 @@ pub(crate) fn author(author: Option<&Author>) -> String {
 }
 
 /// Returns the rankings of users and prefixes, which have totals or else rates.
-pub(crate) fn load(load: &LoadResponse, totals: bool) -> String {
+pub(crate) fn load(load: &LoadResponse, totals: bool, member_name: &dyn Fn(u64) -> String) -> String {
     let titles = if totals {
         "REQUESTS,WRITTEN,READ,WATCH EVENTS"
     } else {
@@ -285,15 +285,10 @@ pub(crate) fn load(load: &LoadResponse, totals: bool) -> String {
     if !load.missing_members.is_empty() {
         out += &format!(
             "The load of these members is missing: {}.\n",
-            member_ids(&load.missing_members)
+            Vec::from_iter(load.missing_members.iter().map(|id| member_name(*id))).join(", ")
         );
     }
     out
-}
-
-/// Returns IDs as `member list` prints them.
-pub(crate) fn member_ids(members: &[u64]) -> String {
-    Vec::from_iter(members.iter().map(|id| format!("{id:x}"))).join(", ")
 }
 
 /// Returns a line for each child, and one for the whole prefix.

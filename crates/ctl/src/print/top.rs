@@ -4,6 +4,7 @@ use super::console::{columns, padded, printable, time};
 use crate::go;
 use client::pb::quorate::console::v1::problem::Severity;
 use client::pb::quorate::console::v1::{MemberOverview, MemberStatus, OverviewResponse, Problem};
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 /// Titles of the columns. The first two are aligned to the left.
@@ -20,12 +21,26 @@ const TITLES: [&str; 10] = [
     "LATENCY",
 ];
 
+/// Returns Quorate's own versions, if a member reports one.
+fn version(overview: &OverviewResponse) -> String {
+    let statuses = overview
+        .members
+        .iter()
+        .filter_map(|member| member.status.as_ref());
+    let own = statuses.map(|status| printable(status.quorate_version.as_bytes()));
+    let own = BTreeSet::from_iter(own.filter(|version| !version.is_empty()));
+    if own.is_empty() {
+        return format!("Version {}", overview.cluster_version);
+    }
+    format!("Quorate {}", Vec::from_iter(own).join(" and "))
+}
+
 /// Returns the state of the cluster. The rates are those since the response `before`.
 pub fn render(now: &OverviewResponse, before: Option<&OverviewResponse>) -> String {
     let leader = now.members.iter().find(|member| member.id == now.leader);
     let mut out = format!(
-        "Version {}, {} members, leader {}, revision {}, {} keys, {} leases\n",
-        now.cluster_version,
+        "{}, {} members, leader {}, revision {}, {} keys, {} leases\n",
+        version(now),
         now.members.len(),
         leader.map_or_else(|| "none".to_owned(), name),
         now.header.unwrap_or_default().revision,

@@ -1,5 +1,6 @@
 //! `user`
 
+use super::application::{self, Access};
 use crate::command::args::{none, single};
 use crate::context::{Context, ask_password};
 use crate::exit::{Failure, Result};
@@ -24,8 +25,8 @@ pub const PAGES: &[Page] = &[
         examples: &[
             ("Add a user", "quoratectl user add alice"),
             (
-                "Add a user that authenticates with a TLS certificate",
-                "quoratectl user add service --no-password",
+                "Add an application that authenticates with a TLS certificate, and can use only its own keys",
+                "quoratectl user add shop --no-password --prefix=shop/",
             ),
         ],
     },
@@ -81,6 +82,8 @@ pub enum Command {
         /// Create the user without a password, to authenticate with a TLS certificate
         #[arg(long)]
         no_password: bool,
+        #[command(flatten)]
+        access: Access,
     },
     /// Delete a user
     Delete { args: Vec<String> },
@@ -128,6 +131,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             interactive,
             new_user_password,
             no_password,
+            access,
         } => {
             let user = single(&args, "user add command requires user name as its argument")?;
             let (name, password) = match user.split_once(':') {
@@ -143,7 +147,15 @@ pub async fn run(context: &Context, command: Command) -> Result {
                 options: Some(UserAddOptions { no_password }),
                 ..Default::default()
             };
-            let response = connect().await?.user_add(request).await?;
+            let permissions = access.permissions(name)?;
+            let client = connect().await?;
+            if !permissions.is_empty() {
+                application::prepare_role(&client, name, &permissions).await?;
+            }
+            let response = client.user_add(request).await?;
+            if !permissions.is_empty() {
+                application::grant_role(&client, name).await?;
+            }
             context.print(Report::UserAdd(name, &response))
         }
         Command::Delete { args } => {

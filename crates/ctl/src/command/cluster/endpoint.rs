@@ -12,6 +12,8 @@ use crate::print::{Format, Health, Report};
 use clap::{Args, Subcommand};
 use client::Client;
 use client::pb::etcdserverpb::{AlarmType, HashKvRequest, RangeRequest, StatusRequest, StatusResponse};
+use model::pb::quorate::console::v1::Finding;
+use model::pb::quorate::console::v1::finding::Kind;
 use tokio::time::Instant;
 
 /// Beginning of the error in the status of a member that takes writes beside another history.
@@ -197,18 +199,26 @@ async fn check(context: &Context, endpoint: String) -> (Health, Option<Reached>)
     )
 }
 
+/// etcd has no such list, and a member that does not respond fails the other checks.
+async fn findings(client: &Client) -> Vec<Finding> {
+    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
+    let found = tokio::time::timeout(PATIENCE, client.findings()).await;
+    found.into_iter().flatten().flatten().collect()
+}
+
+async fn warn_of_settings(member: &Reached) {
+    for finding in findings(&member.client).await {
+        if finding.kind() == Kind::Settings && !member.status.errors.contains(&finding.detail) {
+            let detail = crate::print::console::printable(finding.detail.as_bytes());
+            print_error!("Warning: {} reports a problem: {detail}", member.endpoint);
+        }
+    }
+}
+
 /// Returns the member's report of a hung disk, or an empty text. Prints its other problems as warnings.
 async fn own_problems(client: &Client, endpoint: &str) -> String {
-    use model::pb::quorate::console::v1::finding::Kind;
-    /// etcd has no such list, and a member that does not respond fails the other checks.
-    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
     let mut stall = String::new();
-    for finding in tokio::time::timeout(PATIENCE, client.findings())
-        .await
-        .into_iter()
-        .flatten()
-        .flatten()
-    {
+    for finding in findings(client).await {
         let detail = crate::print::console::printable(finding.detail.as_bytes());
         match finding.kind() {
             Kind::StalledLog => stall = detail,
@@ -280,6 +290,14 @@ async fn status(context: &Context, endpoints: Vec<String>) -> Result {
         }
     }
     context.print(Report::Status(&found))?;
+    // A member that runs alone by mistake has no error in its status.
+    let leaders = reached.iter().filter(|member| {
+        member
+            .status
+            .header
+            .is_some_and(|header| header.member_id == member.status.leader)
+    });
+    futures::future::join_all(leaders.map(warn_of_settings)).await;
     warn_of_sides(reached).await;
     match failed {
         true => Err(Failure::silent(1)),

@@ -1,6 +1,7 @@
 //! `member`
 
-use crate::command::args::{is_serializable, member_id, single};
+use crate::command::args::{is_serializable, single};
+use crate::command::member_names::resolve;
 use crate::completion::words;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
@@ -20,23 +21,20 @@ pub const PAGES: &[Page] = &[
         args: &[("NAME", "Name of the new member")],
         examples: &[(
             "Add a member without risking the quorum, and promote it once it has caught up",
-            "quoratectl member add node4 --learner --peer-urls=http://10.0.0.4:2380\nquoratectl member promote 8e9e05c52164694d",
+            "quoratectl member add node4 --learner --peer-urls=http://10.0.0.4:2380\nquoratectl member promote node4",
         )],
     },
     Page {
         path: "member remove",
-        args: &[("MEMBER", "Member ID, as printed by member list")],
-        examples: &[(
-            "Remove a member permanently",
-            "quoratectl member remove 8e9e05c52164694d",
-        )],
+        args: &[("MEMBER", "Member name or ID")],
+        examples: &[("Remove a member permanently", "quoratectl member remove node3")],
     },
     Page {
         path: "member update",
-        args: &[("MEMBER", "Member ID, as printed by member list")],
+        args: &[("MEMBER", "Member name or ID")],
         examples: &[(
             "Change a member's address",
-            "quoratectl member update 8e9e05c52164694d --peer-urls=http://10.0.0.7:2380",
+            "quoratectl member update node3 --peer-urls=http://10.0.0.7:2380",
         )],
     },
     Page {
@@ -46,10 +44,10 @@ pub const PAGES: &[Page] = &[
     },
     Page {
         path: "member promote",
-        args: &[("MEMBER", "Member ID, as printed by member list")],
+        args: &[("MEMBER", "Member name or ID")],
         examples: &[(
             "Make a learner a voting member",
-            "quoratectl member promote 8e9e05c52164694d",
+            "quoratectl member promote node4",
         )],
     },
 ];
@@ -97,7 +95,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             learner,
         } => add(context, &args, &peer_urls, learner).await,
         Command::Remove { args } => {
-            let id = member_id(single(&args, NO_ID)?)?;
+            let id = resolve(context, single(&args, NO_ID)?).await?;
             let response = context
                 .client()
                 .await?
@@ -106,7 +104,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             context.print(Report::MemberRemove(id, &response))
         }
         Command::Update { args, peer_urls } => {
-            let id = member_id(single(&args, NO_ID)?)?;
+            let id = resolve(context, single(&args, NO_ID)?).await?;
             let request = MemberUpdateRequest {
                 id,
                 peer_urls: urls(&peer_urls)?,
@@ -124,7 +122,7 @@ pub async fn run(context: &Context, command: Command) -> Result {
             super::replica_lags::print(context, &client, &response.members).await
         }
         Command::Promote { args } => {
-            let id = member_id(single(&args, NO_ID)?)?;
+            let id = resolve(context, single(&args, NO_ID)?).await?;
             let client = context.client().await?;
             super::replica_lags::warn_of_promotion(context, &client, id).await;
             let response = client.member_promote(MemberPromoteRequest { id }).await?;

@@ -11,4 +11,5 @@ mod rankings;
 mod replica_lags;
 mod sides;
 pub mod snapshot;
+mod snapshot_source;
 pub mod top;

@@ -1,7 +1,8 @@
 //! `move-leader`
 
 use super::endpoint::status_at;
-use crate::command::args::{number_error, single};
+use crate::command::args::single;
+use crate::command::member_names::resolve;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
 use crate::manual::Page;
@@ -13,10 +14,10 @@ use futures::stream::FuturesUnordered;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
     path: "move-leader",
-    args: &[("MEMBER", "ID of the new leader, as printed by member list")],
+    args: &[("MEMBER", "Name or ID of the new leader")],
     examples: &[(
         "Transfer leadership before maintenance. The endpoints must include the leader",
-        "quoratectl --endpoints=10.0.0.1:2379,10.0.0.2:2379 move-leader 8e9e05c52164694d",
+        "quoratectl --endpoints=10.0.0.1:2379,10.0.0.2:2379 move-leader node2",
     )],
 }];
 
@@ -27,8 +28,7 @@ pub struct Flags {
 
 pub async fn run(context: &Context, flags: Flags) -> Result {
     let target = single(&flags.args, "move-leader command needs 1 argument")?;
-    let target_id = u64::from_str_radix(target, 16)
-        .map_err(|error| Failure::arguments(number_error("ParseUint", target, error.kind())))?;
+    let target_id = resolve(context, target).await?;
     let ask = |endpoint| status_at(context, endpoint);
     let mut statuses: FuturesUnordered<_> = context.endpoints.iter().map(String::as_str).map(ask).collect();
     let mut failure = None;

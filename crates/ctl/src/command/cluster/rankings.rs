@@ -4,9 +4,11 @@ use crate::advice;
 use crate::command::attribution::REQUIREMENT;
 use crate::print::attribution::{self, Figure};
 use crate::print::console::printable;
+use crate::print::top;
 use clap::Args;
 use client::Client;
 use client::pb::quorate::attribution::v1::{LoadRequest, LoadResponse};
+use client::pb::quorate::console::v1::OverviewResponse;
 use std::time::Duration;
 
 /// How long the overview waits for rankings that nobody asked for. In an outage, it matters more.
@@ -63,9 +65,13 @@ impl Rankings {
     }
 
     /// Returns the section that follows the overview.
-    pub(super) fn render(&self, load: &Result<LoadResponse, String>) -> String {
+    pub(super) fn render(&self, load: &Result<LoadResponse, String>, overview: &OverviewResponse) -> String {
+        let name = |id: u64| {
+            let member = overview.members.iter().find(|member| member.id == id);
+            member.map_or_else(|| format!("{id:x}"), top::name)
+        };
         match load {
-            Ok(load) => format!("\n{}", attribution::load(load, self.totals)),
+            Ok(load) => format!("\n{}", attribution::load(load, self.totals, &name)),
             Err(reason) => format!("\n{reason}\n"),
         }
     }

@@ -21,8 +21,8 @@ pub const PAGES: &[Page] = &[Page {
     path: "snapshot save",
     args: &[("FILE", "File to write")],
     examples: &[(
-        "Back up a cluster from one of its members, and verify the snapshot",
-        "quoratectl --endpoints=10.0.0.1:2379 snapshot save backup.db\nquorateutl snapshot status backup.db",
+        "Back up a cluster from the most current of these members, and verify the snapshot",
+        "quoratectl --endpoints=10.0.0.1:2379,10.0.0.2:2379 snapshot save backup.db\nquorateutl snapshot status backup.db",
     )],
 }];
 
@@ -38,14 +38,9 @@ const SECTOR_LEN: u64 = 512;
 
 pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
     let path = single(&args, "snapshot save expects one argument <filename>")?;
-    if context.endpoints.len() != 1 {
-        return Err(Failure::interrupted(format!(
-            "snapshot must be requested to one selected node, not multiple [{}]",
-            context.endpoints.join(" ")
-        )));
-    }
+    let endpoint = super::snapshot_source::choose(context).await?;
     let part = format!("{path}.part");
-    let saving = save(context, path, &part);
+    let saving = save(context, endpoint, path, &part);
     let saved = match context.timeout_given {
         false => saving.await,
         true => tokio::time::timeout(context.timeout, saving)
@@ -65,11 +60,10 @@ pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
 }
 
 /// Receives the snapshot into a file beside the target and renames it once it is complete and on disk.
-async fn save(context: &Context, path: &str, part: &str) -> Result<String, String> {
-    let endpoint = &context.endpoints[0];
+async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Result<String, String> {
     let text = |error: std::io::Error| error.to_string();
     let client = context
-        .client()
+        .client_of(endpoint)
         .await
         .map_err(|failure| failure.message.unwrap_or_default())?;
     let mut file = OpenOptions::new()

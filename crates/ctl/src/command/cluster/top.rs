@@ -105,7 +105,7 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
             // Without a terminal, the first output waits for the rates.
             let clear = if is_terminal { CLEAR } else { "" };
             let mut text = top::render(&overview, before.as_ref().map(|(before, _)| before));
-            text.extend(load.map(|load| flags.rankings.render(&load)));
+            text.extend(load.map(|load| flags.rankings.render(&load, &overview)));
             write_styled(clear.as_bytes())?;
             // First, because the advice below it knows only one side.
             if let Some(warning) = &split_brain {

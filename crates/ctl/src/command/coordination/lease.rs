@@ -179,7 +179,7 @@ async fn owners(context: &Context, args: &[String]) -> Result {
     console::print(context, "OwnersResponse", &owners, || {
         Ok(print::attribution::leases(&owners.leases))
     })?;
-    attribution::note(true, &owners.missing_members);
+    attribution::note(&client, true, &owners.missing_members).await;
     Ok(())
 }
 

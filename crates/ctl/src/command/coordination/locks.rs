@@ -84,7 +84,7 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
             Ok(locks(&whole.locks, &owners))
         })?;
     }
-    attribution::note(is_supported, &owners.missing_members);
+    attribution::note(&client, is_supported, &owners.missing_members).await;
     console::note(whole.restricted, !whole.cursor.is_empty());
     Ok(())
 }

@@ -108,7 +108,7 @@ pub(crate) async fn run(context: &Context, flags: Flags) -> Result {
         })
     })?;
     if !flags.events && !flags.args.is_empty() {
-        attribution::note(is_supported, &whole.missing_members);
+        attribution::note(&client, is_supported, &whole.missing_members).await;
     }
     console::note(whole.restricted, has_more);
     Ok(())

@@ -78,7 +78,9 @@ fn roll_back(session: &mut Session, flags: &ReviewFlags, prefix: Bytes, revision
     }
     // First of all, because the next compaction can remove the revision.
     let old = download(session, &range, revision)?;
-    session.say(&format!("Changes that lead back to revision {revision}:"))?;
+    session.say(&format!(
+        "Rolling back to revision {revision} will make these changes:"
+    ))?;
     let review = Review {
         flags,
         scope: flags.scope(range, latest, true),

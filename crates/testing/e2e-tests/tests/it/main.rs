@@ -22,6 +22,7 @@ mod crash_loop;
 mod crash_or_stop;
 mod ctl;
 mod ctl_attribution;
+mod ctl_members;
 mod ctl_outages;
 mod ctl_spellings;
 mod ctl_targets;

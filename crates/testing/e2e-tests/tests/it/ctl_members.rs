@@ -1,0 +1,64 @@
+//! Commands of quoratectl that choose among the members, or compare them.
+
+use crate::ctl::quoratectl;
+use e2e_tests::{Cluster, Setup};
+
+/// Fault: the endpoints that the manual has users export, and the names that `top` shows, are rejected.
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_accept_all_endpoints_and_the_names_of_members() {
+    let mut cluster = Cluster::start(3).await;
+    let ctl = quoratectl(&cluster.endpoints());
+    let follower = (cluster.leader().await + 1) % 3;
+    ctl.ok(&["move-leader", &format!("m{follower}")]);
+    assert_eq!(cluster.leader().await, follower);
+
+    let (success, text) = ctl.run(&["member", "remove", "m7"], "");
+    assert!(!success && text.contains("No member has this name"), "{text}");
+    cluster.members[0].stop().await;
+    let file = cluster.dir().join("backup.db");
+    ctl.ok(&["snapshot", "save", file.to_str().unwrap()]);
+    crate::restore::ok(&["snapshot", "status", file.to_str().unwrap()]);
+}
+
+/// Fault: members that were started alone before they were configured as a cluster take separate writes, and look healthy.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_that_were_first_started_alone_serve_with_a_warning() {
+    let mut cluster = Setup::default().prepare(2);
+    let everyone = [format!("--initial-cluster={}", cluster.initial_cluster())];
+    for member in &mut cluster.members {
+        member.replace_flag("initial-cluster", &[]);
+        member.start();
+    }
+    cluster.wait_ready().await;
+    let ctl = quoratectl(&cluster.endpoints()[..1]);
+    assert!(!ctl.ok(&["endpoint", "health"]).contains("Warning"));
+    let (success, text) = quoratectl(&cluster.endpoints()).run(&["snapshot", "save", "/nonexistent/db"], "");
+    assert!(!success && text.contains("different clusters"), "{text}");
+
+    let member = &mut cluster.members[0];
+    member.stop().await;
+    member.replace_flag("initial-cluster", &everyone);
+    member.start();
+    member.wait_for_log("this member runs alone").await;
+    ctl.ok(&["put", "key", "value"]);
+    for command in [&["endpoint", "health"][..], &["endpoint", "status"], &["top"]] {
+        let text = ctl.ok(command);
+        assert!(
+            text.contains("does not share its writes with m1") && text.contains("set-aside"),
+            "{text}"
+        );
+    }
+    // Installers replace a member that has an error in its status.
+    assert!(cluster.status(0).await.unwrap().errors().is_empty());
+
+    cluster.members[1].stop().await;
+    ctl.ok(&[
+        "member",
+        "add",
+        "m1",
+        "--learner",
+        "--peer-urls",
+        &cluster.members[1].peer_url(),
+    ]);
+    assert!(!ctl.ok(&["endpoint", "status"]).contains("Warning"));
+}
