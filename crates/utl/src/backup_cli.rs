@@ -3,7 +3,7 @@
 use crate::cli::NewMember;
 use crate::point_cli::Point;
 use clap::{Args, Subcommand, ValueHint};
-use ctl::go;
+use ctl::{Failure, go};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,14 +12,39 @@ use std::time::Duration;
 #[derive(Args, Debug)]
 pub struct Source {
     /// Backup location: a directory, or an s3://, gs:// or az:// URL
-    #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath)]
+    #[arg(long, value_name = "DIR|URL", value_hint = ValueHint::DirPath, default_value = "", hide_default_value = true)]
     pub from: String,
+    /// Take the backup's location and key from this member configuration file, instead of --from
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub config_file: Option<String>,
     /// Backup encryption key. Repeat the flag if the key was rotated
     #[arg(long = "encryption-key-file", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub encryption_key_files: Vec<PathBuf>,
     /// Use only this timeline, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
     pub timeline: Option<archive::Timeline>,
+}
+
+impl Source {
+    /// Fills in what the flags leave open.
+    pub fn read_config_file(&mut self) -> crate::Result {
+        if let Some(file) = &self.config_file {
+            let settings = crate::member::read_settings(Some(file))?;
+            if self.from.is_empty() {
+                let missing = || Failure::error(format!("{file} has no backup destination; give --from"));
+                self.from = settings.backup_destination.ok_or_else(missing)?;
+            }
+            if self.encryption_key_files.is_empty() {
+                self.encryption_key_files.extend(settings.backup_key_file);
+            }
+        }
+        if self.from.is_empty() {
+            return Err(Failure::error(
+                "required flag(s) \"from\" not set; give --from or --config-file",
+            ));
+        }
+        Ok(())
+    }
 }
 
 #[derive(Args, Debug)]

@@ -1,7 +1,7 @@
 //! The grammar of the command line.
 
 use crate::Result;
-use crate::backup_cli::{Backup, PointInTime};
+use crate::backup_cli::{Backup, PointInTime, Source};
 use crate::directory::Engine;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueHint};
 use ctl::completion::words;
@@ -39,31 +39,33 @@ pub struct Global {
 /// The commands.
 #[derive(Subcommand, Debug)]
 pub enum Command {
+    /// Create the certificates and configuration files for a secure cluster
+    Setup(crate::setup::cli::Setup),
     /// Defragment a stopped member's data directory to reclaim disk space
     Defrag(Defrag),
     /// Print a hash of all keys and their history
     Hashkv(HashKv),
-    /// Check and restore snapshots
+    /// Check a snapshot, or restore it as etcdutl does
     // This abbreviation is older than `split-brain`.
     #[command(subcommand, infer_subcommands = true, alias = "s")]
     Snapshot(Snapshot),
-    /// Restore a continuous backup to any point in time
+    /// Write a point of a continuous backup to a snapshot file. To restore a cluster, use member restore
     Restore(PointInTime),
     /// List, verify and maintain continuous backups
     #[command(subcommand, infer_subcommands = true)]
     Backup(Backup),
-    /// Recover a stopped member using its configuration file
+    /// Restore a cluster from a backup, or recover a stopped member
     #[command(subcommand, infer_subcommands = true)]
     Member(crate::member::cli::Member),
-    /// Convert a data directory for use with a different etcd version
+    /// Change the etcd version that a data directory is marked with
     // This abbreviation is older than `member`.
     #[command(alias = "m")]
     Migrate(Migrate),
-    /// Convert a stopped member's data directory back to etcd's format
+    /// Go back to etcd: rewrite a stopped member's data in etcd's format
     Revert(Revert),
-    /// Convert a stopped member's data directory for an older Quorate version
+    /// Go back to an older Quorate: prepare a stopped member's data for it
     Downgrade(Downgrade),
-    /// Convert a stopped member's data directory to a different storage engine
+    /// Move a stopped member's data to a different storage engine
     Convert(Convert),
     /// Reset the root password the next time the member starts
     Passwd(Passwd),
@@ -76,6 +78,20 @@ pub enum Command {
     // These abbreviations are older than `convert`.
     #[command(aliases = ["c", "co"])]
     Completion(Completion),
+}
+
+impl Command {
+    fn backup_source(&mut self) -> Option<&mut Source> {
+        match self {
+            Command::Restore(flags) => Some(&mut flags.source),
+            Command::Backup(Backup::List(source)) => Some(source),
+            Command::Backup(Backup::Verify(flags)) => Some(&mut flags.source),
+            Command::Backup(Backup::RestorePrefix(flags)) => Some(&mut flags.source),
+            Command::Backup(Backup::Prune(flags)) => Some(&mut flags.source),
+            Command::Backup(Backup::Snapshot(flags)) => Some(&mut flags.source),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Args, Debug)]
@@ -112,7 +128,7 @@ pub struct HashKv {
 
 #[derive(Subcommand, Debug)]
 pub enum Snapshot {
-    /// Create a member's data directory from a snapshot
+    /// Create a data directory from a snapshot. This can reuse revisions, so prefer member restore
     Restore(Restore),
     /// Check a snapshot and print its size and revision
     Status(Status),
@@ -246,20 +262,19 @@ pub struct Completion {
 }
 
 const GROUPS: &[Group] = &[
-    ("Backups:", &["snapshot", "restore", "backup"]),
+    ("Setup:", &["setup"]),
+    (
+        "Backups and disaster recovery:",
+        &["member", "backup", "restore", "split-brain"],
+    ),
     (
         "Offline maintenance:",
-        &[
-            "defrag",
-            "hashkv",
-            "migrate",
-            "revert",
-            "downgrade",
-            "convert",
-            "passwd",
-        ],
+        &["revert", "downgrade", "convert", "passwd"],
     ),
-    ("Disaster recovery:", &["member", "split-brain"]),
+    (
+        "Compatibility with etcdutl:",
+        &["snapshot", "defrag", "hashkv", "migrate"],
+    ),
     ("Tools:", &["completion", "version"]),
 ];
 
@@ -267,7 +282,16 @@ const PAGES: &[Page] = &[
     Page {
         path: "",
         args: &[],
-        examples: &[("Check a backup", "quorateutl snapshot status backup.db -w table")],
+        examples: &[
+            (
+                "Prepare a new cluster",
+                "quorateutl setup cluster node1=10.0.0.1 node2=10.0.0.2 node3=10.0.0.3",
+            ),
+            (
+                "Restore a cluster from a snapshot",
+                "quorateutl member restore backup.db --config-file=/etc/quorate/quorate.yaml",
+            ),
+        ],
     },
     Page {
         path: "convert",
@@ -313,6 +337,10 @@ const PAGES: &[Page] = &[
         path: "snapshot restore",
         args: &[("FILE", "Snapshot to restore")],
         examples: &[
+            (
+                "For a cluster whose clients keep running, use member restore, which never reuses a revision",
+                "quorateutl member restore backup.db --config-file=/etc/quorate/quorate.yaml",
+            ),
             (
                 "Restore a single-member cluster",
                 "quorateutl snapshot restore backup.db --data-dir=/var/lib/quorate",
@@ -432,6 +460,7 @@ const PAGES: &[Page] = &[
 pub fn pages() -> Vec<Page> {
     [
         PAGES,
+        crate::setup::cli::PAGES,
         crate::command::split_brain::PAGES,
         crate::member::cli::PAGES,
         ctl::COMPLETION_PAGES,
@@ -449,7 +478,10 @@ pub fn documented() -> clap::Command {
 pub fn parse(args: Vec<OsString>) -> Result<(Cli, String)> {
     let args = grammar::accept_version_flag(args);
     let matches = manual::parse(&args, grammar(), documented, GROUPS, &["write-out", "timeout"])?;
-    let cli = Cli::from_arg_matches(&matches).map_err(ctl::Failure::error)?;
+    let mut cli = Cli::from_arg_matches(&matches).map_err(ctl::Failure::error)?;
+    if let Some(source) = cli.command.backup_source() {
+        source.read_config_file()?;
+    }
     Ok((cli, manual::command_name(&program_name(), &matches)))
 }
 

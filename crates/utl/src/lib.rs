@@ -1,6 +1,6 @@
 //! `quorateutl`: etcdutl's commands, flags, exit codes and output.
 //!
-//! Works on snapshots, on continuous backups, and on the data directories of stopped servers, of Quorate and of etcd.
+//! Prepares new clusters. Works on snapshots, on continuous backups, and on the data directories of stopped servers, of Quorate and of etcd.
 //! Uses the network only for backups in cloud storage, and to restore keys into a running cluster.
 
 mod backup_cli;
@@ -13,6 +13,7 @@ mod ownership;
 mod point_cli;
 mod print;
 mod progress;
+mod setup;
 mod shadow;
 mod source;
 

@@ -205,6 +205,12 @@ impl Replay {
         self.machine.cluster().members().map(|member| member.id).collect()
     }
 
+    /// Returns the members that were removed before the base snapshot.
+    #[doc(hidden)]
+    pub fn removed_members(&self) -> Vec<MemberId> {
+        self.machine.cluster().removed().collect()
+    }
+
     /// Leaves the same store at `path` as [`BboltReader::restore`] makes of the file of [`Replay::write`]. No
     /// [view](Replay::view) may remain. The caller syncs the parent of `path`.
     pub fn into_store(self, path: &Path, bump: u64, rows: Batch) -> Result<Restored> {

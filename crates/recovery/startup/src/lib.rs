@@ -45,6 +45,8 @@ pub use environment::{
     Activity, Addition, Answer, Environment, Fetched, Network, NewReplica, Node, NodeView, Restored,
 };
 pub use error::{Error, Refusal};
+#[doc(hidden)]
+pub use history::has_had_quorum_with;
 pub use history::{Profile, Promotion, Rivals, Side, keep_history};
 pub use lobby::{Caller, Lobby};
 pub use settings::{Initial, Settings};

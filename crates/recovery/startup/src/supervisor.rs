@@ -15,7 +15,7 @@ use crate::files::{self, Disk, Layout};
 use crate::founding::{self, Quorum, Record, Stage};
 use crate::history::{
     self, Absences, Conflict, Gate, Guard, History, Origin, Profile, Promotion, Rivals, Superseded,
-    token_digest,
+    listed_digest, token_digest,
 };
 use crate::lobby::CALLERS_MAX;
 use crate::plan::HELD_BACK;
@@ -28,7 +28,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
+use tracing::{debug, warn};
 
 /// Interval of the guard's clock until the member has served.
 const TICK: Duration = Duration::from_millis(50);
@@ -49,6 +49,8 @@ pub struct Supervisor {
     quorum: Quorum,
     campaigns_early: bool,
     initial: Recorded,
+    /// Digest of `--initial-cluster`.
+    listed: u32,
     random: u128,
     /// Time for which the start has listened for calls.
     listened: Duration,
@@ -98,6 +100,7 @@ impl Supervisor {
             stage: watch::channel(initial.profile.record().stage),
             may_serve: watch::Sender::new(initial.history.has_served),
             initial,
+            listed: listed_digest(&settings.initial_cluster),
             random,
             listened,
             gate: Arc::default(),
@@ -228,7 +231,8 @@ impl Supervisor {
             self.quorum,
             self.random,
             self.gate.clone(),
-        );
+        )
+        .with_listed(self.listed);
         *self.state.lock().await = Some(State {
             announced: announced(&guard),
             guard,
@@ -328,7 +332,7 @@ impl Supervisor {
 
     fn enter_stage(&self, node: &Arc<dyn Node>, record: &Record, before: Stage) {
         if let Some(id) = record.stage.id() {
-            info!(founding = %id, "the bootstrap of the cluster has an ID");
+            debug!(founding = %id, "the bootstrap of the cluster has an ID");
             node.set_founding(id.0);
         }
         self.stage.0.send_replace(record.stage);

@@ -175,7 +175,9 @@ pub fn verify(flags: &Verify) -> Result {
             "The backup is valid up to {time}, revision {revision}, hash {}\n",
             hash.hash
         ),
-        None => format!("The backup is continuous up to {time}, revision {revision}. No object was read.\n"),
+        None => format!(
+            "The backup is continuous up to {time}, revision {revision}. Contents were not checked.\n"
+        ),
     };
     write_out(text.as_bytes())
 }

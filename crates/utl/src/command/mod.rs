@@ -38,6 +38,7 @@ fn dispatch(cli: &Cli) -> Result {
     let timeout = cli.global.timeout;
     let format = || Format::parse(&cli.global.write_out);
     match &cli.command {
+        Command::Setup(flags) => crate::setup::run(flags),
         Command::Defrag(flags) => defrag::run(flags, timeout),
         Command::Hashkv(flags) => hash_kv::run(flags, timeout, format()?),
         Command::Snapshot(Snapshot::Restore(flags)) => restore::run(flags, timeout),
@@ -60,10 +61,22 @@ fn dispatch(cli: &Cli) -> Result {
         Command::Version => {
             let (major_minor, _) = ETCD_VERSION.rsplit_once('.').unwrap_or((ETCD_VERSION, ""));
             let name = crate::cli::program_name();
-            write_out(format!("{name} version: {ETCD_VERSION}\nAPI version: {major_minor}\n").as_bytes())
+            let own = env!("CARGO_PKG_VERSION");
+            write_out(
+                format!(
+                    "{name} version: {ETCD_VERSION}\nAPI version: {major_minor}\nQuorate version: {own}\n"
+                )
+                .as_bytes(),
+            )
         }
         Command::Completion(flags) => completion::run(flags),
     }
+}
+
+pub(crate) fn warn_of_old_passwords() {
+    let message =
+        "a restore also brings back old users, passwords and permissions; repeat any later change to them";
+    crate::log("warn", message, &[]);
 }
 
 /// Fails with Go's message if the file does not exist.

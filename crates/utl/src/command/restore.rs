@@ -96,6 +96,7 @@ fn log_bump(newest: i64, bump: u64) {
                        `quorateutl member restore`, which raises the revision";
         log("warn", message, &[("revision", &newest.to_string())]);
     }
+    super::warn_of_old_passwords();
 }
 
 /// Opens the snapshot after checking its hash and its pages.

@@ -4,7 +4,7 @@ use super::plan::{Plan, REVISION_LIMIT};
 use crate::point_cli::Point;
 use clap::{Args, Subcommand, ValueHint, value_parser};
 use ctl::manual::Page;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Member {
@@ -44,7 +44,7 @@ pub(crate) struct Restore {
     pub plan: Option<Plan>,
     #[command(flatten)]
     pub floor: Floor,
-    /// Voters of the restored cluster [default: the member's initial-cluster]
+    /// Voters of the restored cluster [default: the member's initial-cluster, corrected for replaced machines]
     #[arg(long, value_name = "NAME=URL,...")]
     pub initial_cluster: Option<String>,
     /// Make this member the only voter
@@ -77,9 +77,26 @@ pub(crate) struct Export {
     pub args: Vec<PathBuf>,
     #[command(flatten)]
     pub settings: Settings,
-    /// Export set-aside data instead: 1 for the most recent, 2 for the one before, and so on
-    #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u32).range(1..))]
-    pub previous: Option<u32>,
+    /// Export set-aside data instead: the name of its directory, or 1 for the most recent, 2 for the one before, and so on
+    #[arg(long, value_name = "NUMBER|DIR", value_parser = parse_previous)]
+    pub previous: Option<Previous>,
+}
+
+/// One generation of set-aside data.
+#[derive(Clone, Debug)]
+pub(crate) enum Previous {
+    /// Counted from the most recent, which is 1.
+    Age(usize),
+    Directory(PathBuf),
+}
+
+fn parse_previous(text: &str) -> Result<Previous, &'static str> {
+    let name = Path::new(text).file_name().and_then(|name| name.to_str());
+    match text.parse() {
+        Ok(age @ 1..) => Ok(Previous::Age(age)),
+        _ if name.and_then(super::aside_number).is_some() => Ok(Previous::Directory(text.into())),
+        _ => Err("expected a number from 1, or a directory such as set-aside-1"),
+    }
 }
 
 pub(crate) const PAGES: &[Page] = &[

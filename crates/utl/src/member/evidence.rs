@@ -5,11 +5,12 @@ use super::machine::{Machine, at};
 use super::plan::{self, Plan};
 use super::stopped::{Stopped, has_data, read_log};
 use super::swap::Dirs;
+use super::voters::Recorded;
 use crate::backup_cli::Source;
 use crate::{Result, log, progress, source};
 use ctl::Failure;
-use membership::Member;
-use std::path::{Path, PathBuf};
+use membership::next_revision;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// What this machine knows about the cluster before the recovery.
@@ -21,8 +22,10 @@ pub(super) struct Evidence {
     has_data: bool,
     /// The plan of the present data, if that comes from a restore and has never been in a cluster with a leader.
     pub unused: Option<Plan>,
-    /// The voters in the most recent readable data.
-    pub voters: Vec<Member>,
+    /// The members in the most recent readable data.
+    pub members: Option<Recorded>,
+    /// Whether that data has had a quorum with the present `initial-cluster`.
+    pub has_run_with_setting: bool,
 }
 
 /// Returns the path of the file with the plan that has created the data.
@@ -59,7 +62,7 @@ pub(super) fn collect(machine: &Machine, backup: Option<&str>) -> Evidence {
         .chain(dirs.previous().unwrap_or_default())
         .filter(has_data)
     {
-        match evidence.read(&data, &dirs.staged().data) {
+        match evidence.read(&data, machine) {
             Ok(()) => evidence.has_data |= data.data == dirs.data || evidence.unused.is_some(),
             Err(failure) => warn(&data.to_string(), failure),
         }
@@ -83,7 +86,7 @@ impl Evidence {
         self.reached = self.reached.max(revision);
     }
 
-    fn read(&mut self, dirs: &Dirs, work: &Path) -> Result {
+    fn read(&mut self, dirs: &Dirs, machine: &Machine) -> Result {
         self.note(read_plan(dirs).map_or(0, |plan| plan.revision));
         if let Some(path) = backup::etcd_database(&dirs.data).map_err(at(&dirs.data))? {
             // An import would take long, and no entry of etcd adds more than one revision.
@@ -93,12 +96,15 @@ impl Evidence {
             self.note(revision.0.saturating_add(read_log(dirs)?.entries.len() as i64));
             return Ok(());
         }
-        let mut stopped = Stopped::open(dirs, work)?;
+        let mut stopped = Stopped::open(dirs, &machine.dirs.staged().data)?;
         self.note(stopped.state.revision().0);
         stopped.catch_up(&read_log(dirs)?)?;
         self.note(stopped.state.revision().0);
-        if self.voters.is_empty() {
-            self.voters = stopped.state.cluster().voters().cloned().collect();
+        if self.members.is_none() {
+            self.members = Some(Recorded::of(&stopped.state.cluster()));
+            let setting = machine.config.initial_cluster.as_deref();
+            self.has_run_with_setting =
+                setting.is_some_and(|text| startup::has_had_quorum_with(&dirs.data, text));
         }
         Ok(())
     }
@@ -109,6 +115,7 @@ fn highest_in(destination: &str, timeout: Duration) -> Result<i64> {
     let backup = Source {
         from: destination.to_owned(),
         encryption_key_files: Vec::new(),
+        config_file: None,
         timeline: None,
     };
     let list = move || {
@@ -129,7 +136,7 @@ fn highest_in(destination: &str, timeout: Duration) -> Result<i64> {
 pub(super) fn choose_now(evidence: &Evidence, restored: i64, min_revision: Option<i64>) -> i64 {
     let highest = evidence.highest().max(restored);
     let now_ms = source::now_ms();
-    if !plan::PLAUSIBLE_MS.contains(&now_ms) {
+    if !next_revision::PLAUSIBLE_MS.contains(&now_ms) {
         log(
             "warn",
             "the clock of this machine is wrong; choosing the revision without it",
@@ -143,5 +150,5 @@ pub(super) fn choose_now(evidence: &Evidence, restored: i64, min_revision: Optio
             &[],
         );
     }
-    plan::choose(highest, evidence.has_data, now_ms).max(min_revision.unwrap_or(0))
+    next_revision::after_restore(highest, evidence.has_data, now_ms).max(min_revision.unwrap_or(0))
 }

@@ -1,6 +1,6 @@
 //! `member export`
 
-use super::cli::Export;
+use super::cli::{Export, Previous};
 use super::machine::{Machine, at};
 use super::stopped::{Stopped, has_data, read_log};
 use super::swap::{Dirs, create_dir};
@@ -19,7 +19,7 @@ pub(super) fn run(flags: &Export, machine: &Machine) -> Result {
         return Err(Failure::error(format!("{} exists already", output.display())));
     }
     data_dir::handoff::check_no_swap(&machine.dirs.data).map_err(Failure::error)?;
-    let dirs = select(&machine.dirs, flags.previous)?;
+    let dirs = select(&machine.dirs, flags.previous.as_ref())?;
     let _locks = machine.lock_out_servers(&dirs)?;
     // The name is fixed, so that the next run removes what a killed one has left.
     let mut work = output.clone().into_os_string();
@@ -32,16 +32,28 @@ pub(super) fn run(flags: &Export, machine: &Machine) -> Result {
     write_out(summary?.as_bytes()).and(removed)
 }
 
-fn select(present: &Dirs, previous: Option<u32>) -> Result<Dirs> {
-    let Some(number) = previous else {
+fn select(present: &Dirs, previous: Option<&Previous>) -> Result<Dirs> {
+    let Some(previous) = previous else {
         return Ok(present.clone());
     };
     let mut all = present.previous().map_err(at(&present.data))?;
     all.retain(has_data);
-    all.get(number as usize - 1).cloned().ok_or_else(|| {
+    let found = match previous {
+        Previous::Age(age) => all.get(age - 1),
+        Previous::Directory(path) => {
+            let resolved = path.canonicalize().ok();
+            all.iter()
+                .find(|dirs| dirs.data.ends_with(path) || Some(&dirs.data) == resolved.as_ref())
+        }
+    };
+    found.cloned().ok_or_else(|| {
+        let names = all.iter().filter_map(|dirs| dirs.data.file_name()?.to_str());
         Failure::error(match all.len() {
             0 => format!("no data was set aside in {present}"),
-            count => format!("--previous can be at most {count} in {present}"),
+            count => format!(
+                "--previous can be at most {count} in {present}, or one of {}",
+                Vec::from_iter(names).join(", ")
+            ),
         })
     })
 }

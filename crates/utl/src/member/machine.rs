@@ -22,7 +22,7 @@ pub(super) struct Machine {
 }
 
 /// Returns a function that adds a path to an error.
-pub(super) fn at(path: &Path) -> impl Fn(io::Error) -> Failure {
+pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| Failure::io(format!("{}: {}", path.display(), ctl::go::io_error(&error)))
 }
 
@@ -160,6 +160,7 @@ impl Session<'_> {
         let swap = Swap {
             dirs: self.dirs,
             changed: &|| Ok(()),
+            rename: &|from, to| fs::rename(from, to),
             keep_owner: &|dir| {
                 self.keep_owner(dir)
                     .map_err(|failure| io::Error::other(failure.message.unwrap_or_default()))

@@ -2,7 +2,8 @@
 //!
 //! | module | job |
 //! | --- | --- |
-//! | `plan` | chooses the revision, and makes sure that all machines restore the same; no I/O |
+//! | `plan` | makes sure that all machines restore the same; no I/O |
+//! | `voters` | chooses the voters of the restored cluster |
 //! | `evidence` | finds the highest revision that clients may have seen |
 //! | `stopped` | reads the newest state of a data directory without changing it |
 //! | `swap` | sets data aside and installs new data, in steps that survive a kill |
@@ -17,7 +18,11 @@ mod restore;
 mod settings;
 mod stopped;
 mod swap;
+mod voters;
 
+pub(crate) use machine::at;
+pub(crate) use restore::quote;
+pub(crate) use settings::read as read_settings;
 pub(crate) use swap::aside_number;
 
 use crate::Result;

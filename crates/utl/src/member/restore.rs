@@ -7,6 +7,7 @@ use super::machine::{Machine, at, check_movable};
 use super::plan::{Plan, digest};
 use super::settings::Settings;
 use super::swap::Old;
+use super::voters::{self, Listed, Recorded};
 use crate::backup_cli::Source;
 use crate::{Result, cli, log, progress, source};
 use backup::{BboltReader, Restored};
@@ -30,24 +31,23 @@ enum State {
 
 pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
     let origin = origin(flags, machine)?;
-    let voters = voters(flags, &machine.config)?;
+    let listed = listed_voters(flags, &machine.config)?;
     let session = machine.lock()?;
     check_movable(&machine.dirs)?;
     let evidence = evidence::collect(machine, destination(flags, machine));
-    if flags.initial_cluster.is_none() && !flags.alone {
-        warn_of_other_voters(&voters, &evidence);
-    }
-    let voters_digest = digest(voters.to_string().bytes().map(u64::from)) as u16;
     if let Some(plan) = flags.plan {
-        check_plan(plan, &evidence, voters_digest)?;
+        check_plan(plan, &evidence)?;
     }
 
     let state = State::read(&origin, flags, machine)?;
+    crate::command::warn_of_old_passwords();
+    let recorded = evidence.members.clone().or_else(|| state.members(&origin));
+    let voters = choose_voters(flags, &machine.config, &listed, &evidence, recorded)?;
     let (revision, state_digest) = state.identify()?;
     let plan = flags.plan.unwrap_or_else(|| Plan {
         revision: evidence::choose_now(&evidence, revision, flags.floor.min_revision),
         state: state_digest,
-        voters: voters_digest,
+        voters: voters_digest(&voters),
     });
     if plan.state != state_digest || plan.revision <= revision {
         return Err(Failure::error(format!(
@@ -68,6 +68,12 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
         format!("The cluster continues at revision {}.", restored.revision.0),
         format!("Its voters are {voters}."),
     ];
+    if voters != listed {
+        lines.push(format!(
+            "This member's initial-cluster is out of date, because it lists a machine that has left the cluster. Correct \
+             it. To restore with that list anyway, repeat this command with --initial-cluster {listed}"
+        ));
+    }
     match aside.or_else(|| machine.dirs.previous().ok()?.into_iter().next()) {
         Some(aside) => lines.push(format!("The previous data is in {aside}.")),
         None if session.is_roots() => lines.push(format!(
@@ -76,7 +82,7 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
         )),
         None => {}
     }
-    lines.push(next_steps(flags, name, &voters, plan));
+    lines.push(next_steps(flags, name, &voters, plan, voters != listed));
     write_out(lines.join("\n").as_bytes())
 }
 
@@ -111,6 +117,7 @@ fn origin<'a>(flags: &'a Restore, machine: &Machine) -> Result<Origin<'a>> {
                     [] => Vec::from_iter(machine.config.backup_key_file.clone()),
                     given => given.to_vec(),
                 },
+                config_file: None,
                 timeline: flags.timeline,
             };
             let request = source::request(&source, point)?;
@@ -122,7 +129,8 @@ fn origin<'a>(flags: &'a Restore, machine: &Machine) -> Result<Origin<'a>> {
     }
 }
 
-fn voters(flags: &Restore, config: &Settings) -> Result<InitialCluster> {
+/// Returns the voters that the flags or the settings name.
+fn listed_voters(flags: &Restore, config: &Settings) -> Result<InitialCluster> {
     let (name, urls) = (&config.name, &config.peer_urls);
     let text = match &flags.initial_cluster {
         Some(_) if flags.alone => return Err(Failure::arguments("give either --alone or --initial-cluster")),
@@ -151,19 +159,43 @@ fn voters(flags: &Restore, config: &Settings) -> Result<InitialCluster> {
     Ok(voters)
 }
 
-/// A running member ignores its `initial-cluster`, so that setting is often out of date.
-fn warn_of_other_voters(voters: &InitialCluster, evidence: &Evidence) {
-    let members = evidence
-        .voters
-        .iter()
-        .map(|voter| (voter.name.clone(), voter.peer_urls.clone()));
-    let before = InitialCluster {
-        members: members.collect(),
-    };
-    if !before.members.is_empty() && before.members != voters.members {
-        let message = "the cluster had other voters than initial-cluster lists; to keep them, repeat with --initial-cluster";
-        log("warn", message, &[("previous-voters", &before.to_string())]);
+fn choose_voters(
+    flags: &Restore,
+    config: &Settings,
+    listed: &InitialCluster,
+    evidence: &Evidence,
+    recorded: Option<Recorded>,
+) -> Result<InitialCluster> {
+    let mut candidates = vec![listed.clone()];
+    if let Some(recorded) = recorded.filter(|_| flags.initial_cluster.is_none() && !flags.alone) {
+        let setting = Listed {
+            voters: listed,
+            own: &config.name,
+            token: &config.token,
+            is_unchanged: evidence.has_run_with_setting,
+        };
+        let (current, before) = (voters::current(&setting, &recorded), recorded.voters());
+        if current != before && evidence.members.is_some() {
+            let message = "the cluster had other voters than initial-cluster lists; to keep them, repeat with --initial-cluster";
+            log("warn", message, &[("previous-voters", &before.to_string())]);
+        }
+        candidates = vec![current, listed.clone()];
+        if before.verify(&config.name, Some(&config.peer_urls)).is_ok() {
+            candidates.push(before);
+        }
     }
+    let is_planned =
+        |voters: &InitialCluster| flags.plan.is_none_or(|plan| plan.voters == voters_digest(voters));
+    candidates.into_iter().find(is_planned).ok_or_else(|| {
+        Failure::error(
+            "this member lists other voters than the first machine. Add --initial-cluster with the voters printed there. If \
+             those include a machine that is gone, begin again there with the right --initial-cluster",
+        )
+    })
+}
+
+fn voters_digest(voters: &InitialCluster) -> u16 {
+    digest(voters.to_string().bytes().map(u64::from)) as u16
 }
 
 /// etcd's message suggests turning the check off, which is rarely the remedy.
@@ -178,12 +210,7 @@ fn explain_missing_hash(path: &Path, failure: Failure) -> Failure {
     }
 }
 
-fn check_plan(plan: Plan, evidence: &Evidence, voters_digest: u16) -> Result {
-    if plan.voters != voters_digest {
-        return Err(Failure::error(
-            "this member lists other voters than the first machine; add --initial-cluster with the voters printed there",
-        ));
-    }
+fn check_plan(plan: Plan, evidence: &Evidence) -> Result {
     if plan.revision <= evidence.reached {
         return Err(Failure::error(format!(
             "the cluster has already reached revision {}, so this plan would repeat revisions. If the restored voters are \
@@ -216,6 +243,16 @@ impl State {
                 &|path| open_watched(machine, path),
             )?)),
         })
+    }
+
+    fn members(&self, origin: &Origin<'_>) -> Option<Recorded> {
+        match (self, origin) {
+            (State::Snapshot(database), _) => Recorded::of_snapshot(database),
+            (State::Backup(replay), Origin::Backup(source, _)) => {
+                Recorded::of_backup(&source::open(source).ok()?, replay)
+            }
+            (State::Backup(_), Origin::Snapshot(_)) => None,
+        }
     }
 
     /// Returns the revision and a digest. The log index stands for leases and users, which the hash does not cover.
@@ -281,7 +318,13 @@ impl State {
     }
 }
 
-fn next_steps(flags: &Restore, name: &str, voters: &InitialCluster, plan: Plan) -> String {
+fn next_steps(
+    flags: &Restore,
+    name: &str,
+    voters: &InitialCluster,
+    plan: Plan,
+    is_corrected: bool,
+) -> String {
     let others = Vec::from_iter(
         voters
             .members
@@ -304,11 +347,11 @@ fn next_steps(flags: &Restore, name: &str, voters: &InitialCluster, plan: Plan) 
         } else {
             ", with a copy of the snapshot"
         },
-        command_for_others(flags, plan)
+        command_for_others(flags, plan, is_corrected.then_some(voters))
     )
 }
 
-fn command_for_others(flags: &Restore, plan: Plan) -> String {
+fn command_for_others(flags: &Restore, plan: Plan, corrected: Option<&InitialCluster>) -> String {
     let (point, text) = (&flags.point, |path: &Path| path.display().to_string());
     let mut words = vec![cli::program_name(), "member restore".to_owned()];
     words.extend(flags.args.iter().map(|path| quote(&text(path))));
@@ -322,7 +365,12 @@ fn command_for_others(flags: &Restore, plan: Plan) -> String {
             "to-revision",
             point.to_revision.map(|revision| revision.to_string()),
         ),
-        ("initial-cluster", flags.initial_cluster.clone()),
+        (
+            "initial-cluster",
+            corrected
+                .map(ToString::to_string)
+                .or(flags.initial_cluster.clone()),
+        ),
     ];
     let keys = flags
         .encryption_key_files
@@ -345,10 +393,11 @@ fn command_for_others(flags: &Restore, plan: Plan) -> String {
 }
 
 /// Returns a text as one word of a shell command.
-fn quote(text: &str) -> String {
-    if text
-        .chars()
-        .all(|letter| letter.is_alphanumeric() || "/._-:=,".contains(letter))
+pub(crate) fn quote(text: &str) -> String {
+    if !text.is_empty()
+        && text
+            .chars()
+            .all(|letter| letter.is_alphanumeric() || "/._-:=,".contains(letter))
     {
         return text.to_owned();
     }

@@ -5,11 +5,12 @@ use crate::directory::Engine;
 use ctl::Failure;
 use std::path::PathBuf;
 
-pub(super) struct Settings {
+pub(crate) struct Settings {
     pub name: String,
     pub peer_urls: Vec<String>,
     /// `None` if the member uses discovery.
     pub initial_cluster: Option<String>,
+    pub token: String,
     pub is_replica: bool,
     pub force_new_cluster: bool,
     pub data_dir: PathBuf,
@@ -21,7 +22,7 @@ pub(super) struct Settings {
 
 /// Reads a configuration file, or else the `ETCD_` variables.
 #[cfg(target_os = "linux")]
-pub(super) fn read(file: Option<&str>) -> Result<Settings> {
+pub(crate) fn read(file: Option<&str>) -> Result<Settings> {
     use config::command_line::{self, CommandLineError, Request};
     let failed = |error| match error {
         CommandLineError::Usage(error) => Failure::error(error),
@@ -61,6 +62,7 @@ pub(super) fn read(file: Option<&str>) -> Result<Settings> {
         backup_destination: config.backup.as_ref().map(|backup| backup.location.to_string()),
         backup_key_file: config.backup.and_then(|backup| backup.key_file),
         initial_cluster: has_list.then_some(config.initial_cluster),
+        token: config.initial_cluster_token,
         is_replica: config.replica,
         force_new_cluster: config.force_new_cluster,
         data_dir: config.data_dir,
@@ -69,7 +71,7 @@ pub(super) fn read(file: Option<&str>) -> Result<Settings> {
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(super) fn read(_file: Option<&str>) -> Result<Settings> {
+pub(crate) fn read(_file: Option<&str>) -> Result<Settings> {
     Err(Failure::error(
         "members run only on Linux; run this command on the member's machine",
     ))

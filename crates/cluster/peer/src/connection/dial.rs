@@ -340,7 +340,9 @@ fn on_rejection(peer: &PeerConnection, shared: &Shared, url: &str, status: &Stat
     } else if status.message() == CLUSTER_MISMATCH {
         // Bitnami's start script looks for this field of etcd.
         let error = "cluster ID mismatch";
-        tracing::warn!(peer = %peer.id, url, cluster = %shared.identity.cluster, error, "{CLUSTER_MISMATCH}");
+        let advice = "one of the two was started or restored apart from the other; run `quorateutl member set-aside` on \
+                      that one, and start it again";
+        tracing::warn!(peer = %peer.id, url, cluster = %shared.identity.cluster, error, advice, "{CLUSTER_MISMATCH}");
     } else {
         tracing::warn!(peer = %peer.id, url, reason = status.message(), "peer rejected this member");
     }

@@ -52,6 +52,9 @@ pub(crate) struct History {
     /// Digest of the `--initial-cluster-token` with which the member has last had a quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<u32>,
+    /// Digest of the `--initial-cluster` with which it has last had a quorum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub listed: Option<u32>,
 }
 
 /// The clusters that a founding has come from. Members that join it take this over.
@@ -93,6 +96,16 @@ impl History {
         (settings.force_new_cluster && self.had_force_flag && self.origin == Origin::Forced)
             && self.forced_at == settings.peer_urls
     }
+}
+
+/// Returns whether a member had this `--initial-cluster` when it last had a quorum. If so, its data is the newer of the two.
+pub fn has_had_quorum_with(data_dir: &Path, initial_cluster: &str) -> bool {
+    let history = History::load(&Layout::new(data_dir, None)).ok().flatten();
+    history.is_some_and(|history| history.listed == Some(listed_digest(initial_cluster)))
+}
+
+pub(crate) fn listed_digest(initial_cluster: &str) -> u32 {
+    crc32c::crc32c(initial_cluster.as_bytes())
 }
 
 /// Reads the peer URLs at which this member has met its cluster while it had no data.

@@ -6,7 +6,7 @@ use crate::files::Layout;
 
 /// Returns the command that keeps the history of this member.
 pub(crate) fn keep_command(layout: &Layout) -> String {
-    format!("`quorateutl history keep --data-dir {}`", layout.shell_word())
+    format!("`quorateutl split-brain keep --data-dir {}`", layout.shell_word())
 }
 
 impl Conflict {
@@ -18,16 +18,16 @@ impl Conflict {
             keep_command(layout)
         );
         let choice = format!(
-            "Its data is unchanged. To keep the other data, move this directory away, and add the member to that cluster \
-             with an empty one. To keep this data instead, {keep}"
+            "Its data is unchanged. To keep the other data, run `quorateutl member set-aside`, and add the member to that \
+             cluster again. To keep this data instead, {keep}"
         );
         match self {
             Conflict::Removed => "the member has been permanently removed from the cluster".to_owned(),
             Conflict::Follows(url) => format!("the replica at {url} was promoted"),
             Conflict::Promoted(urls) => format!(
                 "the standby site at {} was promoted, and continues without the data directory {dir}. Its data is \
-                 unchanged, and may have writes that the standby site lacks. To make this member a replica, move the directory \
-                 away, and start it with --replica and the new site in --initial-cluster. To go back to this data instead, \
+                 unchanged, and may have writes that the standby site lacks. To make this member a replica, run \
+                 `quorateutl member set-aside`, and start it with --replica and the new site in --initial-cluster. To go back to this data instead, \
                  {keep}",
                 urls.join(", "),
             ),
@@ -49,8 +49,8 @@ impl Conflict {
                 "this member has diverged: the data directory {dir} belongs to another founding of this cluster than the \
                  members at {}, or has other writes. They were started empty, restored, rolled back or forced to a new \
                  cluster, or this directory was. Its data is unchanged. If it is the right data, stop those members and \
-                 start them on their previous directories, or start this one with --force-new-cluster. Otherwise move \
-                 this directory away, remove the member from the cluster and add it again",
+                 start them on their previous directories, or start this one with --force-new-cluster. Otherwise run \
+                 `quorateutl member set-aside`, remove the member from the cluster and add it again",
                 urls.join(", ")
             ),
             Conflict::Replaced(urls) => format!(

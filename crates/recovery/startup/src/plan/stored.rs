@@ -107,7 +107,7 @@ fn force(settings: &Settings, own: &Profile, responses: &[(&String, &Profile)]) 
             Refusal::SecondForce,
             format!(
                 "the member at {url} was already forced to a new cluster, and --force-new-cluster belongs on one member only. \
-             The data here is unchanged. Move it away and add this member to that cluster, or stop that cluster first"
+             The data here is unchanged. Run `quorateutl member set-aside` and add this member to that cluster, or stop that cluster first"
             ),
         ),
         None => Step::Run(Entry::Force),
@@ -133,8 +133,8 @@ fn after_yielding(
         return None;
     }
     let text = format!(
-        "this member has yielded to another history at {}. To keep the other data, move this data directory away, and add \
-         the member to that cluster with an empty one. To keep this data instead, run {} and start again, which stops the \
+        "this member has yielded to another history at {}. To keep the other data, run `quorateutl member set-aside`, and add \
+         the member to that cluster again. To keep this data instead, run {} and start again, which stops the \
          other side",
         urls.join(", "),
         keep_command(&settings.layout())

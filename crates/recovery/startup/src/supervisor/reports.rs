@@ -125,7 +125,7 @@ impl Supervisor {
         match blocking(|| Kept::load(&self.layout, own.record())) {
             Ok(Some(kept)) => drop(self.update(|guard, _| guard.on_kept(kept)).await),
             Ok(None) => {}
-            Err(error) => warn!(%error, "cannot read the choice of `quorateutl history keep`"),
+            Err(error) => warn!(%error, "cannot read the choice of `quorateutl split-brain keep`"),
         }
     }
 }

@@ -2,7 +2,7 @@
 # Comes before the commands of each page. All members run in one network namespace, which ends with the test.
 set -euo pipefail
 ip link set lo up
-# The certificates of the page on TLS allow connections from 127.0.0.1.
+# The certificates of `quorateutl setup` allow connections from 127.0.0.1.
 ip route add local 10.0.0.0/24 dev lo src 127.0.0.1
 
 # Repeats a command until it succeeds, and prints its last output.

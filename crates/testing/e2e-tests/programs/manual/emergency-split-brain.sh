@@ -30,7 +30,6 @@ check_clients
 # Sides without contact. node3 is forced at a new address.
 end TERM node3
 ADDRESSES+=([node3]=10.0.0.4)
-rm certs/node3.pem
 provision node3
 edit 's/10.0.0.3/10.0.0.4/; /^initial-cluster-state:/s/new/existing/; 1i force-new-cluster: true' node3
 start node3

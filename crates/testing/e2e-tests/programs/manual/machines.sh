@@ -1,11 +1,8 @@
 # shellcheck shell=bash
-# The machines of the pages, with the certificates of tls.md, the file of production.md, and stand-ins for systemd.
+# The machines of the pages, with the files of `quorateutl setup`, and stand-ins for systemd.
 declare -A ADDRESSES=([node1]=10.0.0.1 [node2]=10.0.0.2 [node3]=10.0.0.3 [b1]=10.1.0.1 [b2]=10.1.0.2 [b3]=10.1.0.3)
 declare -A PIDS=()
 ip route add local 10.1.0.0/24 dev lo src 127.0.0.1
-
-# block PAGE LANGUAGE: prints the first such block of a page.
-block() { sed -n "/^\`\`\`$2\$/,/^\`\`\`\$/{/^\`\`\`\$/q; /^\`\`\`/!p}" "$REPOSITORY/docs/$1.md"; }
 
 settings() { echo "$WORK/$1/etc/quorate/quorate.yaml"; }
 
@@ -15,22 +12,24 @@ edit() {
     for name in "${@:2}"; do sed -i -e "$1" "$(settings "$name")"; done
 }
 
-# Gives each machine its certificate, the backup key, and the production file with its name and addresses.
+# Gives each machine its files, and adds the continuous backup. All are configured as founders.
 provision() {
-    local MACHINE address
+    local MACHINE
     for MACHINE in "$@"; do
-        address=${ADDRESSES[$MACHINE]}
         mkdir -p "$MACHINE"/{etc/quorate,etc/cron.d,var/lib/quorate,usr/local/bin}
         # As in production, the data directory is a mount point, which cannot be renamed.
         mount --bind "$MACHINE/var/lib/quorate" "$MACHINE/var/lib/quorate"
-        [ -e "certs/$MACHINE.pem" ] || (cd certs && ./certificate "$MACHINE" "IP:$address,IP:127.0.0.1" 2>/dev/null)
-        cp certs/{ca.pem,backup.key,"$MACHINE".pem,"$MACHINE".key} "$MACHINE/etc/quorate"
-        localize "$(block production yaml)" >"$(settings "$MACHINE")"
-        edit "/^initial-cluster:\|allowed-cn:/!{s/node1/$MACHINE/g; s/10.0.0.1/$address/}" "$MACHINE"
+        rm -rf "quorate-setup/members/$MACHINE"
+        quorateutl setup member "$MACHINE=${ADDRESSES[$MACHINE]}" >/dev/null
+        cp certs/backup.key "quorate-setup/members/$MACHINE"/* "$MACHINE/etc/quorate"
+        localize "$(cat "$(settings "$MACHINE")")
+backup:
+  destination: s3://my-bucket/quorate
+  encryption-key-file: /etc/quorate/backup.key" >localized
+        mv localized "$(settings "$MACHINE")"
+        edit "/^initial-cluster:/c $FOUNDERS" "$MACHINE"
         # At the default cost, each login of an unoptimized build takes most of a second.
-        edit '1i bcrypt-cost: 4' "$MACHINE"
-        # All machines share one loopback interface.
-        [ "$MACHINE" = node1 ] || edit 's|,https://127.0.0.1:2379||' "$MACHINE"
+        edit '/^initial-cluster-state:/s/existing/new/; s/^name: "\(.*\)"/name: \1/; 1i bcrypt-cost: 4' "$MACHINE"
     done
 }
 
@@ -173,14 +172,16 @@ add_replicas() {
     done
 }
 
-allow_standby() { edit 's/node3]/node3, b1, b2, b3]/; 1i max-learners: 4' "$@"; }
+allow_standby() { edit '1i max-learners: 4' "$@"; }
 
 # Succeeds if exactly these members vote.
 are_voters() { [ "$(quoratectl member list | awk -F ', ' '$6 == "false" { print $3 }' | sort | xargs)" = "$*" ]; }
 
-(eval "$(block tls sh)" && ./certificate operator DNS:operator && openssl rand -hex 32 >backup.key) 2>/dev/null
-# Python 3.13 and other clients verify as strictly.
-openssl verify -x509_strict -CAfile certs/ca.pem certs/node1.pem
+quorateutl setup cluster node1=10.0.0.1 node2=10.0.0.2 node3=10.0.0.3 --client operator >/dev/null
+FOUNDERS=$(grep ^initial-cluster: quorate-setup/members/node1/quorate.yaml)
+mkdir certs
+cp quorate-setup/clients/root/* quorate-setup/clients/operator/operator.* certs
+openssl rand -hex 32 >certs/backup.key
 provision node1 node2 node3
 ETCDCTL_ENDPOINTS=$(urls node1 node2 node3)
 export ETCDCTL_ENDPOINTS ETCDCTL_CACERT=$WORK/certs/ca.pem ETCDCTL_CERT=$WORK/certs/root.pem ETCDCTL_KEY=$WORK/certs/root.key

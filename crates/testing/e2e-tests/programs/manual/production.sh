@@ -1,17 +1,114 @@
 # shellcheck shell=bash
-# production.md. machines.sh has installed its file.
-take 'name: node1'
-run 'sudo -u quorate quorate check' node1 node2 node3
-run 'systemctl enable' node1 node2 node3
-poll 'quoratectl endpoint health'
-take 'quoratectl user add root'
-COMMAND+=' --interactive=false <<<secret'
-on node1
+# shellcheck disable=SC1090 # the environments exist only while the test runs
+# production.md and tls.md, followed by a restore.
+SETUP=$WORK/workstation/quorate-setup
+for n in 1 2 3 4; do boot $n; done
+
+as() { . "$SETUP/clients/$1/env"; }
+install() { quorateutl setup installer "$1" --dir "$SETUP" | ssh "root@10.0.0.$2" sh; }
+# refused MESSAGE COMMAND …
+refused() { fails "${@:2}" >printed 2>&1 && printed "$1"; }
+# served ADDRESS:PORT: prints the serial number of the certificate there.
+served() {
+    (set +o pipefail && openssl s_client -connect "$1" -cert "$ETCDCTL_CERT" -key "$ETCDCTL_KEY" </dev/null 2>/dev/null |
+        openssl x509 -noout -serial)
+}
+
+# Start the cluster. One machine was started with the package's settings by mistake.
+ssh root@10.0.0.2 systemctl start quorate
+run 'quorateutl setup cluster'
+await ssh root@10.0.0.2 systemctl is-active quorate
+refused 'data of another member' install node2 2
+ssh root@10.0.0.2 "$(grep '^  ' printed)"
+refused 'right machine' install node1 3
+run 'quorateutl setup installer node1'
+run 'quorateutl setup installer node2'
+run 'quorateutl setup installer node3'
+run '. quorate-setup/clients/root/env'
+await quoratectl endpoint health
+run 'quoratectl user add root'
 run 'quoratectl auth enable'
-log_in
-put greeting hello
-ETCDCTL_USER='' fails quoratectl get greeting 2>/dev/null
-edit '/^initial-cluster-state:/s/new/existing/' node1 node2 node3
-start_clients
-await is_uploaded
-poll 'quorateutl backup verify'
+run 'quoratectl user add shop'
+run '. quorate-setup/clients/shop/env'
+run 'quoratectl put'
+[ "$STEP" -le 10 ]
+
+refused 'permission denied' quoratectl put shopping/open yes
+[ "$(cat 10.0.0.[123]/etc/quorate/quorate.yaml | grep -c '^initial-cluster-state: existing')" = 3 ]
+# Python 3.13 verifies as strictly.
+openssl verify -x509_strict -purpose sslserver -CAfile "$ETCDCTL_CACERT" "$SETUP/members/node1/server.pem"
+get() { curl --noproxy '*' --fail --silent --show-error "$@"; }
+get --cacert "$ETCDCTL_CACERT" --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" https://10.0.0.1:2379/health
+fails get --insecure https://10.0.0.1:2379/health
+fails get --insecure --cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY" https://10.0.0.1:2380/version
+get --output runbook http://10.0.0.1:2381/console/docs/monitoring.md
+grep -q etcdNoLeader runbook
+fails get --data '{"key":"AA=="}' http://10.0.0.1:2381/v3/kv/range
+
+# Add an application
+as root
+run 'quorateutl setup client'
+run 'quoratectl user add billing'
+refused 'already exists' quoratectl user add billing --no-password --prefix other/
+quoratectl role add wide
+quoratectl role grant-permission wide read --from-key a
+refused 'other permissions' quoratectl user add wide --no-password --prefix wide/
+as billing
+[ "$(quoratectl get --print-value-only shop/open)" = yes ]
+refused 'permission denied' quoratectl put shop/open no
+as root
+
+# Prepare a new machine, with the commands that the first one prints.
+ssh root@10.0.0.3 systemctl stop quorate
+run 'quorateutl setup member'
+mapfile -t NEXT < <(grep -E '^  (quoratectl|ssh)' printed)
+run 'quorateutl setup installer node3'
+for line in "${NEXT[@]}"; do await eval "$line"; done
+as root
+await quoratectl endpoint health
+
+# Renew the certificates. Each put makes a new connection, and none may fail.
+(
+    trap - ERR
+    cp -r "$SETUP/clients/shop" old-shop && . old-shop/env
+    until [ -e renewed ]; do quoratectl put shop/counter "$((count += 1))" >/dev/null || exit 1; done
+    echo "$count" >last-count
+) &
+WRITER=$!
+OLD=$(served 10.0.0.1:2379)
+run 'quorateutl setup renew'
+run 'quorateutl setup installer node1'
+install node2 2
+install node3 4
+refused 'data of another member' install node1 2
+for pair in server:2379 peer:2380; do
+    NEW=$(openssl x509 -noout -serial -in "$SETUP/members/node3/${pair%:*}.pem")
+    [ "$(served "10.0.0.4:${pair#*:}")" = "$NEW" ]
+done
+[ "$(served 10.0.0.1:2379)" != "$OLD" ]
+await eval 'quoratectl get shop/counter | grep .'
+touch renewed
+wait $WRITER
+
+# Certificate errors
+STATUS=1 run ETCDCTL_ENDPOINTS=
+run journalctl
+take 'ROCKSDB_LIB_DIR=auto cargo install'
+
+# A restore knows that node3 has moved, although the settings on node1 and node2 don't.
+quoratectl snapshot save backup.db
+quoratectl del shop/counter
+for n in 1 2 4; do
+    ssh root@10.0.0.$n systemctl stop quorate
+    cp backup.db 10.0.0.$n/lib
+done
+ssh root@10.0.0.1 quorateutl member restore /var/lib/backup.db --config-file /etc/quorate/quorate.yaml >printed
+printed 'initial-cluster is out of date'
+for n in 2 4; do ssh root@10.0.0.$n "$(grep -e --plan printed)"; done
+for n in 1 2 4; do ssh root@10.0.0.$n systemctl start quorate; done
+
+check_clients() {
+    await quoratectl endpoint health
+    as shop
+    [ "$(quoratectl get --print-value-only shop/counter)" = "$(cat last-count)" ]
+}

@@ -244,26 +244,6 @@ fn the_backup_tutorial_works() {
     );
 }
 
-#[prerequisites::needs(namespaces, "openssl")]
-#[test]
-fn the_page_on_tls_works() {
-    follow(
-        "tls",
-        &[],
-        &[],
-        &[
-            ("quoratectl endpoint health", "eventually {}"),
-            ("./certificate node1", "{}…"),
-            // The client ends with an error when the server closes the connection.
-            ("openssl s_client", "(set +o pipefail; {})…"),
-            ("ETCDCTL_ENDPOINTS=", "fails env {}"),
-            ("journalctl", "{}…"),
-            // A second build of the programs, from the internet.
-            ("ROCKSDB_LIB_DIR=auto cargo install", "true"),
-        ],
-    );
-}
-
 #[prerequisites::needs(namespaces, etcd)]
 #[test]
 fn the_page_on_migration_works() {
@@ -343,6 +323,10 @@ fn procedure_steps(page: &str) -> Vec<Step> {
 /// Runs `programs/manual/SCENARIO.sh`, which must take all commands of `text` in their order. `procedures.sh` has the
 /// functions for that, `machines.sh` has the cluster, and `clients.sh` its watcher and its lock holder.
 fn rehearse(scenario: &str, text: &str) {
+    rehearse_with(&["common", "procedures", "machines", "clients", scenario], text);
+}
+
+fn rehearse_with(names: &[&str], text: &str) {
     let work = install(&[]);
     let directory = work.path().join("steps");
     std::fs::create_dir(&directory).unwrap();
@@ -352,7 +336,7 @@ fn rehearse(scenario: &str, text: &str) {
             std::fs::write(directory.join(format!("{number}.shown")), output).unwrap();
         }
     }
-    let script = scripts(&["common", "procedures", "machines", "clients", scenario]) + "finish\n";
+    let script = scripts(names) + "finish\n";
     let result = run(&work, &script);
     println!("{}", String::from_utf8_lossy(&result.stdout));
     assert!(
@@ -385,10 +369,11 @@ fn replica_page() -> Vec<String> {
     parts("replicas", &["Promote the standby"])
 }
 
-#[prerequisites::needs(namespaces, "openssl")]
+#[prerequisites::needs(namespaces, "openssl", "curl", "setpriv")]
 #[test]
-fn the_production_checklist_works() {
-    rehearse("production", &read("docs/production.md"));
+fn a_secure_cluster_is_set_up_renewed_and_restored_on_three_hosts() {
+    let pages = read("docs/production.md") + &read("docs/tls.md");
+    rehearse_with(&["common", "procedures", "hosts", "production"], &pages);
 }
 
 #[prerequisites::needs(namespaces, "openssl")]

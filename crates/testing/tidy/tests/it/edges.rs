@@ -262,6 +262,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "client",
             "ctl",
             "support",
+            "x509",
         ],
     ),
     // The server depends on this crate, and passes in the members.
@@ -499,7 +500,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("rocksdb", &["storage-rocksdb"]),
     ("fjall", &["storage-fjall"]),
     ("lsm-tree", &["storage-fjall"]),
-    ("serde_yaml", &["config", "quorate-client"]),
+    ("serde_yaml", &["config", "quorate-client", "utl"]),
     (
         "anyhow",
         &[

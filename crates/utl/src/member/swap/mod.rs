@@ -35,6 +35,8 @@ seeded_bugs::declare! {
         LogStays,
         /// The name of earlier data is used again.
         NameReused,
+        /// After a rename has failed, the log stays where it was moved.
+        LogNotMovedBack,
     }
 }
 
@@ -118,6 +120,8 @@ pub(super) struct Swap<'a> {
     pub dirs: &'a Dirs,
     /// Runs after each change. The model fails here to simulate a kill.
     pub changed: &'a dyn Fn() -> io::Result<()>,
+    /// Renames a file. The model fails here to simulate a mount point.
+    pub rename: &'a dyn Fn(&Path, &Path) -> io::Result<()>,
     /// Gives a directory to the owner of the data.
     pub keep_owner: &'a dyn Fn(&Path) -> io::Result<()>,
 }
@@ -169,14 +173,46 @@ impl Swap<'_> {
         }
         let (dirs, aside) = (self.dirs, self.dirs.aside(name));
         self.create_dir(&aside.data)?;
-        for file in dirs.log_files()? {
+        let mut moves = Vec::from_iter(
+            dirs.log_files()?
+                .iter()
+                .map(|file| (dirs.wal.join(file), aside.wal.join(file))),
+        );
+        if !moves.is_empty() {
             self.create_dir(&aside.wal)?;
-            self.rename(&dirs.wal.join(&file), &aside.wal.join(&file))?;
         }
         if dirs.member().try_exists()? {
-            self.rename(&dirs.member(), &aside.member())?;
+            moves.push((dirs.member(), aside.member()));
+        }
+        for (from, to) in moves {
+            if let Err(error) = (self.rename)(&from, &to) {
+                self.abandon(&aside)?;
+                return Err(io::Error::other(format!(
+                    "cannot move {}: {error}. The member's data is unchanged. If it is a mount point or part of a \
+                     container image, copy it into a directory on a volume, and set data-dir or wal-dir to that",
+                    from.display()
+                )));
+            }
+            self.renamed(&from, &to)?;
         }
         (self.keep_owner)(&aside.data)
+    }
+
+    /// Undoes the first step. A rename that has failed usually fails again, and no member starts while there is a journal.
+    #[seeded_bug(SwapBug::LogNotMovedBack, aside.log_files()? => Vec::<String>::new())]
+    fn abandon(&self, aside: &Dirs) -> io::Result<()> {
+        if aside.member().try_exists()? {
+            return Err(io::Error::other(format!(
+                "the data is partly in {aside}; move it back, and delete {}",
+                self.dirs.journal().display()
+            )));
+        }
+        for file in aside.log_files()? {
+            self.rename(&aside.wal.join(&file), &self.dirs.wal.join(&file))?;
+        }
+        // These succeed only for empty directories, and a leftover does no harm.
+        let _ = (fs::remove_dir(&aside.wal), fs::remove_dir(&aside.data));
+        self.remove(&self.dirs.journal())
     }
 
     fn install(&self, staged: &Dirs) -> io::Result<()> {
@@ -212,7 +248,11 @@ impl Swap<'_> {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)?;
+        (self.rename)(from, to)?;
+        self.renamed(from, to)
+    }
+
+    fn renamed(&self, from: &Path, to: &Path) -> io::Result<()> {
         sync_parent(to)?;
         sync_parent(from)?;
         (self.changed)()

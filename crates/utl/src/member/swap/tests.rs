@@ -1,4 +1,4 @@
-//! Kills a swap after each of its changes, and runs it again.
+//! Kills a swap after each of its changes, and runs it again, also with files that cannot be moved.
 
 use super::*;
 use std::cell::Cell;
@@ -31,7 +31,7 @@ fn count_files(path: &Path) -> usize {
 }
 
 /// Returns whether the swap was killed, or the property that it has violated.
-fn trial(wal: &str, old: Old, changes: u32) -> Result<bool, &'static str> {
+fn trial(wal: &str, old: Old, stuck: Option<&str>, changes: u32) -> Result<bool, &'static str> {
     let root = tempfile::tempdir().unwrap();
     let dirs = Dirs {
         data: root.path().join("data"),
@@ -47,15 +47,27 @@ fn trial(wal: &str, old: Old, changes: u32) -> Result<bool, &'static str> {
             0 => Err(io::Error::other("killed")),
             _ => Ok(()),
         },
+        rename: &|from, to| match stuck {
+            Some(name) if from == dirs.data.join(name) || from == dirs.wal.join(name) => {
+                Err(ErrorKind::ResourceBusy.into())
+            }
+            _ => fs::rename(from, to),
+        },
         keep_owner: &|_| Ok(()),
     };
-    let is_killed = swap.run(old).is_err();
+    let is_killed = swap.run(old).is_err_and(|error| error.to_string() == "killed");
     left.set(u32::MAX);
     if data_dir::handoff::check_no_swap(&dirs.data).is_ok() && !has(&dirs, "old") && !has(&dirs, "new") {
         return Err("a member can start on partial data");
     }
+    if stuck.is_some() {
+        // It can only report the failure.
+        let _ = swap.resume();
+        data_dir::handoff::check_no_swap(&dirs.data).map_err(|_| "the member can never start again")?;
+    }
     swap.resume().map_err(|_| "the second run fails")?;
     let expected: &[&str] = match old {
+        _ if stuck.is_some() => &["old", "oldest"],
         _ if is_killed && has(&dirs, "old") => &["old", "oldest"],
         Old::Keep => &["new", "old", "oldest"],
         Old::Discard => &["new", "oldest"],
@@ -72,9 +84,16 @@ fn trial(wal: &str, old: Old, changes: u32) -> Result<bool, &'static str> {
 
 fn explore() -> Result<(), String> {
     for wal in ["log", "data/member/wal", "data"] {
-        for old in [Old::Keep, Old::Discard] {
+        let in_log = Some("1.wal").filter(|_| !wal.contains("member"));
+        for (old, stuck) in [
+            (Old::Keep, None),
+            (Old::Discard, None),
+            (Old::Keep, Some("member")),
+            (Old::Discard, in_log),
+        ] {
             let mut changes = 0;
-            while trial(wal, old, changes).map_err(|fault| format!("{wal}, {old:?}, {changes}: {fault}"))? {
+            let describe = |changes, fault| format!("{wal}, {old:?}, {stuck:?}, {changes}: {fault}");
+            while trial(wal, old, stuck, changes).map_err(|fault| describe(changes, fault))? {
                 changes += 1;
             }
         }

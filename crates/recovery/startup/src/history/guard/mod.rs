@@ -40,6 +40,8 @@ pub(crate) struct Guard {
     history: History,
     /// Digest of `--initial-cluster-token`. It may be meant for a new cluster, on a machine that was not wiped.
     token: Option<u32>,
+    /// Digest of `--initial-cluster`.
+    listed: Option<u32>,
     /// Term of the last applied entry.
     term: u64,
     /// Term at which the history has last taken the lineage.
@@ -72,6 +74,7 @@ impl Guard {
         let mut guard = Guard {
             founder: Founder::new(own.record().clone(), founder_view(view), quorum, random),
             token: own.details.as_ref().and_then(|details| details.token),
+            listed: None,
             own,
             history,
             term: 0,
@@ -87,6 +90,14 @@ impl Guard {
         };
         guard.set_view(view, &|_| false);
         guard
+    }
+
+    /// Makes the history record this digest of `--initial-cluster` as soon as the member has a quorum.
+    pub fn with_listed(self, listed: u32) -> Guard {
+        Guard {
+            listed: Some(listed),
+            ..self
+        }
     }
 
     pub fn profile(&self) -> &Profile {
@@ -142,6 +153,7 @@ impl Guard {
         let peers = &history.members;
         if view.is_ready {
             history.token = self.token;
+            history.listed = self.listed;
             history.former.retain(|former| {
                 !peers
                     .iter()

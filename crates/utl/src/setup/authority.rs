@@ -1,0 +1,233 @@
+//! Issues certificates. They use P-256 and have the extensions that the strictest client, Python 3.13, asks for.
+//!
+//! The peer port has a CA of its own. So no client can act as a member, and a new member needs no change on the others,
+//! which a list of allowed names would.
+
+use crate::Result;
+use ctl::Failure;
+use rcgen::ExtendedKeyUsagePurpose::{self, ClientAuth, ServerAuth};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    PublicKeyData,
+};
+use seeded_bugs::seeded_bug;
+use time::OffsetDateTime;
+use x509::{Certificate, Date, Purpose, TrustedRoots};
+
+/// The names of the files with each certificate and its key, without `.pem` and `.key`.
+pub(super) const CA: &str = "ca";
+pub(super) const PEER_CA: &str = "peer-ca";
+pub(super) const SERVER: &str = "server";
+pub(super) const PEER: &str = "peer";
+
+const DAY_SECS: i64 = 86_400;
+const CA_DAYS: i64 = 20 * 365;
+/// Certificates become valid this long before they are issued, because new machines often have the wrong time zone.
+const LEEWAY_SECS: i64 = DAY_SECS;
+/// For SSH tunnels, and for members that share a machine in a test.
+const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+
+seeded_bugs::declare! {
+    /// Bugs that the model of this module must find.
+    pub enum TrustBug {
+        /// The CA of the clients also signs for the peer port.
+        OneAuthority,
+        /// A client's certificate is good for a server too.
+        ClientServes,
+        /// A member's certificate identifies the user with the member's name.
+        MemberIsUser,
+    }
+}
+
+/// The names and contents of files.
+pub(super) type Files = Vec<(String, String)>;
+
+#[derive(Clone, Copy)]
+pub(super) struct Validity {
+    pub now_secs: i64,
+    pub days: u16,
+}
+
+pub(super) struct Authority {
+    name: &'static str,
+    /// Can have further certificates while the CA is being rotated. The first one signs.
+    pem: String,
+    certificate: Certificate,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+pub(super) struct Authorities {
+    pub clients: Authority,
+    pub peers: Authority,
+}
+
+impl Authorities {
+    pub(super) fn generate(now_secs: i64) -> Result<Authorities> {
+        Ok(Authorities {
+            clients: Authority::generate(CA, "client", now_secs)?,
+            peers: Authority::generate(PEER_CA, "peer", now_secs)?,
+        })
+    }
+
+    pub(super) fn files(&self) -> Files {
+        let pair = |own: &Authority| pair(own.name, own.pem.clone(), own.issuer.key());
+        [pair(&self.clients), pair(&self.peers)].concat()
+    }
+
+    /// Returns an `initial-cluster-token` that no other cluster has.
+    pub(super) fn token(&self) -> String {
+        format!("quorate-{}", label(self.peers.issuer.key()))
+    }
+
+    /// Returns when a certificate that is issued now stops working.
+    pub(super) fn expiry(&self, validity: Validity) -> OffsetDateTime {
+        time(self.clients.expiry(validity).min(self.peers.expiry(validity)))
+    }
+
+    #[seeded_bug(TrustBug::OneAuthority, &self.peers => &self.clients)]
+    #[seeded_bug(TrustBug::MemberIsUser, subject(name, false) => subject(name, true))]
+    pub(super) fn member(&self, name: &str, hosts: &[String], validity: Validity) -> Result<Files> {
+        let mut hosts = hosts.to_vec();
+        for host in LOOPBACK.map(str::to_owned) {
+            if !hosts.contains(&host) {
+                hosts.push(host);
+            }
+        }
+        let (peers, both) = (&self.peers, [ServerAuth, ClientAuth]);
+        // etcd's JSON gateway and a joining replica present this one as clients, so it must not name a user.
+        let server = self
+            .clients
+            .issue(SERVER, subject(name, false), &hosts, &both, validity)?;
+        let peer = peers.issue(PEER, subject(name, true), &hosts, &both, validity)?;
+        let trusted = vec![
+            (format!("{CA}.pem"), self.clients.pem.clone()),
+            (format!("{PEER_CA}.pem"), peers.pem.clone()),
+        ];
+        Ok([trusted, server, peer].concat())
+    }
+
+    #[seeded_bug(TrustBug::ClientServes, vec![ClientAuth] => vec![ClientAuth, ServerAuth])]
+    pub(super) fn client(&self, name: &str, is_user: bool, validity: Validity) -> Result<Files> {
+        let purposes = vec![ClientAuth];
+        let mut files = self
+            .clients
+            .issue(name, subject(name, is_user), &[], &purposes, validity)?;
+        files.push((format!("{CA}.pem"), self.clients.pem.clone()));
+        Ok(files)
+    }
+}
+
+impl Authority {
+    fn generate(name: &'static str, port: &str, now_secs: i64) -> Result<Authority> {
+        let key = KeyPair::generate().map_err(Failure::error)?;
+        // Unique, so that clients can trust two clusters, or an old and a new CA.
+        let mut params = ca_params(&format!("Quorate {port} CA {}", label(&key)));
+        params.not_before = time(now_secs - LEEWAY_SECS);
+        params.not_after = time(now_secs + CA_DAYS * DAY_SECS);
+        let pem = params.self_signed(&key).map_err(Failure::error)?.pem();
+        Authority::load(name, pem, &key.serialize_pem())
+    }
+
+    pub(super) fn load(name: &'static str, pem: String, key: &str) -> Result<Authority> {
+        let certificate = parse(&pem).map_err(|reason| Failure::error(format!("{name}.pem {reason}")))?;
+        let key = KeyPair::from_pem(key)
+            .map_err(|error| Failure::error(format!("{name}.key has no usable private key: {error}")))?;
+        let params = ca_params(certificate.common_name().unwrap_or_default());
+        Ok(Authority {
+            name,
+            pem,
+            certificate,
+            issuer: Issuer::new(params, key),
+        })
+    }
+
+    fn expiry(&self, validity: Validity) -> i64 {
+        (validity.now_secs + i64::from(validity.days) * DAY_SECS).min(self.certificate.not_after().0)
+    }
+
+    fn issue(
+        &self,
+        file: &str,
+        subject: DistinguishedName,
+        hosts: &[String],
+        purposes: &[ExtendedKeyUsagePurpose],
+        validity: Validity,
+    ) -> Result<Files> {
+        let mut params = CertificateParams::new(hosts).map_err(Failure::error)?;
+        params.distinguished_name = subject;
+        params.not_before = time(validity.now_secs - LEEWAY_SECS);
+        params.not_after = time(self.expiry(validity));
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = purposes.to_vec();
+        // rcgen derives the serial number from the key, so each certificate needs a new one.
+        let key = KeyPair::generate().map_err(Failure::error)?;
+        let pem = params
+            .signed_by(&key, &self.issuer)
+            .map_err(Failure::error)?
+            .pem();
+        // Finds a CA that has expired, has another key, or was not made by this tool.
+        let roots = TrustedRoots::new(vec![self.certificate.clone()]);
+        let issued = parse(&pem).map_err(Failure::error)?;
+        roots
+            .verify(&issued, &[], Purpose::Client, Date(validity.now_secs))
+            .map_err(|error| {
+                Failure::error(format!(
+                    "{name}.pem and {name}.key do not issue valid certificates: {error}",
+                    name = self.name
+                ))
+            })?;
+        Ok(pair(file, pem, &key))
+    }
+}
+
+/// Returns the first certificate of a file, or the end of a sentence about that file.
+pub(super) fn parse(pem: &str) -> Result<Certificate, String> {
+    let blocks = x509::pem::parse(pem.as_bytes()).blocks;
+    let first = blocks.iter().find(|block| block.label == "CERTIFICATE");
+    let first = first.ok_or("contains no certificate")?;
+    Certificate::from_der(&first.der).map_err(|error| format!("is damaged: {error}"))
+}
+
+/// Returns the hosts for which a certificate is valid.
+pub(super) fn hosts(certificate: &Certificate) -> Vec<String> {
+    let addresses = certificate.ip_addresses().iter().map(ToString::to_string);
+    addresses.chain(certificate.dns_names().iter().cloned()).collect()
+}
+
+fn ca_params(common_name: &str) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, common_name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    params
+}
+
+fn subject(name: &str, has_common_name: bool) -> DistinguishedName {
+    let mut subject = DistinguishedName::new();
+    if has_common_name {
+        subject.push(DnType::CommonName, name);
+    } else {
+        subject.push(DnType::OrganizationalUnitName, name);
+    }
+    subject
+}
+
+fn pair(name: &str, certificate: String, key: &KeyPair) -> Files {
+    vec![
+        (format!("{name}.key"), key.serialize_pem()),
+        (format!("{name}.pem"), certificate),
+    ]
+}
+
+/// Returns random digits that belong to a key, and are no secret.
+fn label(key: &KeyPair) -> String {
+    let end = key.der_bytes().iter().rev().take(6);
+    end.map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn time(unix_secs: i64) -> OffsetDateTime {
+    OffsetDateTime::UNIX_EPOCH.saturating_add(time::Duration::seconds(unix_secs))
+}

@@ -1,0 +1,101 @@
+#!/bin/sh
+# Installs the files of one Quorate member. Run it as root on that member's machine. It contains private keys.
+#
+# Without data on the machine, it installs all files, and starts the member if that belongs to a new cluster.
+# If the member has data, it keeps the configuration file, and replaces only the certificates.
+set -eu
+
+ETC=/etc/quorate
+DATA=/var/lib/quorate
+CONFIG=$ETC/quorate.yaml
+
+fail() {
+    echo "Error: $*" >&2
+    exit 1
+}
+
+# has_setting KEY VALUE: succeeds if the installed configuration has it.
+has_setting() { sed -e 's/#.*//' -e "s/[\"' \r]//g" "$CONFIG" 2>/dev/null | grep -qxF "$1:$2"; }
+
+has_log() { [ -n "$(find "$DATA/member" -name '*.wal' -o -name db 2>/dev/null)" ]; }
+
+# begin NAME TOKEN
+begin() {
+    NAME=$1
+    [ "$(id -u)" = 0 ] || fail "run this script as root, for example with: ssh USER@ADDRESS sudo sh"
+    { command -v quorate && getent group quorate; } >/dev/null || fail "install the quorate package on this machine first"
+    IS_INSTALLED=false
+    if has_setting name "$NAME" && has_setting initial-cluster-token "$2"; then IS_INSTALLED=true; fi
+    # The configuration file may name another data directory.
+    configured=$(sed -n "s/^data-dir: *[\"']\{0,1\}\([^\"' #]*\).*/\1/p" "$CONFIG" 2>/dev/null) || true
+    DATA=${configured:-$DATA}
+    if has_log && ! $IS_INSTALLED; then
+        fail "$DATA has the data of another member or cluster, and nothing was changed. If this is the right machine for" \
+            "$NAME, run these commands on it, and try again:
+  systemctl stop quorate
+  quorateutl member set-aside --config-file $CONFIG"
+    fi
+    [ -d "$ETC" ] || install -d -m 755 "$ETC"
+    STAGED=$(mktemp -d "$ETC/.unfinished-XXXXXX")
+    trap 'rm -rf "$STAGED"' EXIT
+}
+
+# stage FILE TEXT
+stage() {
+    printf %s "$2" >"$STAGED/$1"
+    chgrp quorate "$STAGED/$1"
+    chmod 640 "$STAGED/$1"
+}
+
+# Once it has data, the member must never create a cluster again, even if it loses its disk while the others are down.
+forbid_new_cluster() {
+    if has_setting initial-cluster-state new; then sed -i '/^initial-cluster-state:/s/new/existing/' "$CONFIG"; fi
+}
+
+install_files() {
+    sync "$STAGED"/*
+    mv -f "$STAGED"/* "$ETC"
+    sync "$ETC"
+}
+
+start_new_cluster() {
+    systemctl restart --no-block quorate
+    seconds=0
+    until has_log; do
+        [ $((seconds += 1)) -le 60 ] || fail "$NAME has not started. Read its log with: journalctl -u quorate"
+        sleep 1
+    done
+    forbid_new_cluster
+    # The last member can serve within seconds, and the next command may need it.
+    for seconds in 1 2 3 4 5; do
+        if systemctl is-active --quiet quorate; then break; fi
+        sleep 1
+    done
+    echo "Installed and started $NAME. It serves clients when most of the members are running."
+}
+
+finish() {
+    # A member that has lost its disk keeps its settings too.
+    if $IS_INSTALLED && { has_log || ! has_setting initial-cluster-state new; }; then
+        if grep -qxF "$(grep '^initial-advertise-peer-urls:' "$STAGED/quorate.yaml")" "$CONFIG"; then
+            rm "$STAGED/quorate.yaml"
+            install_files
+            forbid_new_cluster
+            echo "Installed the certificates of $NAME. It uses them without a restart. $CONFIG was kept."
+            return
+        fi
+        ! has_log || fail "$NAME has another address on this machine, and nothing was changed. Is this the right machine?"
+    fi
+    [ ! -e "$CONFIG" ] || cp -p "$CONFIG" "$CONFIG.previous"
+    # Without data, it can only be waiting for a cluster.
+    systemctl stop quorate
+    install_files
+    report=$(quorate check --config-file "$CONFIG" 2>&1) || fail "$NAME cannot start. Is this the right machine?
+$report"
+    systemctl enable --quiet quorate
+    if has_setting initial-cluster-state new; then
+        start_new_cluster
+    else
+        echo "Installed $NAME. Add it to the cluster or restore its data, and then run: systemctl start quorate"
+    fi
+}
