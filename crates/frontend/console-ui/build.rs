@@ -15,29 +15,64 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             names.push(format!("{directory}{}", entry?.file_name().to_string_lossy()));
         }
     }
-    names.retain(|name| {
-        name.ends_with(".md") && !["ARCHITECTURE.md", "README.md", "benchmarks.md"].contains(&&**name)
-    });
+    names.retain(|name| name.ends_with(".md") && !["ARCHITECTURE.md", "README.md"].contains(&&**name));
+    names.extend(programs(&names)?);
     names.sort();
+    names.dedup();
     let mut pages = String::new();
     for name in &names {
-        let mut text = std::fs::read_to_string(Path::new(DOCS).join(name))?;
+        let mut text = read(name)?;
         if name == "SUMMARY.md" {
             text = contents(&text, &names);
+        } else if !name.ends_with(".md") {
+            text = format!("# `{name}`\n\n````\n{text}````");
         }
         let title = text.lines().find_map(|line| line.strip_prefix("# "));
-        let title = title.unwrap_or(name).replace('`', "");
+        let title = title.ok_or(format!("docs/{name} has no title"))?.replace('`', "");
         writeln!(pages, "({name:?}, {title:?}, {:?}),", render(name, &text, &names))?;
     }
-    std::fs::write(
-        Path::new(&std::env::var("OUT_DIR")?).join("manual.rs"),
-        format!("&[{pages}]"),
-    )?;
+    let out = std::env::var("OUT_DIR")?;
+    let out = Path::new(&out);
+    std::fs::write(out.join("manual.rs"), format!("&[{pages}]"))?;
+    let redirects = redirects(&read("book.toml")?);
+    std::fs::write(out.join("redirects.rs"), format!("&{redirects:?}"))?;
     println!("cargo:rerun-if-changed=web");
-    Ok(copy_without_docs(
-        Path::new("web"),
-        Path::new(&std::env::var("OUT_DIR")?),
-    )?)
+    Ok(copy_without_docs(Path::new("web"), out)?)
+}
+
+fn read(name: &str) -> std::io::Result<String> {
+    std::fs::read_to_string(Path::new(DOCS).join(name))
+}
+
+/// Returns the example programs that the tutorials link to. Their directory can also contain a reader's build output.
+fn programs(names: &[String]) -> std::io::Result<Vec<String>> {
+    let mut programs = Vec::new();
+    for name in names.iter().filter(|name| name.starts_with("tutorials/")) {
+        let text = read(name)?;
+        let paths = text
+            .split("](code/")
+            .skip(1)
+            .filter_map(|rest| rest.split(')').next());
+        programs.extend(paths.map(|path| format!("tutorials/code/{path}")));
+    }
+    Ok(programs)
+}
+
+/// Returns mdBook's table of redirects, with the names that the pages have here.
+fn redirects(book: &str) -> Vec<(String, String)> {
+    let name = |quoted: &str| {
+        let address = quoted.trim_matches('"').trim_start_matches('/');
+        address
+            .replace("index.html", "SUMMARY.md")
+            .replace(".html", ".md")
+    };
+    let table = book.lines().skip_while(|line| *line != "[output.html.redirect]");
+    table
+        .skip(1)
+        .take_while(|line| !line.starts_with('['))
+        .filter_map(|line| line.split_once(" = "))
+        .map(|(old, new)| (name(old), name(new)))
+        .collect()
 }
 
 /// Copies files without their one-line JSDoc comments, which only the type checker needs. Line numbers stay the same.
@@ -69,17 +104,19 @@ fn contents(summary: &str, names: &[String]) -> String {
     text
 }
 
-/// Leaves out markup and images, and keeps only the text of links to files that are not among `names`.
+/// Leaves out markup and images. A link to a file that is not among `names` becomes its text, followed by the file's path.
 fn render(page: &str, text: &str, names: &[String]) -> String {
-    let (mut events, mut keeps_link) = (Vec::new(), true);
+    let (mut events, mut missing_file, mut in_image) = (Vec::new(), None, false);
     for (mut event, range) in Parser::new_ext(text, Options::ENABLE_TABLES).into_offset_iter() {
         match &mut event {
             // A renamed heading keeps its old anchor in an empty element.
             Event::InlineHtml(tag) if tag.starts_with("<a id=\"") || &**tag == "</a>" => {}
-            Event::Html(_)
-            | Event::InlineHtml(_)
-            | Event::Start(Tag::Image { .. })
-            | Event::End(TagEnd::Image) => continue,
+            Event::Html(_) | Event::InlineHtml(_) => continue,
+            Event::Start(Tag::Image { .. }) | Event::End(TagEnd::Image) => {
+                in_image = !in_image;
+                continue;
+            }
+            _ if in_image => continue,
             Event::Start(Tag::Heading { id, .. }) => *id = Some(anchor(&text[range]).into()),
             // The security policy forbids inline styles.
             Event::Start(Tag::Table(alignments)) => alignments.fill(Alignment::None),
@@ -90,13 +127,19 @@ fn render(page: &str, text: &str, names: &[String]) -> String {
                     (Some(_), Some(outside)) => outside.to_owned(),
                     (Some((directory, _)), None) => format!("{directory}/{file}"),
                 };
-                keeps_link = file.is_empty() || file.starts_with("https:") || names.contains(&target);
+                if !file.is_empty() && !file.contains("://") && !names.contains(&target) {
+                    missing_file = Some(target);
+                    continue;
+                }
+            }
+            Event::End(TagEnd::Link) => {
+                if let Some(file) = missing_file.take() {
+                    event = Event::Text(format!(" (docs/{file} in the source tree)").into());
+                }
             }
             _ => {}
         }
-        if keeps_link || !matches!(event, Event::Start(Tag::Link { .. }) | Event::End(TagEnd::Link)) {
-            events.push(event);
-        }
+        events.push(event);
     }
     let mut page = String::new();
     html::push_html(&mut page, events.into_iter());

@@ -23,7 +23,7 @@ This page lists the settings of the `quorate` server. You can specify a setting 
 const GUIDES: &[(&str, &str)] = &[
     ("Member", "[Addresses](configuration.md#addresses)"),
     ("Cluster", "[Membership and failover](membership.md)"),
-    ("Discovery", "[Cluster discovery](discovery.md)"),
+    ("Discovery", "[Cluster discovery](membership.md#discovery)"),
     ("TLS for clients", "[TLS](tls.md)"),
     ("Authentication", "[Users and roles](auth.md)"),
     ("Monitoring and HTTP", "[Metrics and alerts](monitoring.md)"),

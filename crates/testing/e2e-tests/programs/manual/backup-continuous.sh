@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# backup.md up to the restore of one prefix, and backup-guarantees.md. The cluster begins without a backup.
+# backup.md, up to the restore on start. The cluster begins without a backup.
 edit '/^backup:/,/encryption-key-file:/d' node1 node2 node3
 rm node?/etc/quorate/backup.key
 CLIENT_ENDPOINTS=$ETCDCTL_ENDPOINTS start_cluster
@@ -38,14 +38,23 @@ poll 'quorateutl backup list'
 poll 'quorateutl backup verify'
 poll 'quorateutl backup verify'
 
-# Free space in the destination
+# Point-in-time recovery
+run 'quorateutl restore'
+run 'quorateutl snapshot status'
+
+# Restore one prefix
+run 'quorateutl backup restore-prefix'
+await has_value /app/deleted ''
+run 'quorateutl backup restore-prefix'
+poll 'quoratectl get'
+await has_value /app/deleted saved
+await has_value /app/changed newer
+
+# Delete old backups
 run 'quorateutl backup prune'
 run 'quorateutl backup prune'
 printed '^Deleted'
-
-# Return to a point in time
-run 'quorateutl restore'
-run 'quorateutl snapshot status'
+run 'quorateutl backup snapshot'
 
 # Choose a timeline. A test machine runs the restored data with the same destination.
 substitute TIMELINE "$(quorateutl backup list --from bucket -w json | grep -oP '"timeline":"\K[^"]+' | tail -n 1)"
@@ -63,14 +72,3 @@ await is_uploaded
 poll 'quorateutl backup list'
 run 'quorateutl backup choose'
 poll 'quorateutl backup verify'
-
-# Restore one prefix
-run 'quorateutl backup restore-prefix'
-await has_value /app/deleted ''
-run 'quorateutl backup restore-prefix'
-poll 'quoratectl get'
-await has_value /app/deleted saved
-await has_value /app/changed newer
-
-# backup-guarantees.md
-run 'quorateutl backup snapshot'

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# emergency.md, from the forced recovery to the raise of the revision.
+# emergency.md from the forced recovery on, and "Replace one member" of membership.md.
 start_cluster
 
 # Continue from one member. The clients have seen writes that the survivor lacks.

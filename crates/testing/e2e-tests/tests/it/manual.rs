@@ -358,7 +358,10 @@ fn parts(name: &str, headings: &[&str]) -> Vec<String> {
 }
 
 fn emergency_page() -> Vec<String> {
-    parts("emergency", &["Continue from one member", "Split brain"])
+    parts(
+        "emergency",
+        &["Continue from one member", "Go back to the previous data"],
+    )
 }
 
 fn backup_page() -> Vec<String> {
@@ -385,22 +388,24 @@ fn a_lost_quorum_returns_and_a_lost_cluster_is_restored() {
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn a_member_is_forced_and_replaced_and_the_force_is_undone() {
-    rehearse("emergency-force", &emergency_page()[1]);
+    let emergency = emergency_page();
+    let membership = parts("membership", &["Replace one member", "Automatic replacement"]);
+    rehearse(
+        "emergency-force",
+        &format!("{}{}{}", emergency[1], membership[1], emergency[2]),
+    );
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn a_split_brain_is_ended() {
-    rehearse("emergency-split-brain", &emergency_page()[2]);
+    rehearse("emergency-split-brain", &read("docs/split-brain.md"));
 }
 
 #[prerequisites::needs(namespaces, "openssl")]
 #[test]
 fn a_continuous_backup_is_set_up_checked_and_restored() {
-    rehearse(
-        "backup-continuous",
-        &(backup_page().remove(0) + &read("docs/backup-guarantees.md")),
-    );
+    rehearse("backup-continuous", &backup_page()[0]);
 }
 
 #[prerequisites::needs(namespaces, "openssl")]

@@ -48,6 +48,26 @@ fn the_summary_lists_every_page() {
     );
 }
 
+/// Fault: the address of a page that was renamed or merged leads nowhere, or hides a new page with the same name.
+#[test]
+fn redirects_lead_to_existing_sections() {
+    let pages = pages();
+    let book = crate::read(Path::new("docs/book.toml")).expect("the file exists");
+    let (_, table) = book
+        .split_once("[output.html.redirect]\n")
+        .expect("the book has redirects");
+    let source = |quoted: &str| {
+        let address = quoted.trim_matches('"').trim_start_matches('/');
+        address.replace("index.html", "README.md").replace(".html", ".md")
+    };
+    for line in table.lines() {
+        let (old, new) = line.split_once(" = ").expect(line);
+        let old = Path::new("docs").join(source(old));
+        assert!(!pages.contains_key(&old), "{line}: the page exists");
+        assert_eq!(check(&old, &source(new), &pages), Ok(()), "{line}");
+    }
+}
+
 fn check(file: &Path, link: &str, pages: &BTreeMap<PathBuf, Page>) -> Result<(), &'static str> {
     // Links to other sites, such as "https:" and "mailto:", are not checked.
     if link.contains(':') {
