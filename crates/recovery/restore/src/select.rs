@@ -1,4 +1,7 @@
 //! The decisions of a restore, without I/O: the timeline and the snapshot to use, and whether a state is the requested one.
+//!
+//! A missing end of the log is an error, but a single missing segment is only a warning, because a crash of the uploader
+//! leaves one. A time well past the end of the backup is an error too: an idle cluster looks the same as a stopped backup.
 
 use crate::inventory::parse;
 use crate::{Error, MarkBug, RangeBug, RestoreBug, Result};

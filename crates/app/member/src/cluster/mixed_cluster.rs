@@ -1,4 +1,7 @@
 //! Conditions for members that run etcd and Quorate in one cluster.
+//!
+//! etcd blocks its writes while it computes a hash. A voter therefore only asks for a new hash while the store is small,
+//! and otherwise compares the hashes that compactions have left behind.
 
 use anyhow::{Context, bail};
 use config::Config;

@@ -1,6 +1,10 @@
 //! Adds a replica to its cluster.
 //!
 //! It uses the client API, which etcd has too, and which checks permissions and writes the audit log.
+//!
+//! A replica never bootstraps or restores a cluster, and `--replica` only decides how it joins: a member with data keeps
+//! its role. A replica that has lost its data replaces its own entry in the member list. If it cannot open its files, or
+//! nothing reaches its peer URL, it removes the entry that it has just added. After a later failure, the entry stays.
 
 use super::preflight::{self, Finding};
 use client::{Client, Options, Tls};

@@ -1,4 +1,8 @@
 //! `site promote`: promotes the replica with the longest log, and makes further ones voters.
+//!
+//! That replica restarts within its process as the only voter of a new cluster, and the others follow it with their data.
+//! A replica that was left out, or whose log is ahead, stops like an old voter. A member that the command cannot reach
+//! may still be serving other clients.
 
 use super::{name, names, old_site, reason, state_at, switch, writes};
 use crate::context::{Context, revision};

@@ -1,4 +1,7 @@
 //! Deletes objects, each only after its replacement was listed and read.
+//!
+//! The uploader deletes in its own timeline, and in older ones with the same founding ID. So a timeline from before a
+//! restore never expires, nor does one that was written while some members ran etcd.
 
 use super::facts::Facts;
 use super::lanes::Lanes;

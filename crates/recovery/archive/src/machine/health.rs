@@ -1,4 +1,7 @@
 //! Publishes what the destination can restore.
+//!
+//! A member reads a listing as `quorateutl backup list` does, but only counts the objects that continue its own log. The
+//! backup is incomplete if it lacks a write or a base snapshot, has a gap, cannot be listed, or needs a choice of timeline.
 
 use super::facts::Facts;
 use super::history::{History, Position};

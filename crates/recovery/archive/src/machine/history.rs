@@ -1,4 +1,8 @@
 //! Finds the timeline that has the history of this member, and leaves it when that can no longer be proven.
+//!
+//! Equal indexes, revisions and IDs do not prove a common origin, because a cloned disk has them too. A member therefore
+//! only continues a timeline whose last checksum matches its log. If it cannot compare them, as after a long outage, it
+//! waits for another member to upload, or begins a timeline with a base snapshot.
 
 use super::facts::Facts;
 use crate::bugs::HistoryBug;
