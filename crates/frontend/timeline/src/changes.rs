@@ -148,7 +148,7 @@ impl Changes {
                 (None | Some(Some(_)), None) => {
                     add(time_ms, true, format!("Does not respond: {}.", member.error))
                 }
-                (Some(None), Some(_)) => add(time_ms, false, "Responds.".into()),
+                (Some(None), Some(_)) => add(time_ms, false, "Reachable again.".into()),
                 (Some(Some(old)), Some(new)) if new < *old => {
                     add(time_ms - new / 1000, true, "Restarted.".into())
                 }
@@ -166,7 +166,7 @@ impl Changes {
         }
         if let Some(election) = self.election.take() {
             let (is_warning, reason) = election.reason(time_ms, members, events);
-            let text = format!("Leads in term {}.{reason}", election.term);
+            let text = format!("Elected leader (term {}).{reason}", election.term);
             events.add(event(
                 election.time_ms,
                 Election,

@@ -228,8 +228,8 @@ fn missing(member: &MemberOverview, has_quorum: bool, found: &mut Found) {
         }
         false => (
             format!("{name} does not respond: {}.", member.error),
-            "Check that its process runs, and that the other members can reach its peer URLs. If it is repairing \
-             itself, it will rejoin automatically.",
+            "Check that it is running, and that the other members can reach its peer URLs. If it is repairing itself, \
+             it will rejoin automatically.",
         ),
     };
     let if_lost = match has_quorum {

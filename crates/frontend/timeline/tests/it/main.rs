@@ -46,7 +46,7 @@ impl Cluster {
         };
         assert_eq!(
             cluster.second(),
-            ["1 Started. This list begins here.", "3 Leads in term 2."]
+            ["1 Started. This list begins here.", "3 Elected leader (term 2)."]
         );
         cluster
     }
@@ -81,12 +81,12 @@ impl Cluster {
 fn elections_have_their_reason() {
     let mut cluster = Cluster::new();
     cluster.members[2].status = None;
-    let reason = "2! Leads in term 3. The previous leader m3 has stopped or is cut off.";
+    let reason = "2! Elected leader (term 3). The previous leader m3 has stopped or is cut off.";
     assert_eq!(cluster.elect(2), ["3! Does not respond: refused.", reason]);
 
     let mut cluster = Cluster::new();
     cluster.leader_status().uptime_us = 500_000;
-    let reason = "2! Leads in term 3. The previous leader m3 has restarted.";
+    let reason = "2! Elected leader (term 3). The previous leader m3 has restarted.";
     assert_eq!(cluster.elect(2), ["3! Restarted.", reason]);
 
     let mut cluster = Cluster::new();
@@ -95,7 +95,7 @@ fn elections_have_their_reason() {
         ..event_of_log("leadership transfer starting", &[]).unwrap()
     };
     cluster.leader_status().recent_events.push(handover);
-    let reason = "2 Leads in term 3. The previous leader m3 handed over.";
+    let reason = "2 Elected leader (term 3). The previous leader m3 handed over.";
     assert_eq!(cluster.elect(2), ["3 Hands over the leadership.", reason]);
 
     // An old handover does not explain a later election.

@@ -143,7 +143,7 @@ async fn events_explain_elections() {
         })
         .await
     };
-    shows(&["events"], format!("m{first}  Leads in term")).await;
+    shows(&["events"], format!("m{first}  Elected leader (term")).await;
     let id = format!("{:x}", cluster.member_id(second).await);
     quoratectl(&cluster.endpoints()).ok(&["move-leader", &id]);
     shows(&["events"], format!("The previous leader m{first} handed over.")).await;

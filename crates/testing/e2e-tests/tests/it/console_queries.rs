@@ -200,7 +200,7 @@ async fn events_survive_a_crash_and_damage() {
         })
         .await
     };
-    saved("Leads in term").await;
+    saved("Elected leader (term").await;
     ctl.ok(&["put", "a", "1"]);
     ctl.ok(&["compaction", "2"]);
     saved("was compacted").await;
