@@ -27,6 +27,7 @@ contents:
   - { dst: /usr/share/licenses/quorate, type: dir, packager: rpm }
   - { src: CHANGELOG.md, dst: /usr/share/doc/quorate/CHANGELOG.md }
   - { src: config/alerts.yml, dst: /usr/share/doc/quorate/alerts.yml }
+  - { src: config/grafana-dashboard.json, dst: /usr/share/doc/quorate/grafana-dashboard.json }
   - { src: config/node.yaml, dst: /usr/share/doc/quorate/node.yaml }
   - { src: docs/, dst: /usr/share/doc/quorate/docs, type: tree }
   - { src: man/man1/, dst: /usr/share/man/man1 }
