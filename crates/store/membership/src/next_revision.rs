@@ -1,5 +1,8 @@
 //! The revision at which a cluster continues after it has lost writes. Clients may have seen those, so it must be higher.
 //!
+//! A restore achieves that if one of the restored machines or the backup has the newest revision. It also does if the clock
+//! is right, and the cluster was less than `LEAD` ahead of it. Otherwise, the operator has to pass `--min-revision`.
+//!
 //! One cluster can go through all three kinds of recovery, and each must outrun the others. The model of the crate
 //! `restore-cluster` mixes them.
 

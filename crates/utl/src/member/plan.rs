@@ -1,14 +1,6 @@
 //! The agreement of the machines of one restore.
 //!
-//! Only the first machine chooses. The others get its choice as a [`Plan`], so their clocks do not matter.
-//!
-//! The chosen revision is above all that clients have seen if either of these holds:
-//!
-//! - A restored machine or the backup has the newest revision. Each machine refuses a plan that is not above its own.
-//! - The first machine's clock is right, and the cluster was less than [`LEAD`] ahead of it. This covers the loss of all
-//!   disks with only a snapshot file left.
-//!
-//! Otherwise, the operator has to pass `--min-revision`.
+//! Only the first machine chooses the revision. The others get its choice as a [`Plan`], so their clocks do not matter.
 
 use std::fmt;
 use std::str::FromStr;

@@ -26,12 +26,9 @@ replace node3
 # Replace one member
 run 'systemctl stop' node3
 run 'quorateutl member set-aside' node3
-poll 'quoratectl member list'
-substitute OLD_ID "$(id_of node3)"
 poll 'quoratectl member remove'
 poll 'quoratectl member add'
 run 'systemctl start' node3
-substitute NEW_ID "$(id_of node3)"
 poll 'quoratectl member promote'
 poll 'quoratectl endpoint health'
 await are_voters node1 node2 node3
