@@ -71,7 +71,8 @@ pub fn after_promotion(current: i64, now_ms: u64) -> i64 {
 #[seeded_bug(RevisionBug::StartIgnoresClock, after_restore(..) => highest)]
 pub fn after_restore_on_start(highest: i64, lost_ms: &[u64]) -> i64 {
     let lost = lost_ms.iter().fold(highest, |highest, began_ms| {
-        after_restore(highest, false, *began_ms).max(highest.saturating_add(MARGIN))
+        // An earlier restore on start has also rounded `highest` up.
+        after_restore(highest, false, *began_ms).max(highest.saturating_add(2 * MARGIN))
     });
     lost.saturating_add(MARGIN)
 }

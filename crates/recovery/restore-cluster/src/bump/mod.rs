@@ -24,13 +24,11 @@ pub(crate) fn revision_bump(listing: &[(String, u64)], restored: Timeline, revis
     let all = listing
         .iter()
         .filter_map(|(path, _)| path.split_once('/')?.0.parse::<Timeline>().ok());
-    let lost: BTreeSet<Timeline> = all
-        .filter(|timeline| {
-            *timeline > restored
-                && timeline.cluster != restored.cluster
-                && !catalog.timelines.contains_key(timeline)
-        })
-        .collect();
+    // A later timeline with data has already skipped them.
+    let newest = catalog.timelines.keys().copied().fold(restored, Timeline::max);
+    let lost = BTreeSet::from_iter(
+        all.filter(|timeline| *timeline > newest && timeline.cluster != restored.cluster),
+    );
     let lost_ms = Vec::from_iter(lost.iter().map(|timeline| timeline.started_ms));
     // Rounded as in earlier versions, whose members must get the same number.
     let highest =
