@@ -10,11 +10,12 @@ use crate::progress;
 use clap::Subcommand;
 use futures::StreamExt;
 use std::cell::Cell;
-use std::fs::OpenOptions;
-use std::io::Write;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::Duration;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::Instant;
 /// Documentation of the command.
 pub const PAGES: &[Page] = &[Page {
@@ -35,6 +36,8 @@ pub enum Command {
 /// A snapshot ends with a checksum of this many bytes. The size of the rest is a multiple of `SECTOR_LEN`.
 const CHECKSUM_LEN: u64 = 32;
 const SECTOR_LEN: u64 = 512;
+/// Bytes between two syncs. One sync of the whole file would stall the log of a member on the same disk.
+const SYNC_BYTES: usize = 4 << 20;
 
 pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
     let path = single(&args, "snapshot save expects one argument <filename>")?;
@@ -61,7 +64,7 @@ pub async fn run(context: &Context, Command::Save { args }: Command) -> Result {
 
 /// Receives the snapshot into a file beside the target and renames it once it is complete and on disk.
 async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Result<String, String> {
-    let text = |error: std::io::Error| error.to_string();
+    let text = |error: io::Error| error.to_string();
     let client = context
         .client_of(endpoint)
         .await
@@ -87,16 +90,18 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
     let sizes = Cell::new((0, 0));
     let mut version = String::new();
     let receive = async {
+        let mut syncs = Syncs::default();
         while let Some(piece) = stream.next().await {
             let piece = piece.map_err(|status| client::Error::from(status).to_string())?;
             if version.is_empty() {
                 version = piece.version;
             }
             file.write_all(&piece.blob).map_err(text)?;
+            syncs.add(&file, piece.blob.len()).await.map_err(text)?;
             let size = sizes.get().0 + piece.blob.len() as u64;
             sizes.set((size, size.saturating_add(piece.remaining_bytes)));
         }
-        Ok::<(), String>(())
+        syncs.wait().await.map_err(text)
     };
     let line = |elapsed: Duration| match sizes.get() {
         (0, _) => preparing(elapsed),
@@ -128,4 +133,33 @@ async fn save(context: &Context, endpoint: &str, path: &str, part: &str) -> Resu
     support::fs::sync_parent(Path::new(path)).map_err(text)?;
     log("info", "saved", &[("path", path)]);
     Ok(version)
+}
+
+/// Syncs a file in the background while it is written.
+#[derive(Default)]
+struct Syncs {
+    unsynced_bytes: usize,
+    running: Option<JoinHandle<io::Result<()>>>,
+}
+
+impl Syncs {
+    /// Counts written bytes. Waits if the disk lags.
+    async fn add(&mut self, file: &File, bytes: usize) -> io::Result<()> {
+        self.unsynced_bytes += bytes;
+        if self.unsynced_bytes >= SYNC_BYTES {
+            self.wait().await?;
+            let file = file.try_clone()?;
+            self.running = Some(spawn_blocking(move || file.sync_data()));
+            self.unsynced_bytes = 0;
+        }
+        Ok(())
+    }
+
+    /// Returns the result of the last sync. A later sync would not report its error again.
+    async fn wait(&mut self) -> io::Result<()> {
+        match self.running.take() {
+            Some(sync) => sync.await?,
+            None => Ok(()),
+        }
+    }
 }

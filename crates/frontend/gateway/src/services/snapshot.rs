@@ -1,5 +1,6 @@
 //! Streams a snapshot: the backup file in blobs, then the SHA-256 of the whole file.
 
+mod checksum;
 mod spill;
 
 use crate::messages::responses::Responses;
@@ -7,10 +8,9 @@ use crate::options::SnapshotWriter;
 use crate::shared::Shared;
 use admission::saturation::Limit;
 use bytes::Bytes;
+use checksum::Checksum;
 use futures::{StreamExt, TryStreamExt, stream};
 use model::pb::etcdserverpb as pb;
-use rustix::process::setpriority_process;
-use sha2::{Digest, Sha256};
 use spill::Spill;
 use std::io::{self, Write};
 use std::mem;
@@ -29,9 +29,6 @@ const BATCH_BLOBS: usize = 16;
 const BATCHES_AHEAD: usize = 2;
 /// Maximum number of concurrent snapshots. Each holds a thread, and a view of the store or a file, until its client has read it.
 pub(crate) const SNAPSHOTS_MAX: usize = 16;
-
-/// Nice value of the snapshot thread.
-const BACKGROUND_PRIORITY: i32 = 10;
 
 type Batch = Result<Vec<pb::SnapshotResponse>, Status>;
 
@@ -57,15 +54,14 @@ pub(super) async fn blobs(
         .map_err(|error| Status::unknown(error.to_string()))?
         .map_err(|error| Status::unknown(error.to_string()))?;
     let (sender, mut receiver) = mpsc::channel::<Batch>(BATCHES_AHEAD);
+    let cannot_start = |error| Status::unknown(format!("cannot start snapshot thread: {error}"));
+    let checksum = Checksum::start().map_err(cannot_start)?;
     let write = move || {
         let _permit = permit;
-        // Clients wait for puts, but not for the backup. Without permission to change the priority, the backup only
-        // slows other work more.
-        let _ = setpriority_process(Some(rustix::thread::gettid()), BACKGROUND_PRIORITY);
         // Scripts search for these phrases of etcd.
         let (bytes, begin) = (backup.bytes, Instant::now());
         tracing::info!("total-bytes" = bytes, "sending database snapshot to client");
-        let blobs = Blobs::new(bytes, version, sender.clone());
+        let blobs = Blobs::new(bytes, version, checksum, sender.clone());
         let mut out = Spill::new(&shared, compacted_bytes, blobs);
         // Drops the view when it returns.
         let written = (backup.write)(&mut out);
@@ -83,12 +79,12 @@ pub(super) async fn blobs(
             }
         }
     };
-    // A separate thread, because a lowered priority cannot be raised again without privileges. The runtime waits for it
-    // on shutdown: the store must stay open while it is read.
+    // At normal priority: people wait for a backup when all cores are busy, too. The runtime waits for the thread on shutdown,
+    // because the store must stay open while it is read.
     let thread = std::thread::Builder::new()
         .name("snapshot".into())
         .spawn(write)
-        .map_err(|error| Status::unknown(format!("cannot start snapshot thread: {error}")))?;
+        .map_err(cannot_start)?;
     spawn_blocking(move || thread.join());
     let batches = stream::poll_fn(move |context| receiver.poll_recv(context));
     let responses = batches.map(|batch| batch.map(|batch| stream::iter(batch.into_iter().map(Ok))));
@@ -102,18 +98,18 @@ struct Blobs {
     batch: Vec<pb::SnapshotResponse>,
     /// Number of bytes that follow `batch`.
     remaining: u64,
-    hash: Sha256,
+    checksum: Checksum,
     version: String,
     sender: mpsc::Sender<Batch>,
 }
 
 impl Blobs {
-    fn new(bytes: u64, version: String, sender: mpsc::Sender<Batch>) -> Blobs {
+    fn new(bytes: u64, version: String, checksum: Checksum, sender: mpsc::Sender<Batch>) -> Blobs {
         Blobs {
             blob: Vec::with_capacity(BLOB_BYTES),
             batch: Vec::with_capacity(BATCH_BLOBS),
             remaining: bytes,
-            hash: Sha256::new(),
+            checksum,
             version,
             sender,
         }
@@ -130,20 +126,20 @@ impl Blobs {
                 self.remaining
             )));
         }
-        let sum = Bytes::copy_from_slice(&self.hash.finalize_reset());
+        let sum = self.checksum.finish()?;
         self.push(sum);
         self.send()
     }
 
     /// Completes the current blob.
     fn finish_blob(&mut self) -> io::Result<()> {
-        let blob = mem::replace(&mut self.blob, Vec::with_capacity(BLOB_BYTES));
-        self.hash.update(&blob);
+        let blob = Bytes::from(mem::replace(&mut self.blob, Vec::with_capacity(BLOB_BYTES)));
+        self.checksum.add(blob.clone());
         let Some(remaining) = self.remaining.checked_sub(blob.len() as u64) else {
             return Err(io::Error::other("backup is longer than announced"));
         };
         self.remaining = remaining;
-        self.push(blob.into());
+        self.push(blob);
         if self.batch.len() == BATCH_BLOBS {
             self.send()?;
         }
@@ -184,12 +180,13 @@ impl Write for Blobs {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sha2::{Digest, Sha256};
 
     /// Writes `len` bytes in parts of odd sizes, after announcing `bytes`.
     fn sent(bytes: u64, len: usize) -> (io::Result<()>, Vec<pb::SnapshotResponse>) {
         let (sender, mut receiver) = mpsc::channel(BATCHES_AHEAD);
         let writer = std::thread::spawn(move || {
-            let mut out = Blobs::new(bytes, "3.7.0".into(), sender);
+            let mut out = Blobs::new(bytes, "3.7.0".into(), Checksum::start()?, sender);
             for part in vec![7; len].chunks(5001) {
                 out.write_all(part)?;
             }
@@ -233,7 +230,7 @@ mod tests {
     fn a_disconnected_client_stops_the_backup() {
         let (sender, receiver) = mpsc::channel(BATCHES_AHEAD);
         drop(receiver);
-        let mut out = Blobs::new(1 << 30, String::new(), sender);
+        let mut out = Blobs::new(1 << 30, String::new(), Checksum::start().unwrap(), sender);
         let error = out.write_all(&vec![0; 1 << 20]).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::BrokenPipe);
     }
