@@ -73,9 +73,8 @@ fn run_command() -> ExitCode {
     #[cfg(feature = "jemalloc")]
     memory_pressure::start();
     let prepared = container::prepare(&mut config);
-    match prepared.and_then(|()| run::run(config).map_err(|error| format!("{error:#}"))) {
-        Ok(Some(signal)) => signal::reraise(signal),
-        Ok(None) => ExitCode::SUCCESS,
+    match prepared.and_then(|()| run::run_until_exit(config).map_err(|error| format!("{error:#}"))) {
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             error!(error, "the member stopped");
             command_line::print_to_terminal(&error);

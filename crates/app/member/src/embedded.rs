@@ -54,6 +54,7 @@ impl Member {
             open_store,
             ready: Some(ready_sender),
             stops_abruptly: false,
+            exits: false,
         };
         let thread = std::thread::Builder::new()
             .name("quorate-member".to_owned())

@@ -26,13 +26,24 @@ pub fn run(config: Config) -> anyhow::Result<Option<i32>> {
     run_in(config, Occupancy::Alone)
 }
 
+/// Like [`run`], but ends the process after a signal, without waiting for long jobs or freeing memory.
+#[doc(hidden)]
+pub fn run_until_exit(config: Config) -> anyhow::Result<()> {
+    run_in_process(config, Occupancy::Alone, true).map(drop)
+}
+
 /// Like [`run`], in a process that may contain further members.
 pub fn run_in(config: Config, process: Occupancy) -> anyhow::Result<Option<i32>> {
+    run_in_process(config, process, false)
+}
+
+fn run_in_process(config: Config, process: Occupancy, exits: bool) -> anyhow::Result<Option<i32>> {
     let host = Host {
         stops_abruptly: process.is_shared(),
         process,
         open_store: None,
         ready: None,
+        exits,
     };
     let result = run_hosted(config, host);
     // The caller may end the process.

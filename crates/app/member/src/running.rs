@@ -424,7 +424,11 @@ impl Running {
                 ),
             }
         }
-        if is_graceful {
+        info!("drained client connections");
+        let exit_signal = ended.as_ref().ok().copied().flatten().filter(|_| host.exits);
+        if is_graceful && exit_signal.is_some() {
+            self.node.stop_before_exit().await;
+        } else if is_graceful {
             self.node.stop().await;
         } else if !has_yielded {
             self.node.halt().await;
@@ -446,6 +450,9 @@ impl Running {
         self.peers.stop();
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, self.peer_server.1).await;
         info!(name = config.name, "closed etcd server");
+        if let Some(signal) = exit_signal {
+            signal::exit(signal);
+        }
     }
 }
 

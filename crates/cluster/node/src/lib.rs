@@ -98,6 +98,7 @@ pub use integrity::{IntegrityBug, OverlapBug};
 #[doc(hidden)]
 pub use jobs::job::WakeupBug;
 pub use lease::Handover as LeaseHandover;
+pub use lifecycle::backlog::StopBug;
 pub use lifecycle::single_threaded::SingleThreadedNode;
 pub use options::environment::{Environment, LimitedMemory, SystemEnvironment};
 pub use options::log_archive::{AppliedEntry, LogArchive};

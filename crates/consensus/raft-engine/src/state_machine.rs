@@ -55,7 +55,8 @@ pub trait StateMachine: Send + 'static {
     }
 
     /// Returns the last entries of a held group, which [`apply`](Self::apply) has left out because their writes are too
-    /// large to hold. The machine gets them again when they are durable.
+    /// large to hold. The machine gets them again when they are durable. A machine that is being stopped may leave out the end
+    /// of any group, and must then leave out all later entries.
     #[doc(hidden)]
     fn take_deferred(&mut self) -> Vec<CommittedEntry> {
         Vec::new()

@@ -132,7 +132,7 @@ impl Bug {
             ($($bugs:ty)*) => { $(paths.extend(<$bugs>::ALL.iter().map(|bug| bug.path()));)* };
         }
         add!(wal::WalBug node::GuestBug node::IntegrityBug node::OverlapBug node::ReadyBug node::SiteBug);
-        add!(node::CredentialsBug node::WakeupBug raft_engine::HandoverBug startup::YieldBug);
+        add!(node::CredentialsBug node::StopBug node::WakeupBug raft_engine::HandoverBug startup::YieldBug);
         add!(raft_engine::DelayBug raft_engine::EngineBug raft_engine::LearnerBug);
         add!(lease::lock::AttemptBug raft_engine::LogLossBug raft_engine::RoundTripBug);
         add!(startup::AuthorityBug startup::LinkBug startup::PromotionBug startup::StartBug);

@@ -81,6 +81,8 @@ pub(crate) struct Simulation {
     /// Time until which the clients send nothing.
     pub quiet_until: Nanos,
     healed: bool,
+    /// Whether orderly stops take the place of kills.
+    stops_in_order: bool,
     transition: Option<(usize, Transition)>,
     violation: Option<Violation>,
     /// Captures crash images, if the run tests crash points.
@@ -101,6 +103,7 @@ impl Simulation {
             now: BEGIN,
             log_dir: rng.pick::<&str>(&LOG_DIRS),
             rng,
+            stops_in_order: config.plot == crate::plot::Plot::Faults && seed.is_multiple_of(4),
             config,
             queue: Queue::default(),
             hosts: Vec::new(),

@@ -11,4 +11,6 @@ pub(crate) struct Host {
     pub ready: Option<std::sync::mpsc::Sender<()>>,
     /// The stop neither drains connections nor transfers the leadership.
     pub stops_abruptly: bool,
+    /// After a signal, the process exits as soon as the store is flushed.
+    pub exits: bool,
 }

@@ -86,3 +86,14 @@ pub fn reraise(signal: i32) -> ExitCode {
     // Reached only if the signal is unknown. Shells report this status for a process that was terminated by a signal.
     ExitCode::from(128u8.saturating_add(signal as u8))
 }
+
+/// Like [`reraise`], but never returns. Runs no destructors and no exit handlers: those of RocksDB wait for its compactions.
+pub(crate) fn exit(signal: i32) -> ! {
+    logging::flush();
+    let status = if reraise(signal) == ExitCode::SUCCESS {
+        0
+    } else {
+        128 + signal
+    };
+    signal_hook::low_level::exit(status)
+}

@@ -1,11 +1,11 @@
 //! The state machine driven by the raft engine: applies batches of committed entries and returns their effects.
 
 use super::effects::{EffectRunner, Effects, MemberList};
-use crate::AppliedEntry;
 use crate::requests::traces::AppliedRequest;
 use crate::state::failing_work::Work;
 use crate::state::shared::Shared;
 use crate::store::data_dir::DataDir;
+use crate::{AppliedEntry, StopBug};
 use apply::Client;
 use bytes::Bytes;
 use membership::{Change, ChangeKind, SiteChange};
@@ -322,6 +322,13 @@ impl NodeStateMachine {
         Ok(())
     }
 
+    /// Leaves entries to the next start, which finds them in the log or gets them from the leader.
+    #[seeded_bug(StopBug::BacklogSkipped, self.machine.skip(LogIndex(entries[0].index()), Term(entries[0].term()))?)]
+    fn leave(&mut self, entries: Vec<CommittedEntry>) -> Result<(), apply::Error> {
+        self.deferred = entries;
+        Ok(())
+    }
+
     fn apply_group(&mut self, group: Vec<CommittedEntry>) -> Result<ConfChangeResult, apply::Error> {
         self.machine.set_quota(self.node.quota.bytes());
         if group.len() >= PREFETCH_ENTRIES_MIN {
@@ -342,6 +349,10 @@ impl NodeStateMachine {
             let Some((entry, command)) = entries.next().zip(decoded.pop_front()) else {
                 break;
             };
+            if self.node.notifiers.backlog.leaves_next() {
+                self.leave(std::iter::once(entry).chain(entries).collect())?;
+                break;
+            }
             if let (Some((_, bytes)), Ok(Some(command)), true) = (&mut self.held, &command, may_defer)
                 && !self.machine.add_amplification(&command.request, bytes)?
             {
@@ -370,6 +381,7 @@ impl NodeStateMachine {
                 }
             }
             self.effects.entries.extend(archived);
+            self.node.notifiers.backlog.check_deadline(&self.node.clock);
         }
         let started = self.node.clock.now();
         self.commit_and_publish()?;

@@ -16,6 +16,7 @@ mod stages;
 mod supervised;
 mod txn_limit;
 
+use crate::lifecycle::shutdown::Stop;
 use crate::state::inner::NodeInner;
 use crate::{Caller, Error, Result};
 use ::watch::Hub;
@@ -54,14 +55,21 @@ impl Handle {
     }
 
     /// Transfers leadership if possible, stops all background jobs, fails pending requests with `server stopped`,
-    /// flushes the store and closes the log.
+    /// flushes the store and closes the log. A long backlog of committed entries is left to the next start.
     pub async fn stop(&self) {
-        self.node.shut_down(true).await;
+        self.node.shut_down(Stop::Graceful).await;
+    }
+
+    /// Like [`Handle::stop`], but does not wait for a long entry or job. The process must exit next, because their threads
+    /// may still use the store.
+    #[doc(hidden)]
+    pub async fn stop_before_exit(&self) {
+        self.node.shut_down(Stop::BeforeExit).await;
     }
 
     /// Like [`Handle::stop`], but does not transfer leadership: the other members notice after an election timeout.
     pub async fn halt(&self) {
-        self.node.shut_down(false).await;
+        self.node.shut_down(Stop::Halt).await;
     }
 
     /// Waits until the node has stopped and returns the reason: `Ok` after [`Handle::stop`] or after this member was

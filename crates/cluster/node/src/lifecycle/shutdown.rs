@@ -4,35 +4,93 @@ use crate::error::fault;
 use crate::state::inner::NodeInner;
 use model::{MemberId, Rejection};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// Time for the backlog, from the beginning of a stop. The backup and the offline tools see only applied entries.
+const BACKLOG_TIME: Duration = Duration::from_millis(500);
+/// The same, from the end of a slow transfer of leadership.
+const BACKLOG_TIME_MIN: Duration = Duration::from_millis(100);
+/// Further time for a large entry or a job, if the process exits anyway. Both survive a crash at any point.
+const EXIT_WAIT: Duration = Duration::from_millis(500);
+
+/// The way in which a node stops.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// The other members notice after an election timeout.
+    Halt,
+    /// It first tries to hand over leadership.
+    Graceful,
+    /// Like `Graceful`, but threads that are still busy remain until the process exits.
+    BeforeExit,
+}
 
 impl NodeInner {
-    /// Shuts the node down gracefully. With `transfer_leadership` it first tries to hand over leadership.
-    pub(crate) async fn shut_down(self: &Arc<Self>, transfer_leadership: bool) {
-        if transfer_leadership {
+    /// Shuts the node down in order.
+    pub(crate) async fn shut_down(self: &Arc<Self>, stop: Stop) {
+        let began = self.clock.now();
+        if stop != Stop::Halt {
             self.transfer_leadership().await;
         }
+        let transferred = self.clock.now();
+        let deadline = (began + BACKLOG_TIME).max(transferred + BACKLOG_TIME_MIN);
+        self.notifiers.backlog.set_deadline(deadline);
         self.stop_background();
+        let limit = (stop == Stop::BeforeExit).then(|| deadline + EXIT_WAIT);
+
+        let has_engine_stopped = self.wait_for(limit, |node| node.engine.stop()).await;
+        let engine_stopped = self.clock.now();
+        self.requests.fail_all();
+        self.applied_index.fail_all();
+        self.wait_for(limit, NodeInner::join_jobs).await;
+        let jobs_stopped = self.clock.now();
+        // Streams may have been opened since the background work was stopped.
+        self.hub.close();
+
+        let is_applied = has_engine_stopped && !self.notifiers.backlog.is_left();
         let node = self.clone();
-        let ended = self.blocking(move || {
-            node.engine.stop();
-            node.requests.fail_all();
-            node.applied_index.fail_all();
-            let threads = std::mem::take(&mut *node.threads.lock());
-            for thread in threads {
-                // The panic of a thread has been reported already.
-                let _ = thread.join();
+        let flushed = self.blocking(move || {
+            // The remaining entries may revoke a lease, and grant its ID again.
+            if is_applied {
+                node.save_lease_times();
             }
-            // Streams may have been opened since the background work was stopped.
-            node.hub.close();
-            node.save_lease_times();
             node.store.flush(node.applied_index.get())
         });
-        let result = match ended.await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(fault("store")(error)),
-            Err(error) => Err(error),
-        };
+        let result = flushed.await.and_then(|flushed| flushed.map_err(fault("store")));
+        if !is_applied {
+            tracing::warn!(
+                "applied-index" = self.applied_index.get().0,
+                "stopping before all committed entries are applied; the next start applies the rest"
+            );
+        }
+        tracing::info!(
+            transfer = ?transferred.saturating_sub(began),
+            apply = ?engine_stopped.saturating_sub(transferred),
+            jobs = ?jobs_stopped.saturating_sub(engine_stopped),
+            flush = ?self.clock.now().saturating_sub(jobs_stopped),
+            "stopped the node"
+        );
         self.finish(result);
+    }
+
+    /// Runs blocking work. Returns whether it has finished by `limit`, a time of the node's clock.
+    async fn wait_for(self: &Arc<Self>, limit: Option<Duration>, work: fn(&NodeInner)) -> bool {
+        let node = self.clone();
+        let finished = self.blocking(move || work(&node));
+        match limit {
+            Some(limit) => {
+                let result = tokio::time::timeout(limit.saturating_sub(self.clock.now()), finished).await;
+                matches!(result, Ok(Ok(())))
+            }
+            None => finished.await.is_ok(),
+        }
+    }
+
+    fn join_jobs(&self) {
+        let threads = std::mem::take(&mut *self.threads.lock());
+        for thread in threads {
+            // The panic of a thread has been reported already.
+            let _ = thread.join();
+        }
     }
 
     /// Transfers leadership to the fittest voter, or else the one connected longest, so that the cluster need not wait for

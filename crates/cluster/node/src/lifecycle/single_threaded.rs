@@ -33,6 +33,15 @@ impl Handle {
 }
 
 impl SingleThreadedNode {
+    /// Lets the node apply one more entry, as at the deadline of a stop. [`Handle::halt`] must follow.
+    #[doc(hidden)]
+    pub fn leave_backlog(&self) {
+        self.node
+            .notifiers
+            .backlog
+            .set_deadline(std::time::Duration::ZERO);
+    }
+
     /// Runs one turn of each background job that is due, then checks the invariants of the watch hub and the lessor.
     pub fn run_background_jobs(&mut self) {
         for job in &mut self.jobs {

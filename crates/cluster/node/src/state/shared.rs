@@ -81,6 +81,7 @@ pub(crate) struct Notifiers {
     pub removed: AtomicBool,
     /// Set to stop the background jobs and tasks.
     pub stopping: Latch,
+    pub(crate) backlog: crate::lifecycle::backlog::Backlog,
     /// Requests a check of the cluster version: members changed, or this member became leader.
     pub versions: Notify,
     /// The members have changed, or a snapshot was installed.

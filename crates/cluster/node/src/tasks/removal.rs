@@ -1,5 +1,6 @@
 //! Stops a member that was removed from the cluster.
 
+use crate::lifecycle::shutdown::Stop;
 use crate::state::inner::NodeInner;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,5 +25,5 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         () = tokio::time::sleep(STOP_DELAY) => {}
         () = node.stopping() => return,
     }
-    node.shut_down(false).await;
+    node.shut_down(Stop::Halt).await;
 }

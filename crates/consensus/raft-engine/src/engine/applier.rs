@@ -269,6 +269,8 @@ impl Applier {
         if count == 0 {
             return Ok(());
         }
+        // A change is the last entry of its group.
+        let change = change.filter(|_| self.deferred.is_none());
         let change = match (change, result, next) {
             (None, _, _) => None,
             (Some(change), ConfChangeResult::Accepted, Some(next)) => {

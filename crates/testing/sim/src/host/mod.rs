@@ -51,6 +51,8 @@ pub struct Delays {
     pub apply_delay: Nanos,
     /// Nothing is applied before this time.
     pub store_stalled_until: Nanos,
+    /// The process stops in order, in the middle of its next backlog.
+    pub(crate) stops_in_backlog: bool,
 }
 
 pub struct Host {

@@ -105,6 +105,10 @@ impl Simulation {
             return;
         };
         match fault {
+            Fault::Kill if self.stops_in_order => {
+                self.record(&format!("h{id} will stop in order"));
+                self.hosts[id].delays.stops_in_backlog = true;
+            }
             Fault::Kill | Fault::Power => {
                 let power = fault == Fault::Power;
                 self.record(&format!(

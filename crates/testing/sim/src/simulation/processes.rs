@@ -146,6 +146,10 @@ impl Simulation {
                     .and_then(|()| history.commits.applying(id, entry));
             }
         }
+        let stops = host.delays.stops_in_backlog && process.parts.engine.applying().count() > 1;
+        if stops {
+            process.parts.leave_backlog();
+        }
         process.finish_apply(now, &host.clock);
         let node = process.node.clone();
         if !is_established && node.is_leader() && node.term().0 == term {
@@ -154,7 +158,24 @@ impl Simulation {
         self.judge(own, check);
         self.on_progress(own, &node);
         self.check_digests(number);
+        if stops {
+            return self.stop_in_order(number);
+        }
         self.wake(number, now);
+    }
+
+    /// Ends a process after it has flushed its store, and starts it again later.
+    fn stop_in_order(&mut self, number: usize) {
+        self.record(&format!("h{number} stops in order"));
+        self.count("stops with a backlog");
+        let host = &mut self.hosts[number];
+        host.delays.stops_in_backlog = false;
+        if let Some(process) = &host.process {
+            let node = process.node.clone();
+            process.run_now(async move { node.halt().await });
+        }
+        self.crash(number, false);
+        self.restart(number);
     }
 
     /// Compares the states that the store of a host has had since the last call with those of the others.
