@@ -132,7 +132,15 @@ impl Engine {
     /// Opens or creates a store.
     pub fn open(self, path: &Path) -> storage::Result<Arc<dyn Backend>> {
         match self {
-            Engine::RocksDb => rocksdb(path),
+            Engine::RocksDb => rocksdb(path, true),
+            Engine::Fjall => fjall(path),
+        }
+    }
+
+    /// Creates the store of a new member. Its log needs no bandwidth yet, so the writes have no rate limit.
+    pub fn create_for_restore(self, path: &Path) -> storage::Result<Arc<dyn Backend>> {
+        match self {
+            Engine::RocksDb => rocksdb(path, false),
             Engine::Fjall => fjall(path),
         }
     }
@@ -144,16 +152,18 @@ pub fn open_store(path: &Path) -> storage::Result<Arc<dyn Backend>> {
 }
 
 #[cfg(feature = "rocksdb")]
-fn rocksdb(path: &Path) -> storage::Result<Arc<dyn Backend>> {
+fn rocksdb(path: &Path, limits_rate: bool) -> storage::Result<Arc<dyn Backend>> {
+    let default = storage_rocksdb::Options::default();
     let options = storage_rocksdb::Options {
         memory_bytes: STORE_BYTES,
-        ..storage_rocksdb::Options::default()
+        background_bytes_per_second: default.background_bytes_per_second.filter(|_| limits_rate),
+        ..default
     };
     storage_rocksdb::open(path, options)
 }
 
 #[cfg(not(feature = "rocksdb"))]
-fn rocksdb(path: &Path) -> storage::Result<Arc<dyn Backend>> {
+fn rocksdb(path: &Path, _limits_rate: bool) -> storage::Result<Arc<dyn Backend>> {
     Err(unsupported_engine(path, "RocksDB: give --storage-backend fjall"))
 }
 

@@ -12,9 +12,20 @@ impl BboltReader {
         reader.check()
     }
 
+    /// Like [`BboltReader::check_with_progress`], for a database that is restored next. The restore checks the rows of
+    /// the bucket `key`.
+    #[doc(hidden)]
+    pub fn check_before_restore(&self, progress: Progress) -> Result<Vec<String>> {
+        self.observed(progress)?.check_without_rows_of(Some(b"key"))
+    }
+
     /// Reads the whole database. Returns the inconsistencies, worded as in bbolt. Returns an error if contents cannot
     /// be read.
     pub fn check(&self) -> Result<Vec<String>> {
+        self.check_without_rows_of(None)
+    }
+
+    fn check_without_rows_of(&self, skipped: Option<&[u8]>) -> Result<Vec<String>> {
         let pages = usize::try_from(self.meta().pages).map_err(|_| Error::NoDatabase)?;
         let mut check = Check {
             database: self,
@@ -46,6 +57,9 @@ impl BboltReader {
         }
         // Reading the rows checks their order.
         for name in self.buckets()? {
+            if skipped == Some(&name) {
+                continue;
+            }
             let mut rows = self.bucket(&name)?;
             while rows.next()?.is_some() {}
         }
@@ -85,6 +99,7 @@ impl Check<'_> {
             if !self.mark_used(id, self.database.page_span(&page)) {
                 continue;
             }
+            let children = pending.len();
             for at in 0..page.count() {
                 match page.kind() {
                     PageType::Branch => pending.push(page.child(at)?.1),
@@ -103,6 +118,8 @@ impl Check<'_> {
                     }
                 }
             }
+            // The first child comes next, so that the file is mostly read forwards, and the kernel can read ahead.
+            pending[children..].reverse();
         }
         Ok(())
     }

@@ -191,13 +191,13 @@ impl BboltReader {
 
     /// Reads a page with its overflow pages.
     pub(crate) fn page(&self, id: u64) -> Result<Page> {
-        let mut head = [0; HEADER_BYTES];
         if id < 2 || id >= self.meta.pages {
             return Err(corrupt(id, "reference to an invalid page id"));
         }
         let at = id * self.page_bytes as u64;
-        self.file.read_exact_at(&mut head, at).map_err(Error::Read)?;
-        let header = Header::parse(&head).ok_or(Error::NoDatabase)?;
+        let mut bytes = vec![0; self.page_bytes];
+        self.file.read_exact_at(&mut bytes, at).map_err(Error::Read)?;
+        let header = Header::parse(&bytes).ok_or(Error::NoDatabase)?;
         if header.id != id {
             return Err(corrupt(id, format!("header has page id {}", header.id)));
         }
@@ -205,8 +205,11 @@ impl BboltReader {
         if pages > self.meta.pages - id {
             return Err(corrupt(id, "overflow pages are beyond the end of the file"));
         }
-        let mut bytes = vec![0; pages as usize * self.page_bytes];
-        self.file.read_exact_at(&mut bytes, at).map_err(Error::Read)?;
+        bytes.resize(pages as usize * self.page_bytes, 0);
+        let (overflow, overflow_at) = (&mut bytes[self.page_bytes..], at + self.page_bytes as u64);
+        self.file
+            .read_exact_at(overflow, overflow_at)
+            .map_err(Error::Read)?;
         if let Some(progress) = &self.progress {
             let len = bytes.len() as u64;
             let read = self.read.fetch_add(len, Ordering::Relaxed) + len;

@@ -4,17 +4,14 @@ use crate::database::BboltReader;
 use crate::history::parse_version_key;
 use crate::{Error, Result};
 use bytes::Bytes;
+use model::Revision;
 use model::pb::etcdserverpb::AlarmMember;
-use model::{KeyRange, Revision};
-use mvcc::{Read, Store, Writer};
+use mvcc::BulkLoad;
 use prost::Message;
 use std::collections::HashSet;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use storage::{Backend, Batch, ColumnFamily};
 
-/// Bytes of uncommitted rows from which a batch is written.
-const BATCH_BYTES: usize = 8 << 20;
 /// Maximum number of lease attachments in one batch.
 const BATCH_ROWS: usize = 10_000;
 
@@ -37,11 +34,10 @@ impl BboltReader {
     /// `bump` is added to the newest revision, and everything before the result is compacted. So a client that has seen
     /// newer revisions than those of the database never sees a revision twice.
     pub fn restore(&self, backend: Arc<dyn Backend>, bump: u64, rows: Batch) -> Result<Restored> {
-        let (store, mut writer) = Store::open(backend.clone(), mvcc::Options::default())?;
-        if writer.revision() != Revision::EMPTY_STORE {
+        let Some(mut load) = BulkLoad::begin(&*backend, self.bytes())? else {
             return Err(Error::Corrupt("restore requires an empty store".into()));
-        }
-        let (newest, compacted) = self.import_keys(&mut writer)?;
+        };
+        let (newest, compacted) = self.position()?;
         let (newest, compacted) = match i64::try_from(bump) {
             Ok(0) => (newest, compacted),
             Ok(bump) => {
@@ -51,15 +47,25 @@ impl BboltReader {
             }
             Err(_) => return Err(Error::Corrupt("revision bump is too large".into())),
         };
-        writer.import_position(newest, compacted)?;
-        writer.commit()?;
+        self.import_keys(&mut load)?;
 
         let mut batch = Batch::new();
         let leases = self.leases(&mut batch)?;
         self.auth(&mut batch)?;
         self.cluster(&mut batch)?;
         backend.write(batch)?;
-        let keys = attach_keys(&store, &*backend, &leases)?;
+        let mut attachments = Vec::new();
+        let keys = load.finish(newest, compacted, &mut |key, lease| {
+            // As in etcd, keys of a lease that does not exist remain without it.
+            if leases.contains(&lease) {
+                attachments.push((lease as u64, Bytes::from([&lease.to_be_bytes(), key].concat())));
+            }
+            if attachments.len() == BATCH_ROWS {
+                attach(&*backend, &mut attachments)?;
+            }
+            Ok(())
+        })?;
+        attach(&*backend, &mut attachments)?;
         // The applied index must not become durable before the data that it covers.
         backend.flush()?;
         backend.write(rows)?;
@@ -71,8 +77,7 @@ impl BboltReader {
         })
     }
 
-    fn import_keys(&self, writer: &mut Writer) -> Result<(Revision, Revision)> {
-        let (newest, compacted) = self.position()?;
+    fn import_keys(&self, load: &mut BulkLoad<'_>) -> Result<()> {
         let mut rows = self.rows("key")?;
         while let Some((key, value)) = rows.next()? {
             let (at, kind) = parse_version_key(key)?;
@@ -80,12 +85,9 @@ impl BboltReader {
             if value.is_empty() {
                 continue;
             }
-            writer.import(at, kind, value)?;
-            if writer.pending_bytes() > BATCH_BYTES {
-                writer.commit()?;
-            }
+            load.add(at, kind, value)?;
         }
-        Ok((newest, compacted))
+        Ok(())
     }
 
     /// Restores leases with their full TTL.
@@ -136,29 +138,15 @@ impl BboltReader {
     }
 }
 
-/// Attaches live keys to their leases. Returns the number of live keys.
-fn attach_keys(store: &Store, backend: &dyn Backend, leases: &HashSet<i64>) -> Result<u64> {
-    let mut keys = 0;
+/// Writes and removes rows of `lease_keys`, each with its lease. They come in the order of their keys.
+fn attach(backend: &dyn Backend, attachments: &mut Vec<(u64, Bytes)>) -> storage::Result<()> {
+    // The engine ingests sorted rows faster.
+    attachments.sort_by_key(|(lease, _)| *lease);
     let mut batch = Batch::new();
-    let mut result = Ok(());
-    store.view().scan(&KeyRange::all(), &mut |kv| {
-        keys += 1;
-        // As in etcd, keys of a lease that does not exist remain without it.
-        if leases.contains(&kv.lease) {
-            let key = [&kv.lease.to_be_bytes(), &kv.key[..]].concat();
-            put(&mut batch, ColumnFamily::LeaseKeys, &key, b"");
-        }
-        if batch.ops().len() == BATCH_ROWS {
-            result = backend.write(std::mem::take(&mut batch));
-        }
-        match result {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(_) => ControlFlow::Break(()),
-        }
-    })?;
-    result?;
-    backend.write(batch)?;
-    Ok(keys)
+    for (_, row) in attachments.drain(..) {
+        batch.put(ColumnFamily::LeaseKeys, row, Bytes::new());
+    }
+    backend.write(batch)
 }
 
 fn put(batch: &mut Batch, family: ColumnFamily, key: &[u8], value: &[u8]) {

@@ -116,6 +116,7 @@ pub use read::metered_view::MeteredView;
 pub use read::view::{RangeChunk, View};
 pub use read::{Read, ReadMemory};
 pub use store::Store;
+pub use write::bulk_load::{BulkLoad, BulkLoadBug};
 pub use write::tx::Tx;
 pub use write::undo::SpillBug;
 pub use write::writer::Writer;

@@ -25,8 +25,13 @@ pub struct Options {
 impl Options {
     /// Returns the keys per chunk of the count index.
     pub(crate) fn keys_per_chunk(&self, counts: &KeyCountIndex) -> u64 {
+        self.keys_per_chunk_at(counts.total())
+    }
+
+    /// Returns the same for a store with this many live keys.
+    pub(crate) fn keys_per_chunk_at(&self, live_keys: u64) -> u64 {
         let chosen = self.chunk_keys.map(|keys| u64::from(keys.max(1)));
-        chosen.unwrap_or_else(|| (counts.total().isqrt() / 8).clamp(32, 512))
+        chosen.unwrap_or_else(|| (live_keys.isqrt() / 8).clamp(32, 512))
     }
 
     pub(crate) fn large_value(&self) -> usize {

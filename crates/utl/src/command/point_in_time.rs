@@ -33,11 +33,12 @@ pub fn run(flags: &PointInTime) -> Result {
     let failed =
         |error: std::io::Error| Failure::io(format!("{}: {}", parent.display(), ctl::go::io_error(&error)));
     let temporary = source::temporary_dir(Some(parent))?;
-    let replay = |engine| source::replay(&flags.source, &request, temporary.path(), engine);
     let Some(output) = &flags.output else {
-        return restore::from_replay(replay(flags.member.storage_backend)?, &flags.member);
+        let create = |path: &Path| flags.member.storage_backend.create_for_restore(path);
+        let replay = source::replay_with(&flags.source, &request, temporary.path(), &create)?;
+        return restore::from_replay(replay, &flags.member);
     };
-    let replay = replay(Engine::DEFAULT)?;
+    let replay = source::replay(&flags.source, &request, temporary.path(), Engine::DEFAULT)?;
 
     let snapshot = temporary.path().join("snapshot.db");
     let mut file = std::fs::OpenOptions::new()

@@ -1,17 +1,19 @@
 //! `snapshot restore`
 
+mod target;
+
 use crate::cli::{NewMember, Restore};
 use crate::directory::open_database;
 use crate::{Result, log, progress, source};
-use backup::{BboltReader, Restored};
+use backup::{BboltReader, Progress, Restored};
 use ctl::Failure;
 use membership::{Cluster, InitialCluster, check_urls};
 use restore::Replay;
-use std::fs::{self, File};
-use std::os::unix::fs::DirBuilderExt;
+use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::thread::JoinHandle;
 use std::time::Duration;
-use support::fs::sync_dir;
+use target::Target;
 
 pub fn run(flags: &Restore, timeout: Duration) -> Result {
     let [snapshot] = &flags.args[..] else {
@@ -38,22 +40,32 @@ fn create_member(snapshot: &Path, flags: &NewMember, skip_hash_check: bool, time
     let plan = Plan::new(flags)?;
     let fields = [
         ("path", &snapshot.display().to_string()[..]),
-        ("wal-dir", &plan.wal_dir.display().to_string()),
-        ("data-dir", &plan.data_dir.display().to_string()),
+        ("wal-dir", &plan.target.wal_dir.display().to_string()),
+        ("data-dir", &plan.target.data_dir.display().to_string()),
     ];
     log("info", "restoring snapshot", &fields);
-    let database = open(snapshot, skip_hash_check, timeout)?;
-    log_bump(
-        database.position().map_err(Failure::error)?.0.0,
-        flags.bump_revision,
-    );
-    plan.make_store(|path| {
-        let backend = flags.storage_backend.open(path).map_err(Failure::error)?;
-        let database = database.with_progress(progress::bar("restoring"));
-        let restored = plan.member.fill_store(&database, backend, flags.bump_revision);
-        restored.map_err(Failure::error)
+    let hash = HashCheck::start(snapshot, skip_hash_check)?;
+    let checked = open_checked(snapshot, timeout, BboltReader::check_before_restore).and_then(|database| {
+        let (newest, _) = database.position().map_err(Failure::error)?;
+        log_bump(newest.0, flags.bump_revision);
+        Ok(database)
+    });
+    let database = match checked {
+        Ok(database) => database,
+        Err(error) => return hash.finish(Err(error)),
+    };
+    plan.create(|path| {
+        let fill = || {
+            let backend = flags
+                .storage_backend
+                .create_for_restore(path)
+                .map_err(Failure::error)?;
+            let database = database.with_progress(progress::bar("restoring"));
+            let restored = plan.member.fill_store(&database, backend, flags.bump_revision);
+            restored.map_err(Failure::error)
+        };
+        hash.finish(fill())
     })?;
-    plan.make_log()?;
     log("info", "restored snapshot", &fields);
     Ok(())
 }
@@ -62,18 +74,17 @@ fn create_member(snapshot: &Path, flags: &NewMember, skip_hash_check: bool, time
 pub fn from_replay(replay: Replay, flags: &NewMember) -> Result {
     let plan = Plan::new(flags)?;
     let fields = [
-        ("wal-dir", &plan.wal_dir.display().to_string()[..]),
-        ("data-dir", &plan.data_dir.display().to_string()),
+        ("wal-dir", &plan.target.wal_dir.display().to_string()[..]),
+        ("data-dir", &plan.target.data_dir.display().to_string()),
     ];
     log("info", "restoring snapshot", &fields);
     log_bump(replay.revision(), flags.bump_revision);
     let rows = plan.member.rows(&replay.members()).map_err(Failure::error)?;
-    plan.make_store(|path| {
+    plan.create(|path| {
         replay
             .into_store(path, flags.bump_revision, rows)
             .map_err(source::failure)
     })?;
-    plan.make_log()?;
     log("info", "restored snapshot", &fields);
     Ok(())
 }
@@ -101,18 +112,51 @@ fn log_bump(newest: i64, bump: u64) {
 
 /// Opens the snapshot after checking its hash and its pages.
 pub(crate) fn open(path: &Path, skip_hash_check: bool, timeout: Duration) -> Result<BboltReader> {
-    if !skip_hash_check {
-        let failed = |error: &std::io::Error| {
-            let reason = ctl::go::io_error(error);
+    HashCheck::start(path, skip_hash_check)?.finish(open_checked(
+        path,
+        timeout,
+        BboltReader::check_with_progress,
+    ))
+}
+
+/// Verifies the hash of a snapshot on another thread, because that can take as long as the restore.
+struct HashCheck(Option<JoinHandle<backup::Result<()>>>);
+
+impl HashCheck {
+    fn start(path: &Path, is_skipped: bool) -> Result<HashCheck> {
+        if is_skipped {
+            return Ok(HashCheck(None));
+        }
+        let mut file = File::open(path).map_err(|error| {
+            let reason = ctl::go::io_error(&error);
             Failure::error(format!("open {}: {reason}", path.display()))
-        };
-        let mut file = File::open(path).map_err(|error| failed(&error))?;
-        backup::verify_hash_with_progress(&mut file, &progress::bar("verifying")).map_err(Failure::error)?;
+        })?;
+        backup::hashed_bytes(&file).map_err(Failure::error)?;
+        let thread = std::thread::Builder::new().spawn(move || backup::verify_hash(&mut file));
+        let thread = thread.map_err(|error| Failure::error(format!("cannot start a thread: {error}")))?;
+        Ok(HashCheck(Some(thread)))
     }
+
+    /// Returns the result of other work on the snapshot, if the hash is right. A wrong hash explains any other error.
+    fn finish<T>(self, result: Result<T>) -> Result<T> {
+        if let Some(thread) = self.0 {
+            let _verifying = progress::bar("verifying");
+            let verified = thread
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            verified.map_err(Failure::error)?;
+        }
+        result
+    }
+}
+
+fn open_checked(
+    path: &Path,
+    timeout: Duration,
+    check: fn(&BboltReader, Progress) -> backup::Result<Vec<String>>,
+) -> Result<BboltReader> {
     let database = open_database(path, timeout)?;
-    let wrong = database
-        .check_with_progress(progress::bar("checking"))
-        .map_err(Failure::error)?;
+    let wrong = check(&database, progress::bar("checking")).map_err(Failure::error)?;
     if let Some(first) = wrong.first() {
         return Err(Failure::error(format!(
             "the snapshot is corrupt ({first}, and {} more errors). Restore from another one",
@@ -132,8 +176,7 @@ fn to_failure(error: membership::Error) -> Failure {
 
 /// Identity and directories of the new member.
 struct Plan {
-    data_dir: PathBuf,
-    wal_dir: PathBuf,
+    target: Target,
     member: data_dir::NewMember,
 }
 
@@ -149,40 +192,18 @@ impl Plan {
             .ok_or_else(|| Failure::error("this member is missing in --initial-cluster"))?;
         let default = || PathBuf::from(format!("{}.etcd", flags.name));
         let data_dir = flags.data_dir.clone().unwrap_or_else(default);
-        if data_dir.exists() && !is_empty(&data_dir) {
-            return Err(Failure::error(format!(
-                "data-dir {:?} not empty or could not be read",
-                data_dir.display().to_string()
-            )));
-        }
-        let wal_dir = match &flags.wal_dir {
-            Some(dir) if dir.exists() => {
-                return Err(Failure::error(format!(
-                    "wal-dir {:?} exists",
-                    dir.display().to_string()
-                )));
-            }
-            Some(dir) => dir.clone(),
-            None => data_dir.join("member/wal"),
-        };
         Ok(Plan {
-            data_dir,
-            wal_dir,
+            target: Target::new(data_dir, flags.wal_dir.clone())?,
             member: data_dir::NewMember { cluster, own },
         })
     }
 
-    /// Creates the store under a temporary name and renames it when it is complete.
-    fn make_store(&self, create: impl FnOnce(&Path) -> Result<Restored>) -> Result {
-        let member = self.data_dir.join("member");
-        let unfinished = member.join("store.unfinished");
-        make_dir(&self.data_dir)?;
-        data_dir::create_for_restore(&self.data_dir).map_err(Failure::io)?;
-        let restored = create(&unfinished)?;
-        fs::rename(&unfinished, member.join("store"))
-            .and_then(|()| sync_dir(&member))
-            .and_then(|()| sync_dir(&self.data_dir))
-            .map_err(|error| Failure::io(ctl::go::io_error(&error)))?;
+    /// Creates the store with `fill`, and a Raft log that contains only the additions of all members.
+    fn create(&self, fill: impl FnOnce(&Path) -> Result<Restored>) -> Result {
+        let restored = self.target.create(fill, |dir| {
+            let created = self.member.create_log(dir, wal::Options::default());
+            created.map_err(Failure::error)
+        })?;
         log(
             "info",
             "restored keys",
@@ -205,30 +226,4 @@ impl Plan {
         }
         Ok(())
     }
-
-    /// Creates a Raft log that contains only the additions of all members.
-    fn make_log(&self) -> Result {
-        if let Some(parent) = self.wal_dir.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-            make_dir(parent)?;
-        }
-        let created = self.member.create_log(&self.wal_dir, wal::Options::default());
-        created.map_err(Failure::error)
-    }
-}
-
-/// Returns whether a directory has nothing but what a new file system has, and data that was set aside.
-fn is_empty(dir: &Path) -> bool {
-    let is_ignored = |name: &str| name == "lost+found" || crate::member::aside_number(name).is_some();
-    fs::read_dir(dir).is_ok_and(|mut entries| {
-        entries.all(|entry| entry.is_ok_and(|entry| is_ignored(&entry.file_name().to_string_lossy())))
-    })
-}
-
-/// Creates a directory that only its owner can read.
-fn make_dir(path: &Path) -> Result {
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    made.map_err(|error| {
-        let reason = ctl::go::io_error(&error);
-        Failure::io(format!("mkdir {}: {reason}", path.display()))
-    })
 }

@@ -78,7 +78,7 @@ impl Database {
     fn check_pages(&self) -> Result<()> {
         let violations = self
             .reader
-            .check_with_progress(log_progress("checking"))
+            .check_before_restore(log_progress("checking"))
             .at(&self.path)?;
         match violations.first() {
             Some(first) => fail!(

@@ -100,7 +100,8 @@ fn pieces(reader: &Reader<'_>, fence: &Bytes, end: Option<&[u8]>, keys: u64) -> 
     Ok(pieces)
 }
 
-fn put(batch: &mut Batch, fence: &[u8], count: u64) {
+/// Adds the row of one chunk.
+pub(crate) fn put(batch: &mut Batch, fence: &[u8], count: u64) {
     batch.put(ColumnFamily::Counts, row_key(fence), count.to_be_bytes().to_vec());
 }
 

@@ -3,6 +3,7 @@
 use crate::compaction::revision_set::SUB_MAX;
 use crate::counts::copies::CountHistory;
 use crate::format::kv::Fields;
+use crate::format::meta::StoreMeta;
 use crate::format::{EncodedChange, PreviousVersion, ReplacedRow, Row};
 use crate::{Error, ImportBug, Result, Writer};
 use bytes::Bytes;
@@ -34,6 +35,76 @@ impl Writer {
     /// Fails if either revision would decrease, if `compacted` is above `revision`, or if a readable version deletes a
     /// key that does not exist.
     pub fn import_position(&mut self, revision: Revision, compacted: Revision) -> Result<()> {
+        self.imported.set_position(&mut self.meta, revision, compacted)?;
+        self.has_import = true;
+        Ok(())
+    }
+
+    fn import_version(&mut self, at: RevisionKey, kind: EventKind, kv: &[u8]) -> Result<()> {
+        let fields = self.imported.check(self.revision(), at, kind, kv)?;
+        let base = self.base();
+        let row = self.reader(&base, self.revision()).row(fields.key)?;
+        let superseded = row.as_deref().map(superseded).transpose()?;
+        let encoded = EncodedChange::encode(kind, at, superseded, &fields);
+        self.add(kind, at, superseded, encoded, Bytes::new())?;
+        self.imported.add(at, kind, superseded);
+        self.has_import = true;
+        self.count_history = CountHistory::default();
+        self.meta.revision = at.main;
+        Ok(())
+    }
+}
+
+/// Validates the versions of an import.
+#[derive(Default)]
+pub(super) struct Imported {
+    last: RevisionKey,
+    /// Last deletion of a key that did not exist. Valid only if the deleted version was compacted away.
+    orphan_delete: Option<RevisionKey>,
+}
+
+impl Imported {
+    /// Returns the fields to store for the next version of a store at `revision`.
+    pub(super) fn check<'a>(
+        &self,
+        revision: Revision,
+        at: RevisionKey,
+        kind: EventKind,
+        kv: &'a [u8],
+    ) -> Result<Fields<'a>> {
+        let error = |what: &str| Error::Import(format!("version {}/{}: {what}", at.main, at.sub));
+        let given = Fields::parse(kv).map_err(|_| error("invalid KeyValue"))?;
+        if at <= self.last || at.main < revision || !(0..=SUB_MAX).contains(&at.sub) {
+            return Err(error("out of revision order"));
+        }
+        if given.key.is_empty() {
+            return Err(error("empty key"));
+        }
+        match kind {
+            EventKind::Put if given.modified != at.main.0 => Err(error("mod_revision does not match")),
+            EventKind::Put => Ok(given),
+            EventKind::Delete => Ok(Fields {
+                key: given.key,
+                modified: at.main.0,
+                ..Fields::default()
+            }),
+        }
+    }
+
+    pub(super) fn add(&mut self, at: RevisionKey, kind: EventKind, superseded: Option<ReplacedRow>) {
+        self.last = at;
+        if kind == EventKind::Delete && !matches!(superseded, Some(ReplacedRow::Version(_))) {
+            self.orphan_delete = Some(at);
+        }
+    }
+
+    /// See [`Writer::import_position`].
+    pub(super) fn set_position(
+        &self,
+        meta: &mut StoreMeta,
+        revision: Revision,
+        compacted: Revision,
+    ) -> Result<()> {
         if let Some(at) = self.orphan_delete
             && at.main > compacted
         {
@@ -42,56 +113,17 @@ impl Writer {
                 at.main, at.sub
             )));
         }
-        if revision < self.revision() || compacted < self.compacted() || compacted > revision {
+        if revision < meta.revision || compacted < meta.compacted || compacted > revision {
             return Err(Error::Import(format!(
                 "revision {revision}, compacted {compacted}, does not follow revision {}, compacted {}",
-                self.revision(),
-                self.compacted()
+                meta.revision, meta.compacted
             )));
         }
-        self.has_import = true;
-        self.meta.revision = revision;
-        if compacted > self.meta.compacted {
-            self.meta.previous = previous_of_import(compacted);
-            self.meta.compacted = compacted;
+        meta.revision = revision;
+        if compacted > meta.compacted {
+            meta.previous = previous_of_import(compacted);
+            meta.compacted = compacted;
         }
-        Ok(())
-    }
-
-    fn import_version(&mut self, at: RevisionKey, kind: EventKind, kv: &[u8]) -> Result<()> {
-        let error = |what: &str| Error::Import(format!("version {}/{}: {what}", at.main, at.sub));
-        let given = Fields::parse(kv).map_err(|_| error("invalid KeyValue"))?;
-        if at <= self.last_import || at.main < self.revision() || !(0..=SUB_MAX).contains(&at.sub) {
-            return Err(error("out of revision order"));
-        }
-        if given.key.is_empty() {
-            return Err(error("empty key"));
-        }
-        let fields = match kind {
-            EventKind::Put if given.modified != at.main.0 => {
-                return Err(error("mod_revision does not match"));
-            }
-            EventKind::Put => given,
-            EventKind::Delete => Fields {
-                key: given.key,
-                modified: at.main.0,
-                ..Fields::default()
-            },
-        };
-        let base = self.base();
-        let superseded = match self.reader(&base, self.revision()).row(given.key)? {
-            None => None,
-            Some(row) => Some(superseded(&row)?),
-        };
-        let encoded = EncodedChange::encode(kind, at, superseded, &fields);
-        self.add(kind, at, superseded, encoded, Bytes::new())?;
-        self.last_import = at;
-        self.has_import = true;
-        self.count_history = CountHistory::default();
-        if kind == EventKind::Delete && !matches!(superseded, Some(ReplacedRow::Version(_))) {
-            self.orphan_delete = Some(at);
-        }
-        self.meta.revision = at.main;
         Ok(())
     }
 }
@@ -104,7 +136,7 @@ fn previous_of_import(compacted: Revision) -> Revision {
     compacted
 }
 
-fn superseded(row: &[u8]) -> Result<ReplacedRow> {
+pub(super) fn superseded(row: &[u8]) -> Result<ReplacedRow> {
     let row = Row::parse(row)?;
     let at = row.at()?;
     Ok(if row.is_live() {

@@ -1,5 +1,6 @@
 //! The single writer: requests, their uncommitted changes, and the commit.
 
+pub(crate) mod bulk_load;
 mod import;
 pub(crate) mod overlay;
 pub(crate) mod prefetched;

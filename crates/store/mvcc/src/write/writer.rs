@@ -1,5 +1,6 @@
 //! The single writer, which commits the changes of many requests as one batch.
 
+use super::import::Imported;
 use super::overlay::{Overlay, Version};
 use super::prefetched::PrefetchedRows;
 use super::undo;
@@ -67,10 +68,7 @@ pub struct Writer {
     pub(super) unwritten_bytes: usize,
     /// The last revision that was too large for `changes`, until it is taken.
     pub(crate) large: Option<(Revision, KeySpan)>,
-    /// Last imported version.
-    pub(super) last_import: RevisionKey,
-    /// Last imported deletion of a key that did not exist. Valid only if the deleted version was compacted away.
-    pub(super) orphan_delete: Option<RevisionKey>,
+    pub(super) imported: Imported,
     /// Changes of live keys, if they are counted, and the request to do so.
     usage: Option<(UsageChanges, Arc<Vec<Bytes>>)>,
     pub(super) failed: bool,
@@ -102,8 +100,7 @@ impl Writer {
             changes: Vec::new(),
             unwritten_bytes: 0,
             large: None,
-            last_import: RevisionKey::default(),
-            orphan_delete: None,
+            imported: Imported::default(),
             usage: None,
             failed: false,
         }

@@ -202,7 +202,7 @@ pub fn is_kept(model: &Model, event: &Event) -> bool {
         || newest == Some(event) && (event.kind == EventKind::Put || event.revision == model.compacted)
 }
 
-fn import(fixture: &mut Fixture, event: &Event) -> Result<(), Error> {
+pub fn import(fixture: &mut Fixture, event: &Event) -> Result<(), Error> {
     let at = RevisionKey {
         main: Revision(event.revision),
         sub: event.sub,

@@ -2,6 +2,7 @@
 //! whole history.
 
 mod browse;
+mod bulk_load;
 mod compaction;
 mod engines;
 mod faults;
