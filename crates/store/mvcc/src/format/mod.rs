@@ -279,13 +279,22 @@ pub(crate) fn current_row(row: &Bytes, large: usize) -> Result<Bytes> {
     if row.len() < large {
         return Ok(row.clone());
     }
+    Ok(without_value_from(row, large)?.unwrap_or_else(|| row.clone()))
+}
+
+/// Returns a row of `current` without its value; `None` if it has none.
+pub(crate) fn without_value(row: &[u8]) -> Result<Option<Bytes>> {
+    without_value_from(row, 1)
+}
+
+fn without_value_from(row: &[u8], large: usize) -> Result<Option<Bytes>> {
     let parsed = Row::parse(row)?;
     let fields = Fields::parse(parsed.kv)?;
     let Ok(kv_len) = u32::try_from(parsed.kv.len()) else {
-        return Ok(row.clone());
+        return Ok(None);
     };
     if !parsed.is_live() || fields.value.is_empty() || fields.value.len() < large {
-        return Ok(row.clone());
+        return Ok(None);
     }
     let head = Fields { value: &[], ..fields };
     let mut out = BytesMut::with_capacity(head.encoded_len() + SEPARATED_TRAILER_LEN);
@@ -293,7 +302,7 @@ pub(crate) fn current_row(row: &Bytes, large: usize) -> Result<Bytes> {
     out.put_u32(kv_len);
     out.put_u64(parsed.sub as u64 | VALUE_SEPARATED);
     out.put_u8(SUB_WIDE);
-    Ok(out.freeze())
+    Ok(Some(out.freeze()))
 }
 
 /// Returns the row of `current` for a live version, including its value.

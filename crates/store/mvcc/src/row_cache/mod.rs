@@ -53,6 +53,29 @@ pub(crate) struct CachedBackend {
     options: Options,
 }
 
+/// The keys whose rows in `current` may lack a small value. Loading the cache completes them.
+pub(crate) struct SeparatedKeys {
+    from: Option<Bytes>,
+    until: End,
+}
+
+impl SeparatedKeys {
+    pub(crate) fn load(engine: &dyn Backend) -> Result<SeparatedKeys> {
+        let from = engine.get(ColumnFamily::Meta, SEPARATED_FROM_KEY)?;
+        let until = match from {
+            Some(_) => engine
+                .get(ColumnFamily::Meta, INLINE_FROM_KEY)?
+                .map_or(End::Unbounded, End::Before),
+            None => End::Before(Bytes::new()),
+        };
+        Ok(SeparatedKeys { from, until })
+    }
+
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+        self.from.as_ref().is_some_and(|from| from <= key) && self.until.is_after(key)
+    }
+}
+
 /// Lets the writer prepare lookups without the lock of the [`CachedBackend`].
 pub(crate) struct CacheWarmer(Option<Arc<RwLock<Table>>>);
 
@@ -68,17 +91,11 @@ impl CacheWarmer {
 impl CachedBackend {
     /// Begins with an empty cache.
     pub fn open(engine: Arc<dyn Backend>, options: Options) -> Result<CachedBackend> {
-        let separated_from = engine.get(ColumnFamily::Meta, SEPARATED_FROM_KEY)?;
-        let separated_until = match separated_from {
-            Some(_) => engine
-                .get(ColumnFamily::Meta, INLINE_FROM_KEY)?
-                .map_or(End::Unbounded, End::Before),
-            None => End::Before(Bytes::new()),
-        };
+        let separated = SeparatedKeys::load(&*engine)?;
         Ok(CachedBackend {
             table: (options.row_cache_bytes > 0).then(Arc::default),
-            separated_until,
-            is_marked: separated_from.is_some_and(|key| key.is_empty()),
+            separated_until: separated.until,
+            is_marked: separated.from.is_some_and(|key| key.is_empty()),
             batch: 0,
             reserved_bytes: 0,
             engine,

@@ -8,8 +8,9 @@
 
 use crate::format::kv::Input;
 use crate::format::meta::{STORE_META_KEY, StoreMeta};
-use crate::format::{Row, current_row, first_key_of, row_with_value};
+use crate::format::{Row, first_key_of, row_with_value, without_value};
 use crate::read::version::read_from_log;
+use crate::row_cache::SeparatedKeys;
 use crate::{Error, Options, Result};
 use bytes::Bytes;
 use prost::encoding::encode_varint;
@@ -21,6 +22,10 @@ use storage::{Backend, Batch, ColumnFamily, Op, Snapshot};
 const RECORD_PREFIX: &[u8] = b"mvcc/undo/";
 /// Rows in one batch of a rollback.
 const BATCH_OPS: usize = if cfg!(debug_assertions) { 4 } else { 2000 };
+/// Rows that a cursor visits for each wanted one, before lookups are cheaper.
+const PASSED_ROWS_PER_KEY: usize = 4;
+/// Keys that are looked up together. The engine holds a block in memory for each.
+const LOOKUPS_MAX: usize = if cfg!(debug_assertions) { 3 } else { 128 };
 
 seeded_bugs::declare! {
     /// Bugs of large requests, which the model of the store must find.
@@ -37,6 +42,10 @@ seeded_bugs::declare! {
         CompactionPublishes,
         /// A watcher misses the events at the beginning of a part.
         PartSkipped,
+        /// An undo record has the next row in place of one that does not exist.
+        NeighbourRecorded,
+        /// An undo record lacks the rows that need lookups.
+        ScatteredRowsLost,
     }
 }
 
@@ -44,45 +53,95 @@ fn record_key(number: u64) -> Vec<u8> {
     [RECORD_PREFIX, &number.to_be_bytes()].concat()
 }
 
-/// Adds the undo record `number` to a batch that will be written together with rows for `keys` in `current`.
+/// Adds the undo record `number` to a batch that will be written together with rows for `keys` in `current`, which are in
+/// order.
 pub(super) fn add_record<'a>(
     batch: &mut Batch,
     keys: impl Iterator<Item = &'a Bytes>,
     before: &dyn Snapshot,
     number: u64,
 ) -> Result<()> {
-    let mut record = Vec::new();
-    let mut add = |family: ColumnFamily, key: &[u8], value: Option<&[u8]>| {
-        record.push((family as u8) << 1 | u8::from(value.is_some()));
-        for field in [key].into_iter().chain(value) {
-            encode_varint(field.len() as u64, &mut record);
-            record.extend_from_slice(field);
-        }
-    };
+    let mut record = Record::default();
+    let mut changed: [Vec<&[u8]>; ColumnFamily::ALL.len()] = Default::default();
     for op in batch.ops() {
         match op {
             Op::Put(ColumnFamily::Log, ..) => {}
-            Op::Put(family, key, _) | Op::Delete(family, key) => {
-                add(*family, key, before.get(*family, key)?.as_deref())
-            }
+            Op::Put(family, key, _) | Op::Delete(family, key) => changed[*family as usize].push(key),
             Op::DeleteRange(family, start, end) => {
                 let mut rows = before.scan(*family, (Bound::Included(start), Bound::Excluded(end)))?;
                 while let Some((key, value)) = rows.next()? {
-                    add(*family, key, Some(value));
+                    record.add(*family, key, Some(value))?;
                 }
             }
         }
     }
-    for key in keys {
-        let row = before.get(ColumnFamily::Current, key)?;
-        add(
-            ColumnFamily::Current,
-            key,
-            row.map(|row| current_row(&row, 1)).transpose()?.as_deref(),
-        );
+    for (family, mut keys) in ColumnFamily::ALL.into_iter().zip(changed) {
+        keys.sort_unstable();
+        record.look_up(before, family, &keys)?;
     }
-    batch.put(ColumnFamily::Meta, record_key(number), record);
+    let keys = Vec::from_iter(keys.map(|key| &key[..]));
+    let scanned = record.scan(before, ColumnFamily::Current, &keys)?;
+    record.look_up(before, ColumnFamily::Current, &keys[scanned..])?;
+    batch.put(ColumnFamily::Meta, record_key(number), record.0);
     Ok(())
+}
+
+/// An encoded undo record. All its rows are from one state, so their order does not matter.
+#[derive(Default)]
+struct Record(Vec<u8>);
+
+impl Record {
+    fn add(&mut self, family: ColumnFamily, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        let head = value
+            .filter(|_| family == ColumnFamily::Current)
+            .map(without_value);
+        let head = head.transpose()?.flatten();
+        self.0.push((family as u8) << 1 | u8::from(value.is_some()));
+        for field in [key].into_iter().chain(head.as_deref().or(value)) {
+            encode_varint(field.len() as u64, &mut self.0);
+            self.0.extend_from_slice(field);
+        }
+        Ok(())
+    }
+
+    /// Adds the rows of sorted keys with one cursor, while few other rows are between them, as in the deletion of a range.
+    /// Returns the number of keys that it has added.
+    #[seeded_bug(SpillBug::NeighbourRecorded, found == key => true)]
+    fn scan(&mut self, before: &dyn Snapshot, family: ColumnFamily, keys: &[&[u8]]) -> Result<usize> {
+        let Some((first, last)) = keys.first().zip(keys.last()) else {
+            return Ok(0);
+        };
+        let mut rows = before.scan(family, (Bound::Included(first), Bound::Included(last)))?;
+        let (mut row, mut passed) = (rows.next()?, 0);
+        for (added, &key) in keys.iter().enumerate() {
+            while row.is_some_and(|(found, _)| found < key) {
+                if passed > added * PASSED_ROWS_PER_KEY {
+                    return Ok(added);
+                }
+                passed += 1;
+                row = rows.next()?;
+            }
+            let value = row.filter(|&(found, _)| found == key).map(|(_, value)| value);
+            self.add(family, key, value)?;
+        }
+        Ok(keys.len())
+    }
+
+    #[seeded_bug(SpillBug::ScatteredRowsLost, return Ok(()))]
+    fn look_up(&mut self, before: &dyn Snapshot, family: ColumnFamily, keys: &[&[u8]]) -> Result<()> {
+        for keys in keys.chunks(LOOKUPS_MAX) {
+            let mut result = Ok(());
+            before.get_many(family, keys, &mut |position, value| {
+                if result.is_ok() {
+                    result = value
+                        .map_err(Error::from)
+                        .and_then(|value| self.add(family, keys[position], value));
+                }
+            });
+            result?;
+        }
+        Ok(())
+    }
 }
 
 /// Makes `batch` the last one of a request that has spilled `count` others.
@@ -103,8 +162,9 @@ pub(crate) fn roll_back(backend: &dyn Backend, options: Options) -> Result<()> {
     while backend.get(ColumnFamily::Meta, &record_key(count))?.is_some() {
         count += 1;
     }
+    let separated = SeparatedKeys::load(backend)?;
     for number in (0..count).rev() {
-        undo(backend, record_key(number), options)?;
+        undo(backend, record_key(number), &separated, options)?;
     }
     let meta = StoreMeta::decode(&head)?;
     delete_log_rows(backend, first_key_of(meta.revision.next()).encode().to_vec())?;
@@ -114,7 +174,12 @@ pub(crate) fn roll_back(backend: &dyn Backend, options: Options) -> Result<()> {
     Ok(backend.flush()?)
 }
 
-fn undo(backend: &dyn Backend, record_key: Vec<u8>, options: Options) -> Result<()> {
+fn undo(
+    backend: &dyn Backend,
+    record_key: Vec<u8>,
+    separated: &SeparatedKeys,
+    options: Options,
+) -> Result<()> {
     let snapshot = backend.snapshot()?;
     let record = snapshot.get(ColumnFamily::Meta, &record_key)?.unwrap_or_default();
     let (mut input, mut batch) = (Input(&record), Batch::new());
@@ -128,7 +193,9 @@ fn undo(backend: &dyn Backend, record_key: Vec<u8>, options: Options) -> Result<
             batch.delete(family, key);
         } else {
             let mut value = record.slice_ref(input.bytes()?);
+            // A read for each key would take longer than the request itself, which is repeated next.
             if family == ColumnFamily::Current
+                && !separated.contains(&key)
                 && let row = Row::parse(&value)?
                 && row.lacks_small_value(options.large_value())
             {
