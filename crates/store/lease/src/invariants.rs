@@ -14,6 +14,17 @@ impl Lessor {
     /// Panics if an invariant is violated.
     pub fn check_invariants(&self, now: Duration) {
         let now = nanos(now);
+        let keys = self
+            .leases
+            .values()
+            .filter_map(|state| state.keys.as_deref())
+            .flatten();
+        let bytes: usize = keys.map(|key| crate::lease_state::key_bytes(key)).sum();
+        assert!(
+            bytes == self.key_bytes,
+            "the keys take {bytes} bytes, not {}",
+            self.key_bytes
+        );
         if !self.primary {
             let timers = self.timers() + self.unscheduled.len();
             assert!(
@@ -85,6 +96,7 @@ mod tests {
         type Seed = (&'static str, fn(&mut Lessor));
         let seeds: &[Seed] = &[
             ("is not primary", |lessor| lessor.primary = false),
+            ("the keys take 0 bytes", |lessor| lessor.key_bytes += 1),
             ("has TTL 0", |lessor| {
                 lessor.leases.get_mut(&LeaseId(1)).unwrap().ttl = 0
             }),

@@ -6,6 +6,11 @@ use bytes::Bytes;
 use model::LeaseId;
 use std::collections::HashSet;
 
+/// Returns the approximate memory of an attached key: its name, rounding, and a slot in a table that is partly full.
+pub(crate) fn key_bytes(key: &[u8]) -> usize {
+    key.len() + 40
+}
+
 /// State of one lease. Kept small, because there may be millions.
 #[derive(Debug)]
 pub(crate) struct LeaseState {
@@ -64,8 +69,10 @@ impl LeaseState {
         }
     }
 
-    pub fn attach(&mut self, key: &[u8]) {
-        self.keys.get_or_insert_default().insert(key.into());
+    /// Returns the memory that this adds.
+    pub fn attach(&mut self, key: &[u8]) -> usize {
+        let is_new = self.keys.get_or_insert_default().insert(key.into());
+        usize::from(is_new) * key_bytes(key)
     }
 
     pub fn sorted_keys(&self) -> Vec<Bytes> {

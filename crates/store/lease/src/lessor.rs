@@ -1,7 +1,7 @@
 //! The lessor: leases, their keys and their deadlines.
 
 use crate::handover::{Handover, Reign};
-use crate::lease_state::LeaseState;
+use crate::lease_state::{LeaseState, key_bytes};
 use crate::timers::{NEVER, Nanos, TimerQueue, later, nanos, seconds};
 use crate::ttl::TTL_MAX;
 use crate::{Checkpoint, Error, Lease, Renewal, TimeToLive, rows};
@@ -62,6 +62,7 @@ pub struct Lessor {
     /// Handover from before the restart, until the next promotion.
     pub(crate) saved: Option<Handover>,
     keys_changed: bool,
+    pub(crate) key_bytes: usize,
 }
 
 impl Lessor {
@@ -77,6 +78,7 @@ impl Lessor {
             reign: None,
             saved: None,
             keys_changed: false,
+            key_bytes: 0,
         }
     }
 
@@ -96,7 +98,7 @@ impl Lessor {
         for row in attachments {
             let (id, key) = rows::decode_attachment(&row)?;
             let state = lessor.leases.get_mut(&id).ok_or(Error::Orphan { id: id.0 })?;
-            state.attach(key);
+            lessor.key_bytes += state.attach(key);
         }
         Ok(lessor)
     }
@@ -137,6 +139,7 @@ impl Lessor {
         let keys = state.keys.map(|keys| *keys).unwrap_or_default();
         let mut keys: Vec<Bytes> = keys.into_iter().map(Bytes::from).collect();
         keys.sort_unstable();
+        self.key_bytes -= keys.iter().map(|key| key_bytes(key)).sum::<usize>();
         self.keys_changed |= !keys.is_empty();
         self.compact_timers();
         Ok(keys)
@@ -145,7 +148,7 @@ impl Lessor {
     /// Attaches a key to a lease, in O(1). Succeeds if it is attached already. Copies the key.
     pub fn attach(&mut self, id: LeaseId, key: &[u8]) -> Result<(), Rejection> {
         let state = self.leases.get_mut(&id).ok_or(Rejection::LeaseNotFound)?;
-        state.attach(key);
+        self.key_bytes += state.attach(key);
         self.keys_changed = true;
         Ok(())
     }
@@ -162,8 +165,17 @@ impl Lessor {
         if set.is_empty() {
             *keys = None;
         }
-        self.keys_changed |= attached;
+        if attached {
+            self.keys_changed = true;
+            self.key_bytes -= key_bytes(key);
+        }
         attached
+    }
+
+    /// Returns the approximate memory for the names of all attached keys.
+    #[doc(hidden)]
+    pub fn key_bytes(&self) -> usize {
+        self.key_bytes
     }
 
     /// Returns whether a lease has gained or lost a key since the last call.

@@ -4,6 +4,7 @@ pub(crate) mod alone;
 pub(crate) mod auth_failures;
 mod history;
 mod interval;
+mod leased_keys;
 mod symptoms;
 
 use super::Shared;
@@ -36,6 +37,8 @@ impl Shared {
         findings.extend_from_slice(&self.health.symptoms.lock().findings);
         findings.extend(self.health.auth_failures.finding());
         findings.extend(alone::finding(self));
+        let key_bytes = self.node.lessor().lock().key_bytes() as u64;
+        findings.extend(leased_keys::finding(key_bytes, self.options.console.memory_limit));
         findings
     }
 
