@@ -34,6 +34,12 @@ impl AppliedState {
         Arc::ptr_eq(&self.auth.load(), auth)
     }
 
+    /// Like [`AppliedState::is_current_auth`], for a caller that must not keep old users and roles in memory.
+    #[doc(hidden)]
+    pub fn is_current_weak_auth(&self, auth: &std::sync::Weak<AuthSnapshot>) -> bool {
+        std::ptr::eq(Arc::as_ptr(&self.auth.load()), auth.as_ptr())
+    }
+
     /// Returns members, cluster version and downgrade state.
     pub fn cluster(&self) -> Arc<Cluster> {
         self.cluster.load_full()

@@ -73,6 +73,8 @@ pub struct StateMachine {
     configuration_changed: bool,
     /// Number of entries in the batch.
     entries: u64,
+    /// Size of the batch's rows of users and roles. Each grant writes its whole role again.
+    auth_bytes: usize,
     stats: ApplyStats,
     /// See [`ApplyResult::response_dropped`], for the command that is being applied.
     response_dropped: bool,
@@ -120,6 +122,7 @@ impl StateMachine {
             terms,
             configuration_changed: false,
             entries: 0,
+            auth_bytes: 0,
             stats: ApplyStats::default(),
             response_dropped: false,
             state: Arc::new(state),
@@ -291,6 +294,7 @@ impl StateMachine {
         let changes = self.writer.commit().map_err(Error::Keys)?;
         failpoint::point!("afterCommit");
         self.entries = 0;
+        self.auth_bytes = 0;
         self.configuration_changed = false;
         failpoint::point!("applyBeforePublish");
         if let Some(terms) = terms {
@@ -518,6 +522,7 @@ impl StateMachine {
         let response = self.auth.apply(request, index, &mut rows);
         let batch = self.writer.batch();
         for row in rows {
+            self.auth_bytes += row.value.as_ref().map_or(0, |value| value.len());
             match row.value {
                 Some(value) => batch.put(ColumnFamily::Auth, row.key, value),
                 None => batch.delete(ColumnFamily::Auth, row.key),

@@ -1,6 +1,6 @@
 //! Permission checks of whole requests, for every type of request.
 
-use crate::snapshot::Access;
+use crate::grants::Access;
 use crate::{AuthSnapshot, Principal};
 use bytes::Bytes;
 use model::pb::etcdserverpb::alarm_request::AlarmAction;

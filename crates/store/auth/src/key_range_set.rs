@@ -1,16 +1,13 @@
-//! Set of keys that a user may access: the union of all granted ranges.
+//! Set of keys that a role grants: the union of its ranges.
 
-use crate::permission_tree::PermissionTree;
 use bytes::Bytes;
 use model::KeyRange;
 
 /// A set of keys as sorted, disjoint, non-adjacent intervals. A lookup is one binary search, regardless of the number
-/// of roles and permissions. `[a,b)` and `[b,c)` together cover `[a,c)`.
+/// of permissions. `[a,b)` and `[b,c)` together cover `[a,c)`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct KeyRangeSet {
     intervals: Vec<Interval>,
-    /// Decides about ranges that end before they begin.
-    tree: PermissionTree,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -33,14 +30,13 @@ impl Interval {
 }
 
 impl KeyRangeSet {
-    /// Creates the set of all keys in the ranges. Their order matters for ranges that end before they begin.
+    /// Creates the set of all keys in the ranges.
     pub fn new(ranges: impl IntoIterator<Item = KeyRange>) -> KeyRangeSet {
         let mut pieces: Vec<Interval> = ranges
             .into_iter()
             .filter(|range| !range.is_empty())
             .map(interval)
             .collect();
-        let tree = PermissionTree::new(pieces.iter().cloned());
         pieces.sort_by(|a, b| a.start.cmp(&b.start));
         let mut intervals: Vec<Interval> = Vec::with_capacity(pieces.len());
         for piece in pieces {
@@ -53,20 +49,7 @@ impl KeyRangeSet {
                 _ => intervals.push(piece),
             }
         }
-        KeyRangeSet { intervals, tree }
-    }
-
-    /// Returns whether every key of the range is in the set. An empty interval reads nothing, but needs a permission
-    /// for its start nevertheless, see [`PermissionTree`].
-    pub fn covers(&self, range: &KeyRange) -> bool {
-        match range {
-            KeyRange::Single(key) => self.contains(key),
-            KeyRange::Interval(start, end) if start >= end => self.tree.allows_inverted(start, end),
-            KeyRange::Interval(start, end) => self
-                .at(start)
-                .is_some_and(|found| found.end.as_ref().is_none_or(|found| found >= end)),
-            KeyRange::From(start) => self.at(start).is_some_and(|found| found.end.is_none()),
-        }
+        KeyRangeSet { intervals }
     }
 
     /// Returns the parts of a range that are in the set, in order.
@@ -94,7 +77,7 @@ impl KeyRangeSet {
     }
 
     /// Returns the interval that contains a key.
-    fn at(&self, key: &[u8]) -> Option<&Interval> {
+    pub(crate) fn at(&self, key: &[u8]) -> Option<&Interval> {
         let after = self
             .intervals
             .partition_point(|interval| &interval.start[..] <= key);
@@ -165,7 +148,30 @@ mod tests {
             }
         }
     }
+    use crate::grants::{Access, Grants, RecentTrees, RolePermissions};
+    use model::pb::authpb::{Permission, Role};
     use proptest::prelude::*;
+
+    impl KeyRangeSet {
+        /// Asks on behalf of a user whose only role grants this set.
+        fn covers(&self, range: &KeyRange) -> bool {
+            let permission = |range: KeyRange| Permission {
+                key: range.start().clone(),
+                range_end: range.range_end(),
+                ..Permission::default()
+            };
+            let everything = KeyRange::From(Bytes::new());
+            let role = RolePermissions::new(Role {
+                key_permission: self.intersect(&everything).into_iter().map(permission).collect(),
+                ..Role::default()
+            });
+            let grants = Grants {
+                roles: &[role.into()].into(),
+                access: Access::Read,
+            };
+            grants.covers(range, &RecentTrees::default())
+        }
+    }
 
     fn range(key: &str, end: &str) -> KeyRange {
         KeyRange::new(

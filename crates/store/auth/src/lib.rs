@@ -9,6 +9,7 @@
 mod account_history;
 mod authorize;
 mod error;
+mod grants;
 mod jwt;
 mod key_range_set;
 mod keys;
@@ -27,6 +28,7 @@ mod tokens;
 pub use account_history::AccountBug;
 pub use authorize::{LeaseKeys, NoLeases};
 pub use error::Error;
+pub use grants::GrantBug;
 pub use password_cache::{Fingerprint, PasswordCache, PasswordCacheBug};
 pub use rows::Row;
 pub use simple::sharing::{Round, SharingBug, TokenSharing};

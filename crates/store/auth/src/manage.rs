@@ -1,5 +1,6 @@
 //! Commands for users, roles and authentication (etcd server/auth/store.go).
 
+use crate::grants::{GrantBug, RolePermissions};
 use crate::permission_order;
 use crate::rows::{self, Row};
 use crate::snapshot::{AuthSnapshot, ROOT, UserPermissions};
@@ -12,6 +13,7 @@ use model::pb::authpb::permission::Type;
 use model::pb::authpb::{Permission, Role, User, UserAddOptions};
 use model::pb::etcdserverpb as pb;
 use model::{KeyRange, LogIndex, Rejection, Request};
+use seeded_bugs::seeded_bug;
 use std::sync::Arc;
 
 type Result<T = ()> = std::result::Result<T, Rejection>;
@@ -206,7 +208,7 @@ impl AuthStore {
                 range_end: Bytes::from_static(&[0]),
             }]);
         }
-        Ok(role.key_permission.clone())
+        Ok(role.role.key_permission.clone())
     }
 
     pub(crate) fn role_grant_permission(
@@ -224,7 +226,7 @@ impl AuthStore {
             .roles
             .get(&request.name)
             .ok_or(Rejection::RoleNotFound)?;
-        let mut role = Role::clone(role);
+        let mut role = role.role.clone();
         // As in etcd, only the first permission with this key can be replaced. Otherwise the range gets a second one.
         let first = role.key_permission.partition_point(|held| held.key < granted.key);
         match role.key_permission.get_mut(first) {
@@ -247,7 +249,7 @@ impl AuthStore {
             .roles
             .get(&request.role)
             .ok_or(Rejection::RoleNotFound)?;
-        let mut role = Role::clone(role);
+        let mut role = role.role.clone();
         let before = role.key_permission.len();
         role.key_permission
             .retain(|held| held.key != request.key || held.range_end != request.range_end);
@@ -268,7 +270,7 @@ impl AuthSnapshot {
             return None;
         };
         let granted = grant.perm.as_ref()?;
-        let permissions = &self.roles.get(&grant.name)?.key_permission;
+        let permissions = &self.roles.get(&grant.name)?.role.key_permission;
         let first = permissions.partition_point(|held| held.key < granted.key);
         let remains = permissions.iter().skip(first + 1).any(|held| {
             held.key == granted.key
@@ -297,9 +299,11 @@ impl AuthSnapshot {
         self.increment_revision(rows);
     }
 
+    #[seeded_bug(GrantBug::ChangeOfRoleIgnored, account.user.roles.iter().any(..) => false)]
     fn put_role(&mut self, name: &str, role: Role, rows: &mut Vec<Row>) {
         rows.push(rows::role(&role));
-        self.roles.insert(name.to_owned(), Arc::new(role));
+        self.roles
+            .insert(name.to_owned(), Arc::new(RolePermissions::new(role)));
         for account in self.users.values_mut() {
             if account.user.roles.iter().any(|held| held == name) {
                 *account = Arc::new(UserPermissions::new(account.user.clone(), &self.roles));

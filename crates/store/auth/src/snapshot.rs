@@ -1,11 +1,10 @@
 //! Permissions of all users at one moment.
 
 use crate::account_history::AccountHistory;
-use crate::key_range_set::KeyRangeSet;
+use crate::grants::{Access, Grants, RecentTrees, RolePermissions, Roles};
 use crate::password;
 use bytes::Bytes;
-use model::pb::authpb::permission::Type;
-use model::pb::authpb::{Permission, Role, User};
+use model::pb::authpb::User;
 use model::{KeyRange, Rejection};
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::BTreeMap;
@@ -41,46 +40,29 @@ pub struct AuthSnapshot {
     pub(crate) enabled: bool,
     pub(crate) revision: u64,
     pub(crate) users: BTreeMap<String, Arc<UserPermissions>>,
-    pub(crate) roles: BTreeMap<String, Arc<Role>>,
+    pub(crate) roles: BTreeMap<String, Arc<RolePermissions>>,
     pub(crate) history: AccountHistory,
+    trees: RecentTrees,
 }
 
-/// A user and the combined permissions of all its roles.
+/// A user and the permissions of its roles.
 #[derive(PartialEq)]
 pub(crate) struct UserPermissions {
     pub user: User,
     is_root: bool,
-    read: KeyRangeSet,
-    write: KeyRangeSet,
-}
-
-/// Type of access to keys.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Access {
-    Read,
-    Write,
+    roles: Roles,
 }
 
 impl UserPermissions {
-    pub fn new(user: User, roles: &BTreeMap<String, Arc<Role>>) -> UserPermissions {
-        let granted = user.roles.iter().filter_map(|name| roles.get(name));
-        let permissions: Vec<&Permission> = granted.flat_map(|role| &role.key_permission).collect();
-        let coverage = |wanted: Type| {
-            let fits = |permission: &&&Permission| match Type::try_from(permission.perm_type) {
-                Ok(Type::Readwrite) => true,
-                Ok(found) => found == wanted,
-                // Permission types unknown to this version grant nothing.
-                Err(_) => false,
-            };
-            let range = |permission: &&Permission| {
-                KeyRange::new(permission.key.clone(), permission.range_end.clone())
-            };
-            KeyRangeSet::new(permissions.iter().filter(fits).map(range))
-        };
+    pub fn new(user: User, roles: &BTreeMap<String, Arc<RolePermissions>>) -> UserPermissions {
         UserPermissions {
             is_root: user.roles.iter().any(|role| role == ROOT),
-            read: coverage(Type::Read),
-            write: coverage(Type::Write),
+            roles: user
+                .roles
+                .iter()
+                .filter_map(|name| roles.get(name))
+                .cloned()
+                .collect(),
             user,
         }
     }
@@ -89,10 +71,10 @@ impl UserPermissions {
         self.user.options.is_some_and(|options| options.no_password)
     }
 
-    fn coverage(&self, access: Access) -> &KeyRangeSet {
-        match access {
-            Access::Read => &self.read,
-            Access::Write => &self.write,
+    fn grants(&self, access: Access) -> Grants<'_> {
+        Grants {
+            roles: &self.roles,
+            access,
         }
     }
 }
@@ -124,6 +106,7 @@ impl Default for AuthSnapshot {
             users: BTreeMap::new(),
             roles: BTreeMap::new(),
             history: AccountHistory::default(),
+            trees: RecentTrees::default(),
         }
     }
 }
@@ -215,7 +198,9 @@ impl AuthSnapshot {
     /// Rejects callers that may not read all of `range` (Range, Watch). Pass the range as sent by the client, not
     /// normalized.
     pub fn require_read(&self, principal: Principal<'_>, range: &KeyRange) -> Result<(), Rejection> {
-        self.require(principal, Access::Read, |coverage| coverage.covers(range))
+        self.require(principal, Access::Read, |grants| {
+            grants.covers(range, &self.trees)
+        })
     }
 
     /// Returns the parts of `range` that the caller may read, in order. Rejects callers that may read none of it.
@@ -231,7 +216,7 @@ impl AuthSnapshot {
         if account.is_root {
             return Ok(vec![range.clone()]);
         }
-        let parts = account.read.intersect(range);
+        let parts = account.grants(Access::Read).intersect(range);
         match parts.is_empty() {
             true => Err(Rejection::PermissionDenied),
             false => Ok(parts),
@@ -243,14 +228,16 @@ impl AuthSnapshot {
         match self.users.get(user) {
             Some(_) if !self.enabled => Vec::new(),
             Some(account) if account.is_root => vec![KeyRange::all()],
-            Some(account) => account.write.intersect(&KeyRange::all()),
+            Some(account) => account.grants(Access::Write).intersect(&KeyRange::all()),
             None => Vec::new(),
         }
     }
 
     /// Rejects callers that may not write all of `range`.
     pub fn require_write(&self, principal: Principal<'_>, range: &KeyRange) -> Result<(), Rejection> {
-        self.require(principal, Access::Write, |coverage| coverage.covers(range))
+        self.require(principal, Access::Write, |grants| {
+            grants.covers(range, &self.trees)
+        })
     }
 
     pub(crate) fn require_key(
@@ -259,21 +246,21 @@ impl AuthSnapshot {
         access: Access,
         key: &[u8],
     ) -> Result<(), Rejection> {
-        self.require(principal, access, |coverage| coverage.contains(key))
+        self.require(principal, access, |grants| grants.contains(key))
     }
 
     fn require(
         &self,
         principal: Principal<'_>,
         access: Access,
-        covered: impl FnOnce(&KeyRangeSet) -> bool,
+        covered: impl FnOnce(Grants<'_>) -> bool,
     ) -> Result<(), Rejection> {
         if !self.enabled {
             return Ok(());
         }
         self.require_current(principal)?;
         match self.users.get(principal.user) {
-            Some(account) if account.is_root || covered(account.coverage(access)) => Ok(()),
+            Some(account) if account.is_root || covered(account.grants(access)) => Ok(()),
             _ => Err(Rejection::PermissionDenied),
         }
     }

@@ -1,6 +1,7 @@
 //! Replicated users and roles, changed by applied commands.
 
 use crate::account_history::AccountHistory;
+use crate::grants::RolePermissions;
 use crate::rows::{self, Stored};
 use crate::snapshot::UserPermissions;
 use crate::{AuthSnapshot, Error, Row, Tokens};
@@ -41,7 +42,7 @@ impl AuthStore {
                 Stored::Revision(revision) => snapshot.revision = revision,
                 Stored::User(name, user) => users.push((name, user)),
                 Stored::Role(name, role) => {
-                    snapshot.roles.insert(name, Arc::new(role));
+                    snapshot.roles.insert(name, Arc::new(RolePermissions::new(role)));
                 }
             }
         }

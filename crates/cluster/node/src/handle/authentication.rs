@@ -235,6 +235,12 @@ impl Handle {
         self.node.state.is_current_auth(auth)
     }
 
+    /// Like [`Handle::is_current_auth`], for a caller that must not keep old users and roles in memory.
+    #[doc(hidden)]
+    pub fn is_current_weak_auth(&self, auth: &std::sync::Weak<AuthSnapshot>) -> bool {
+        self.node.state.is_current_weak_auth(auth)
+    }
+
     /// Rejects unknown users while authentication is enabled.
     pub fn authorize_user(&self, caller: &Caller) -> Result<()> {
         let auth = self.auth();

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use model::{KeyRange, Rejection};
 use node::Caller;
 use prost_reflect::DynamicMessage;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tonic::Status;
 
 /// Permission of one stream.
@@ -22,8 +22,8 @@ pub(super) struct PermissionCheck {
     credentials: Credentials,
     /// `None` until the credentials were valid with authentication enabled.
     user: Option<Caller>,
-    /// Users and roles that the stream was checked against.
-    auth: Arc<AuthSnapshot>,
+    /// Users and roles that the stream was checked against. Weak, so that a stalled stream does not keep them in memory.
+    auth: Weak<AuthSnapshot>,
 }
 
 impl PermissionCheck {
@@ -35,7 +35,7 @@ impl PermissionCheck {
             keys: keys(method, message).unwrap_or_else(KeyRange::all),
             credentials,
             user: None,
-            auth: shared.node.auth(),
+            auth: Arc::downgrade(&shared.node.auth()),
         }
     }
 
@@ -52,19 +52,20 @@ impl PermissionCheck {
 
     /// Fails if the user has lost the permission.
     pub fn run(&mut self, shared: &Shared) -> Result<(), Status> {
-        if shared.node.is_current_auth(&self.auth) {
+        if shared.node.is_current_weak_auth(&self.auth) {
             return Ok(());
         }
-        self.auth = shared.node.auth();
+        let auth = shared.node.auth();
+        self.auth = Arc::downgrade(&auth);
         self.identify(shared)?;
         let anonymous = Caller::anonymous();
-        let principal = stream_principal(&self.auth, self.user.as_ref().unwrap_or(&anonymous))?;
+        let principal = stream_principal(&auth, self.user.as_ref().unwrap_or(&anonymous))?;
         let result = match self.permission {
             Permission::Anyone => Ok(()),
-            Permission::User => self.auth.require_user(principal),
-            Permission::Visible => self.auth.readable(principal, &self.keys).map(drop),
-            Permission::Keys => self.auth.require_read(principal, &self.keys),
-            Permission::Root => self.auth.require_root(principal),
+            Permission::User => auth.require_user(principal),
+            Permission::Visible => auth.readable(principal, &self.keys).map(drop),
+            Permission::Keys => auth.require_read(principal, &self.keys),
+            Permission::Root => auth.require_root(principal),
         };
         result.map_err(rejected)
     }

@@ -249,7 +249,10 @@ impl WatchStream {
                     self.permissions.set_user(caller);
                 }
                 Err(status) => {
-                    if let Some(end) = self.permissions.end_for_dead_token(self.library, &status) {
+                    if let Some(end) =
+                        self.permissions
+                            .end_for_dead_token(&self.shared, self.library, &status)
+                    {
                         self.record(&request, None, status.code());
                         return Poll::Ready(Err(end));
                     }

@@ -14,7 +14,7 @@ use model::Rejection;
 use model::pb::etcdserverpb::WatchResponse;
 use node::Caller;
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tonic::Status;
 
 /// Watchers checked at a time. Other calls of the thread run in between.
@@ -24,8 +24,9 @@ const BATCH: usize = 1000;
 pub(super) struct WatchPermissions {
     /// User of the stream; `None` until a watcher was created with authentication enabled.
     user: Option<Caller>,
-    /// Users and roles that the watchers were checked against.
-    auth: Arc<AuthSnapshot>,
+    /// Users and roles that the watchers were checked against. Weak, because each stream that its client does not read
+    /// could otherwise keep another version of them in memory.
+    auth: Weak<AuthSnapshot>,
     /// Next watch id to check; `None` after all were checked.
     next: Option<i64>,
     /// Canceled watchers whose last events may still be queued.
@@ -36,7 +37,7 @@ impl WatchPermissions {
     pub fn new(shared: &Shared) -> WatchPermissions {
         WatchPermissions {
             user: None,
-            auth: shared.node.auth(),
+            auth: Arc::downgrade(&shared.node.auth()),
             next: None,
             revoked: HashSet::new(),
         }
@@ -53,12 +54,17 @@ impl WatchPermissions {
     }
 
     /// Returns the status that ends the stream, if its library would not recover from the mere rejection of a watcher.
-    pub(super) fn end_for_dead_token(&self, library: Library, rejection: &Status) -> Option<Status> {
+    pub(super) fn end_for_dead_token(
+        &self,
+        shared: &Shared,
+        library: Library,
+        rejection: &Status,
+    ) -> Option<Status> {
         if rejection.message() != Rejection::InvalidAuthToken.message() {
             return None;
         }
         let has_only_expired = |user: &Caller| {
-            self.auth.has_same_credentials(Principal {
+            shared.node.auth().has_same_credentials(Principal {
                 user: &user.username,
                 revision: user.auth_revision,
             })
@@ -76,7 +82,7 @@ impl WatchPermissions {
 
     /// Returns whether all watchers were checked since the last change of users and roles.
     pub fn is_current(&self, shared: &Shared) -> bool {
-        self.next.is_none() && shared.node.is_current_auth(&self.auth)
+        self.next.is_none() && shared.node.is_current_weak_auth(&self.auth)
     }
 
     /// Checks some watchers if users or roles have changed. Returns whether all are checked.
@@ -86,24 +92,28 @@ impl WatchPermissions {
         credentials: &Credentials,
         control: &watch::WatchSender,
     ) -> bool {
-        if !shared.node.is_current_auth(&self.auth) {
-            self.auth = shared.node.auth();
+        if self.is_current(shared) {
+            return true;
+        }
+        let auth = shared.node.auth();
+        if !std::ptr::eq(Arc::as_ptr(&auth), self.auth.as_ptr()) {
+            self.auth = Arc::downgrade(&auth);
             self.next = Some(i64::MIN);
         }
         let Some(from) = self.next.take() else {
             return true;
         };
-        if !self.auth.is_enabled() {
+        if !auth.is_enabled() {
             return true;
         }
         let user = self.user(shared, credentials);
         let principal = user
             .as_ref()
             .map_err(Status::clone)
-            .and_then(|user| stream_principal(&self.auth, user));
+            .and_then(|user| stream_principal(&auth, user));
         if principal
             .as_ref()
-            .is_ok_and(|principal| self.auth.is_root(principal.user))
+            .is_ok_and(|principal| auth.is_root(principal.user))
         {
             return true;
         }
@@ -111,7 +121,7 @@ impl WatchPermissions {
         for (watch_id, range) in &watchers {
             let permission = principal
                 .clone()
-                .and_then(|principal| self.auth.require_read(principal, range).map_err(rejected));
+                .and_then(|principal| auth.require_read(principal, range).map_err(rejected));
             if let Err(status) = permission {
                 self.revoked.insert(*watch_id);
                 control.cancel_with_reason(*watch_id, &go_text(&status));

@@ -23,7 +23,7 @@ impl StateMachine {
     /// Returns whether the batch must be committed before the next entry.
     #[doc(hidden)]
     pub fn is_full(&self) -> bool {
-        self.writer.is_full()
+        self.writer.is_full() || self.auth_bytes > self.writer.revision_bytes_max()
     }
 
     /// Returns the revision whose changes the last commit has left out.

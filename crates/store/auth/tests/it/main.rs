@@ -4,4 +4,5 @@ mod cluster;
 mod permissions;
 mod random;
 mod scripts;
+mod shared_roles;
 mod tokens;

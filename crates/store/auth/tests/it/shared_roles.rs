@@ -1,0 +1,163 @@
+//! Users that share roles, compared with a model that lists the keys of each role.
+
+use auth::{AuthStore, Principal, Tokens};
+use model::pb::authpb::Permission;
+use model::pb::etcdserverpb as pb;
+use model::{KeyRange, LogIndex, Request};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use support::SplitMix64;
+
+const USERS: [&str; 3] = ["ada", "bob", "eve"];
+const ROLES: [&str; 3] = ["one", "three", "two"];
+/// Ranges begin and end at these keys, so each of them stands for all keys up to the next.
+const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+const READ: i32 = 0;
+const WRITE: i32 = 1;
+
+fn apply(store: &mut AuthStore, request: Request) {
+    // Revoking what was not granted is rejected, and changes the model as little.
+    let _ = store.apply(&request, LogIndex(1), &mut Vec::new());
+}
+
+fn grant_role(user: &str, role: &str) -> Request {
+    Request::AuthUserGrantRole(pb::AuthUserGrantRoleRequest {
+        user: user.into(),
+        role: role.into(),
+    })
+}
+
+fn add_role(name: &str) -> Request {
+    Request::AuthRoleAdd(pb::AuthRoleAddRequest { name: name.into() })
+}
+
+fn range(start: usize, end: usize) -> KeyRange {
+    KeyRange::new(KEYS[start].into(), KEYS.get(end).copied().unwrap_or("\0").into())
+}
+
+fn new_store() -> AuthStore {
+    let mut store = AuthStore::new(Arc::new(Tokens::open("", Duration::ZERO).unwrap()));
+    for name in USERS.into_iter().chain(["root"]) {
+        let user = pb::AuthUserAddRequest {
+            name: name.into(),
+            ..Default::default()
+        };
+        apply(&mut store, Request::AuthUserAdd(user));
+    }
+    ROLES.iter().for_each(|role| apply(&mut store, add_role(role)));
+    apply(&mut store, grant_role("root", "root"));
+    apply(&mut store, Request::AuthEnable(pb::AuthEnableRequest {}));
+    store
+}
+
+#[derive(Default)]
+struct Model {
+    /// Users and their roles.
+    held: BTreeSet<(&'static str, &'static str)>,
+    /// End and type of the permission of a role that has this start.
+    permissions: BTreeMap<(&'static str, usize), (usize, i32)>,
+}
+
+impl Model {
+    fn change(&mut self, store: &mut AuthStore, random: &mut SplitMix64) {
+        let (user, role) = (random.pick(&USERS), random.pick(&ROLES));
+        match random.below(12) {
+            0 => {
+                self.held.retain(|held| held.1 != role);
+                self.permissions.retain(|(owner, _), _| *owner != role);
+                let request = pb::AuthRoleDeleteRequest { role: role.into() };
+                apply(store, Request::AuthRoleDelete(request));
+                apply(store, add_role(role));
+            }
+            1 => {
+                self.held.remove(&(user, role));
+                let request = pb::AuthUserRevokeRoleRequest {
+                    name: user.into(),
+                    role: role.into(),
+                };
+                apply(store, Request::AuthUserRevokeRole(request));
+            }
+            2..5 => {
+                self.held.insert((user, role));
+                apply(store, grant_role(user, role));
+            }
+            _ => self.toggle_permission(store, role, random),
+        }
+    }
+
+    fn toggle_permission(&mut self, store: &mut AuthStore, role: &'static str, random: &mut SplitMix64) {
+        let start = random.below(KEYS.len() as u64) as usize;
+        if let Some((end, _)) = self.permissions.remove(&(role, start)) {
+            let request = pb::AuthRoleRevokePermissionRequest {
+                role: role.into(),
+                key: KEYS[start].into(),
+                range_end: range(start, end).range_end(),
+            };
+            return apply(store, Request::AuthRoleRevokePermission(request));
+        }
+        let (end, perm_type) = (start + random.pick(&[1, 1, 2, 3]), random.below(3) as i32);
+        self.permissions.insert((role, start), (end, perm_type));
+        let request = pb::AuthRoleGrantPermissionRequest {
+            name: role.into(),
+            perm: Some(Permission {
+                perm_type,
+                key: KEYS[start].into(),
+                range_end: range(start, end).range_end(),
+            }),
+        };
+        apply(store, Request::AuthRoleGrantPermission(request));
+    }
+
+    fn allows(&self, user: &str, access: i32, key: usize) -> bool {
+        self.permissions.iter().any(|((role, start), (end, kind))| {
+            self.held.contains(&(user, role)) && (*start..*end).contains(&key) && *kind != 1 - access
+        })
+    }
+
+    fn check(&self, store: &AuthStore, user: &str) {
+        let auth = store.snapshot();
+        let principal = Principal {
+            user,
+            revision: auth.revision(),
+        };
+        let readable = auth.readable(principal, &KeyRange::all()).unwrap_or_default();
+        for (access, parts) in [(READ, readable), (WRITE, auth.writable(user))] {
+            let passes = |range: &KeyRange| match access {
+                READ => auth.require_read(principal, range).is_ok(),
+                _ => auth.require_write(principal, range).is_ok(),
+            };
+            for (start, key) in KEYS.into_iter().enumerate() {
+                let is_allowed = self.allows(user, access, start);
+                assert_eq!(passes(&KeyRange::Single(key.into())), is_allowed);
+                let listed = parts.iter().filter(|part| part.contains(key.as_bytes()));
+                assert_eq!(listed.count(), usize::from(is_allowed));
+                // The shape of etcd's tree matters only if the end is before the start.
+                assert_eq!(passes(&range(start, start)), is_allowed);
+                for end in start + 1..=KEYS.len() {
+                    let all = (start..end).all(|key| self.allows(user, access, key));
+                    assert_eq!(passes(&range(start, end)), all, "{user}: {start}..{end}");
+                }
+            }
+        }
+    }
+}
+
+fn compare_with_model() {
+    for seed in 0..20 {
+        let (mut store, mut model, mut random) = (new_store(), Model::default(), SplitMix64(seed));
+        for _ in 0..60 {
+            model.change(&mut store, &mut random);
+            USERS.iter().for_each(|user| model.check(&store, user));
+        }
+    }
+}
+
+#[test]
+fn users_may_access_exactly_the_keys_of_their_roles() {
+    compare_with_model();
+}
+
+seeded_bugs::test_detection!(the_model_finds_each_seeded_bug, auth::GrantBug, || {
+    std::panic::catch_unwind(compare_with_model).is_err()
+});
