@@ -9,5 +9,11 @@ seeded_bugs::declare! {
         JoinedToOtherWatcher,
         /// The ring shrinks without recording which revisions it has lost.
         ShrunkSilently,
+        /// Watchers that leave the index for a revision with too many matches continue after it.
+        CrowdedRevisionSkipped,
+        /// Such a revision also reaches watchers that start at a later one.
+        CrowdedRevisionBeforeStart,
+        /// A queue without memory for another response does not signal when it has room again.
+        ShortQueueStaysSilent,
     }
 }

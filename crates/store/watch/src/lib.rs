@@ -29,6 +29,9 @@
 //! * An **unsynced** watcher is served by [`Hub::tick`] on another thread. It reads the history once for all watchers
 //!   near the same revision (`catch_up.rs`): from a ring of the newest revisions, or from the store.
 //!
+//! A revision that changes many keys of many watchers makes them unsynced, because the apply thread must not visit every
+//! pair of a key and a watcher (`state/deliver.rs`).
+//!
 //! A revision that is too large to hold in memory, such as the deletion of a million keys, stays in the store. Its
 //! watchers stay synced, and their queues get a reference to it. Each client then reads it at its own pace
 //! (`state/large.rs`).

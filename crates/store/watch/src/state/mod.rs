@@ -6,6 +6,7 @@
 //! * a watcher that is [`SyncState::Unsynced`] is in `unsynced` under its `next`, which is at most `revision`;
 //! * the ring holds every revision after `evicted_up_to` and up to `revision`.
 
+mod deliver;
 pub(crate) mod index;
 mod invariants;
 mod large;
@@ -17,8 +18,7 @@ pub(crate) mod watcher;
 
 use crate::Stats;
 use crate::options::Options;
-use crate::stream::queue::{EnqueueResult, Events, Queue, UnsentResponses};
-use bytes::Bytes;
+use crate::stream::queue::{Queue, UnsentResponses};
 use index::{Id, Index};
 use model::Revision;
 use mvcc::{Read, RevisionChanges, Store};
@@ -51,7 +51,9 @@ pub(crate) struct State {
     streams_opened: u64,
     pub watchers_max: usize,
     /// Reused between calls to avoid allocations.
-    matches: Vec<(Id, u32)>,
+    matches: Vec<deliver::Match>,
+    /// Matches of a revision, beyond one for each watcher, that the apply thread still delivers itself.
+    matches_max: usize,
 }
 
 /// A stream and its watchers by watch id.
@@ -95,6 +97,7 @@ impl State {
             streams_opened: 0,
             watchers_max: options.watchers_max,
             matches: Vec::new(),
+            matches_max: options.queue_bytes_max / (2 * size_of::<deliver::Match>()),
         }
     }
 
@@ -174,53 +177,6 @@ impl State {
         if self.synced > 0 {
             self.deliver(&revision_events, wakers);
         }
-    }
-
-    fn deliver(&mut self, revision_events: &RevisionEvents, wakers: &mut Vec<Waker>) {
-        let mut matches = std::mem::take(&mut self.matches);
-        for (index, change) in revision_events.changes.changes.iter().enumerate() {
-            self.index.matching(&change.key, |ids| {
-                matches.extend(ids.iter().map(|id| (*id, index as u32)));
-            });
-        }
-        matches.retain(|(id, change)| {
-            let kind = revision_events.changes.changes[*change as usize].kind;
-            self.watchers
-                .get(*id)
-                .is_some_and(|entry| entry.next <= revision_events.revision() && entry.watcher.wants(kind))
-        });
-        if revision_events.changes.changes.len() > 1 {
-            matches.sort_unstable();
-        }
-        for matches in matches.chunk_by(|one, other| one.0 == other.0) {
-            let id = matches[0].0;
-            let Some(entry) = self.watchers.get_mut(id) else {
-                continue;
-            };
-            let watcher = &entry.watcher;
-            let events: Vec<Bytes> = matches
-                .iter()
-                .map(|(_, change)| revision_events.event(*change as usize, watcher.prev_kv))
-                .collect();
-            entry.idle = false;
-            let result = watcher.queue.enqueue_events(
-                watcher,
-                revision_events.revision(),
-                Events::Own(events),
-                wakers,
-            );
-            if result == EnqueueResult::Full {
-                self.unschedule_watcher(id);
-                if let Some(entry) = self.watchers.get_mut(id) {
-                    entry.next = revision_events.revision();
-                    entry.sync_state = SyncState::Blocked;
-                }
-            }
-        }
-        matches.clear();
-        // A revision with very many keys must not keep its memory allocated for ever.
-        matches.shrink_to(1 << 16);
-        self.matches = matches;
     }
 
     /// Moves the hub to revision `to`, which the store reached without published changes. Synced watchers read the

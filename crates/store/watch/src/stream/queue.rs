@@ -35,6 +35,13 @@ const SEARCHED_RESPONSES_MAX: usize = 16;
 /// A queue can hold this much without asking its [`QueueMemory`].
 const UNCHARGED_BYTES: usize = if cfg!(debug_assertions) { 64 } else { 2 << 10 };
 
+/// Memory of a response apart from its events: its place in a buffer that grows by doubling, or a [`StoredResponse`]. It is
+/// several times that of a small event, and a stream can have a response for each of its watchers.
+const RESPONSE_BYTES: usize = 2 * size_of::<Item>();
+
+/// A queue can hold this many responses without a charge for [`RESPONSE_BYTES`].
+const UNCHARGED_RESPONSES: usize = if cfg!(debug_assertions) { 2 } else { 8 };
+
 /// Is charged for the responses in the queue of a stream. Called under the hub's lock, so it must be quick.
 #[doc(hidden)]
 pub trait QueueMemory: Send + Sync {
@@ -183,7 +190,7 @@ impl Queue {
     /// Queues events for a watcher. After `Full`, the queue signals when it has room (see
     /// [`DequeuedResponse::has_room`]).
     ///
-    /// Events that the previous response shares take almost no additional memory and are always accepted. So identical
+    /// Events that the previous response shares take little additional memory and are accepted by a full queue. So identical
     /// watchers of a stream stay together and are served together again. A stream thus holds at most one additional
     /// response for each of its watchers.
     pub fn enqueue_events(
@@ -214,7 +221,11 @@ impl Queue {
             inner.rejected = true;
             return EnqueueResult::Full;
         }
-        if !shares_last && !inner.charge(self, bytes) {
+        if shares_last && !inner.charge_place(self) {
+            return EnqueueResult::Full;
+        }
+        let more = bytes + inner.next_place_bytes();
+        if !shares_last && !inner.charge(self, more) {
             if inner.items.is_empty() {
                 inner.needed = inner.needed.max(Some(bytes));
                 wakers.extend(inner.receiver.take());
@@ -252,6 +263,9 @@ impl Queue {
         }
         if !inner.has_room(self, 0) {
             inner.rejected = true;
+            return EnqueueResult::Full;
+        }
+        if !inner.charge_place(self) {
             return EnqueueResult::Full;
         }
         let message = WatchResponse {
@@ -294,6 +308,9 @@ impl Queue {
             return;
         }
         if inner.closed || !inner.has_room(self, 0) {
+            return;
+        }
+        if watch_id != crate::NO_WATCH && !inner.charge_place(self) {
             return;
         }
         let response = WatchResponse {
@@ -437,10 +454,11 @@ impl Queue {
         inner.events = 0;
         inner.control_responses = 0;
         inner.bytes = 0;
+        let unsent = UnsentResponses(std::mem::take(&mut inner.items));
         inner.charge(self, 0);
         wakers.extend(inner.receiver.take());
         wakers.extend(inner.sender.take());
-        UnsentResponses(std::mem::take(&mut inner.items))
+        unsent
     }
 }
 
@@ -458,9 +476,24 @@ impl Inner {
         fits && events < self.responses_max(queue)
     }
 
+    /// Returns the charge for one more response, apart from its events.
+    fn next_place_bytes(&self) -> usize {
+        usize::from(self.items.len() >= UNCHARGED_RESPONSES) * RESPONSE_BYTES
+    }
+
+    /// Charges one more response that has no events of its own. Returns false if there is no memory for that.
+    #[seeded_bug(WatchBug::ShortQueueStaysSilent, self.rejected |= !has_memory => ())]
+    fn charge_place(&mut self, queue: &Queue) -> bool {
+        let bytes = self.next_place_bytes();
+        let has_memory = bytes == 0 || self.charge(queue, bytes);
+        self.rejected |= !has_memory;
+        has_memory
+    }
+
     /// Charges the queued responses and `more` bytes. Returns false if there is no memory for that.
     fn charge(&mut self, queue: &Queue, more: usize) -> bool {
-        let bytes = Some(self.bytes + more).filter(|bytes| *bytes > UNCHARGED_BYTES);
+        let places = self.items.len().saturating_sub(UNCHARGED_RESPONSES) * RESPONSE_BYTES;
+        let bytes = Some(self.bytes + places + more).filter(|bytes| *bytes > UNCHARGED_BYTES);
         let Some(memory) = queue
             .memory
             .as_ref()

@@ -219,3 +219,66 @@ fn no_events_are_lost_with_concurrent_threads() {
         read.into_iter().for_each(|read| read.unwrap());
     });
 }
+
+/// Fault: the apply thread holds one match for each pair of a deleted key and a watcher.
+#[test]
+fn a_change_of_many_keys_with_many_watchers_is_encoded_once() {
+    const KEYS: usize = 1000;
+    const WATCHERS: usize = 400;
+    let mut world = World::new(Options::default());
+    let puts = Vec::from_iter((0..KEYS).map(|number| Op::Put(format!("a{number}"), String::new())));
+    world.write(&puts);
+    let (sender, mut responses) = world.hub.open(StreamOptions::default());
+    sender.create(&create("other".into(), ""));
+    for _ in 0..WATCHERS {
+        sender.create(&create("a".into(), "b"));
+    }
+    world::drain(&mut responses);
+    world.write(&[Op::Delete(model::KeyRange::prefix("a".into()))]);
+    let stats = world.hub.stats();
+    assert_eq!((stats.pending_events, stats.slow_watchers), (0, WATCHERS as u64));
+    world.settle();
+    let mut encodings = std::collections::BTreeMap::new();
+    while let Poll::Ready(Some(response)) = responses.poll_encoded(&mut Context::from_waker(Waker::noop())) {
+        assert_eq!(response.events(), KEYS);
+        let encoded = response.encoded.expect("the events are shared");
+        *encodings.entry(encoded.bytes().as_ptr()).or_insert(0) += 1;
+    }
+    assert_eq!(Vec::from_iter(encodings.into_values()), [WATCHERS]);
+    assert_eq!(world.hub.stats().slow_watchers, 0);
+}
+
+/// Fault: only the few bytes of each event are charged, and not the far larger response around it.
+#[test]
+fn small_responses_for_many_watchers_stay_within_the_memory() {
+    struct Limited;
+    impl watch::QueueMemory for Limited {
+        fn resize(&self, bytes: usize, _: bool) -> bool {
+            bytes <= 100_000
+        }
+
+        fn is_scarce(&self) -> bool {
+            false
+        }
+    }
+    let mut world = World::new(Options::default());
+    let (sender, mut responses) = world
+        .hub
+        .open_charged(StreamOptions::default(), Some(Arc::new(Limited)));
+    for _ in 0..1000 {
+        sender.create(&create("a".into(), ""));
+    }
+    world::drain(&mut responses);
+    world.write(&[Op::Put("a".into(), "1".into())]);
+    let mut received = 0;
+    while received < 1000 {
+        let count = world::drain(&mut responses).len();
+        assert!(
+            (1..=100_000 / size_of::<watch::Response>()).contains(&count),
+            "{count}"
+        );
+        received += count;
+        world.settle();
+    }
+    assert_eq!((received, world.hub.stats().slow_watchers), (1000, 0));
+}
