@@ -46,9 +46,14 @@ pub(crate) fn start() {
 )]
 fn watch(threshold: usize) {
     let mut usual: [Option<isize>; 3] = [None; 3];
+    let (mut sockets, mut age) = (0, Duration::ZERO);
     loop {
+        // Less often than the rest, because the kernel must collect the statistics of the whole control group.
+        if age >= TIGHT_TIME {
+            (sockets, age) = (member::system_memory::socket_memory(), Duration::ZERO);
+        }
         // Unknown while the process has no file descriptor left.
-        let room = threshold.saturating_sub(anonymous_bytes().unwrap_or(0));
+        let room = threshold.saturating_sub(anonymous_bytes().unwrap_or(0) + sockets);
         for (name, usual) in DECAY_TIMES.into_iter().zip(&mut usual) {
             if room == 0 {
                 *usual = usual.or_else(|| replace_decay_time(name, 0));
@@ -56,10 +61,12 @@ fn watch(threshold: usize) {
                 replace_decay_time(name, time);
             }
         }
-        std::thread::sleep(match room {
+        let pause = match room {
             0 => TIGHT_TIME,
             _ => Duration::from_millis((room / BYTES_PER_MILLISECOND) as u64).max(PAUSE_MIN),
-        });
+        };
+        std::thread::sleep(pause);
+        age += pause;
     }
 }
 

@@ -64,6 +64,8 @@ impl TcpProxy {
                 Ok(mut server) => {
                     let _ = client.set_nodelay(true);
                     let _ = server.set_nodelay(true);
+                    net::SendQueue::of(&client).limit_unsent();
+                    net::SendQueue::of(&server).limit_unsent();
                     // Errors of an established connection concern only its two ends.
                     let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
                     return;

@@ -2,5 +2,13 @@
 
 mod accept;
 pub mod http1;
+#[cfg(unix)]
+mod send_queue;
+mod socket_memory;
 
 pub use accept::{accept, recover};
+#[cfg(unix)]
+#[doc(hidden)]
+pub use send_queue::SendQueue;
+#[doc(hidden)]
+pub use socket_memory::socket_memory;

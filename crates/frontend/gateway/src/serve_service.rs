@@ -12,7 +12,7 @@ use crate::transport::body::limited_body::LimitedBody;
 use crate::transport::client::{Client, Phase, Transport};
 use crate::transport::content_type::is_call;
 use crate::transport::{refusal, request_path, threads};
-use admission::memory::{CallCharge, Charge, ConnectionMemory};
+use admission::memory::{CallCharge, Charge, ConnectionMemory, SMALL_BYTES};
 use api::methods::{Effect, Kind, Rpc};
 use api::outcome::Outcome;
 use bytes::Bytes;
@@ -118,6 +118,7 @@ impl Connection {
                 memory: Arc::clone(memory),
                 _charge: charge,
                 has_effect: method.is_none_or(|method| method.rules().effect != Effect::None),
+                is_watch: method == Some(Rpc::Watch),
                 drained: kind.is_long_lived().then(|| Box::pin(drained) as _),
                 frames: GrpcFrameParser::default(),
                 chunks: ChunkedBytes::default(),
@@ -149,6 +150,8 @@ struct ChargedBody {
     memory: Arc<ConnectionMemory>,
     _charge: CallCharge,
     has_effect: bool,
+    /// Events are charged while they are queued, and must not be refused afterwards.
+    is_watch: bool,
     /// Ends a long-lived stream when the server drains.
     drained: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     frames: GrpcFrameParser,
@@ -168,7 +171,11 @@ impl ChargedBody {
     }
 
     fn send(&mut self, data: Bytes) -> Result<Frame<Bytes>, Status> {
-        match self.memory.track(data) {
+        let charged = match self.is_watch && data.len() >= SMALL_BYTES {
+            true => Ok(self.memory.transfer(data.len()).attach(data)),
+            false => self.memory.track(data),
+        };
+        match charged {
             Ok(data) => {
                 // Cannot fail, because responses have no size limit.
                 let _ = self.frames.feed(&data, usize::MAX);

@@ -2,6 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+#[doc(hidden)]
+pub use net::socket_memory;
+
 /// Smallest share that clients get, whatever the machine has.
 const CLIENTS_MIN: usize = 64 << 20;
 

@@ -1,7 +1,7 @@
 //! The server's memory account.
 
 use super::activity::Activity;
-use super::connection::ConnectionMemory;
+use super::connection::{CALL_BYTES, ConnectionMemory};
 use super::policy::{self, Holding};
 use super::waiting::Turns;
 use crate::saturation::{Limit, Saturation};
@@ -126,24 +126,22 @@ impl MemoryAccount {
     }
 
     fn make_room(&self, ledger: &mut Ledger, id: u64, more: usize, claim: Claim, now: Instant) -> bool {
-        let held = ledger.reserved + ledger.evicted.values().sum::<usize>();
+        let evicted: usize = ledger.evicted.values().sum();
+        let held = ledger.reserved + evicted;
         let free = self.limit.saturating_sub(ledger.reserved);
         match claim {
             Claim::Spare => return held + more <= self.limit / 2,
             Claim::Free => return held + more <= self.limit,
             _ if more > self.limit.saturating_mul(2).saturating_sub(held) => return false,
             // An evicted connection can keep its memory for seconds, while its write is being applied.
-            _ if held > self.limit + EVICTED_BYTES_MAX && !ledger.evicted.is_empty() => return false,
+            _ if held > self.limit + EVICTED_BYTES_MAX && evicted > EVICTED_BYTES_MAX => return false,
             _ if more <= free => return true,
             _ => {}
         }
         let (missing, mut holdings) = (ledger.reserved + more - self.limit, ledger.holdings(id, now));
         let victims = if claim == Claim::Patient {
             for holding in &mut holdings {
-                holding.stalled = ledger.connections[&holding.id]
-                    .activity
-                    .oldest_charge(now)
-                    .saturating_sub(GRACE);
+                holding.stalled = holding.stalled.saturating_sub(GRACE);
             }
             policy::choose_stalled(holdings, id, missing)
         } else {
@@ -244,6 +242,7 @@ impl Ledger {
                 client: entry.client,
                 bytes: entry.reserved,
                 stalled: entry.activity.stalled(now),
+                idle_bytes: entry.activity.idle_calls(now, policy::STALLED_AFTER) * CALL_BYTES,
             })
             .collect()
     }

@@ -12,6 +12,12 @@ const UNCHECKED_CALLS: usize = 12;
 /// Number of later charges after which an open one no longer keeps their entries.
 const RECENT_CHARGES_MAX: usize = 1024;
 
+/// A client that reads data which has waited this long is slow, and has not just filled its buffers.
+const SLOW_FROM: Duration = Duration::from_millis(500);
+
+/// Further time for a slow client. TCP reports its progress in large steps, and not at all while it repeats lost packets.
+const SLOW_GRACE: Duration = Duration::from_secs(4);
+
 /// Shared by a connection and the account, which can evict the connection.
 #[derive(Default)]
 pub(super) struct Activity {
@@ -23,6 +29,8 @@ pub(super) struct Activity {
     calls_progress: Mutex<Option<Instant>>,
     /// Calls since [`Activity::take_calls`].
     calls: AtomicUsize,
+    /// Number of responses that the client is waiting for while the member prepares them.
+    work: AtomicUsize,
     is_evicted: AtomicBool,
     evicted: Notify,
 }
@@ -36,6 +44,15 @@ struct OpenCharges {
     started: VecDeque<Option<Instant>>,
     /// Open charges before the first entry, such as a response that its client does not read.
     older: BTreeMap<u64, Instant>,
+    /// Time before which no charge ages, because the client was reading or waiting for the member.
+    active_until: Option<Instant>,
+}
+
+impl OpenCharges {
+    fn oldest(&self) -> Option<Instant> {
+        let older = self.older.values().next().copied();
+        older.or_else(|| *self.started.front()?)
+    }
 }
 
 impl Activity {
@@ -94,23 +111,47 @@ impl Activity {
         *self.calls_progress.lock() = Some(now);
     }
 
-    /// Returns how long the connection has held the same memory: the age of its oldest open charge, or the time since many
-    /// open calls were last replaced by others.
-    pub fn stalled(&self, now: Instant) -> Duration {
-        let calls = match self.open_calls.load(Ordering::Relaxed) {
-            ..=UNCHECKED_CALLS => None,
-            _ => *self.calls_progress.lock(),
-        };
-        self.oldest_charge(now)
-            .max(calls.map_or(Duration::ZERO, |since| now.saturating_duration_since(since)))
+    /// Notes that the client has received more data.
+    pub(super) fn note_reading(&self, now: Instant) {
+        let mut charges = self.charges.lock();
+        let is_slow = charges.oldest().is_some_and(|since| since + SLOW_FROM <= now);
+        let until = if is_slow { now + SLOW_GRACE } else { now };
+        charges.active_until = charges.active_until.max(Some(until));
     }
 
-    /// Returns the age of the oldest open charge.
-    pub(super) fn oldest_charge(&self, now: Instant) -> Duration {
+    pub(super) fn begin_work(&self) {
+        self.work.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn end_work(&self, now: Instant) {
+        let mut charges = self.charges.lock();
+        charges.active_until = charges.active_until.max(Some(now));
+        self.work.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Returns how long the connection has held data without reading any.
+    pub fn stalled(&self, now: Instant) -> Duration {
         let charges = self.charges.lock();
-        let older = charges.older.values().next().copied();
-        let oldest = older.or_else(|| *charges.started.front()?);
-        oldest.map_or(Duration::ZERO, |since| now.saturating_duration_since(since))
+        self.inactive(&charges, charges.oldest(), now)
+    }
+
+    /// Returns the number of open calls, if they are many and have neither been replaced nor received data for `time`.
+    pub(super) fn idle_calls(&self, now: Instant, time: Duration) -> usize {
+        let open = self.open_calls.load(Ordering::Relaxed);
+        if open <= UNCHECKED_CALLS {
+            return 0;
+        }
+        let since = *self.calls_progress.lock();
+        let is_idle = self.inactive(&self.charges.lock(), since, now) >= time;
+        if is_idle { open } else { 0 }
+    }
+
+    /// Returns the part of the time after `since` in which the connection was not active any more.
+    fn inactive(&self, charges: &OpenCharges, since: Option<Instant>, now: Instant) -> Duration {
+        let since = since.filter(|_| self.work.load(Ordering::Relaxed) == 0);
+        since.map_or(Duration::ZERO, |since| {
+            now.saturating_duration_since(since.max(charges.active_until.unwrap_or(since)))
+        })
     }
 
     /// Tells the connection to close.
@@ -138,23 +179,46 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "a start for the times of the test")]
-    fn many_open_calls_count_as_stalled_until_they_are_replaced() {
+    fn many_open_calls_count_as_idle_until_they_are_replaced() {
         let start = Instant::now();
         let at = |seconds| move || start + Duration::from_secs(seconds);
         let activity = Activity::default();
         for _ in 0..UNCHECKED_CALLS {
             activity.begin_call(at(0));
         }
-        assert_eq!(activity.stalled(at(9)()), Duration::ZERO);
+        let idle = |seconds| activity.idle_calls(at(9)(), Duration::from_secs(seconds));
+        assert_eq!(idle(1), 0);
         for _ in 0..6 {
             activity.begin_call(at(1));
         }
-        assert_eq!(activity.stalled(at(9)()), Duration::from_secs(8));
+        assert_eq!((idle(8), idle(9)), (UNCHECKED_CALLS + 6, 0));
+        assert_eq!(activity.stalled(at(9)()), Duration::ZERO);
         for _ in 0..30 {
             activity.end_call(at(8));
             activity.begin_call(at(8));
         }
-        assert_eq!(activity.stalled(at(9)()), Duration::from_secs(1));
+        assert_eq!((idle(1), idle(2)), (UNCHECKED_CALLS + 6, 0));
+        activity.note_reading(at(9)());
+        assert_eq!(idle(1), 0);
+    }
+
+    /// Fault: a client is disconnected while it reads one large response, or while the member prepares it.
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "a start for the times of the test")]
+    fn a_charge_ages_only_while_the_member_waits_for_the_client() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let activity = Activity::default();
+        activity.begin(at(0));
+        activity.note_reading(at(0));
+        assert_eq!(activity.stalled(at(2)), Duration::from_secs(2));
+        activity.note_reading(at(2));
+        assert_eq!(activity.stalled(at(2) + SLOW_GRACE), Duration::ZERO);
+        assert_eq!(activity.stalled(at(3) + SLOW_GRACE), Duration::from_secs(1));
+        activity.begin_work();
+        assert_eq!(activity.stalled(at(50)), Duration::ZERO);
+        activity.end_work(at(50));
+        assert_eq!(activity.stalled(at(53)), Duration::from_secs(3));
     }
 
     #[test]

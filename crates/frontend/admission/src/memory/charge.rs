@@ -1,7 +1,7 @@
 //! Bytes that are charged to a connection for as long as something lives.
 
 use super::account::Claim;
-use super::connection::ConnectionMemory;
+use super::connection::{ConnectionMemory, Work};
 use bytes::Bytes;
 use model::Rejection;
 use std::sync::Arc;
@@ -53,6 +53,12 @@ impl Charge {
     #[doc(hidden)]
     pub fn note_complete(&self) {
         self.restart_in(HANDLING_TIME);
+    }
+
+    /// Like [`ConnectionMemory::begin_work`].
+    #[doc(hidden)]
+    pub fn begin_work(&self) -> Work {
+        self.connection.begin_work()
     }
 
     fn restart_in(&self, delay: Duration) {

@@ -3,6 +3,7 @@
 use super::account::{Claim, MemoryAccount};
 use super::activity::Activity;
 use super::charge::Charge;
+use super::policy::STALLED_AFTER;
 use api::status::rejected;
 use bytes::Bytes;
 use model::Rejection;
@@ -24,7 +25,7 @@ pub const FREE_BYTES: usize = UNREAD_BYTES + (64 << 10);
 /// The part that every connection has for itself: enough for a watch, a lease and one more call.
 const OWN_BYTES: usize = 3 * CALL_BYTES;
 /// Charged for each open call: its state and its small messages.
-const CALL_BYTES: usize = 8 << 10;
+pub(super) const CALL_BYTES: usize = 8 << 10;
 /// Smaller messages are not charged on their own.
 pub const SMALL_BYTES: usize = 4 << 10;
 
@@ -38,6 +39,16 @@ impl Drop for CallCharge {
     }
 }
 
+/// The member prepares a response. Until this is dropped, the connection does not count as stalled.
+#[doc(hidden)]
+pub struct Work(Arc<Activity>);
+
+impl Drop for Work {
+    fn drop(&mut self) {
+        self.0.end_work(now());
+    }
+}
+
 /// Memory that a connection uses. Its calls run on one thread, so that the counters are rarely contended.
 pub struct ConnectionMemory {
     pub(super) account: Arc<MemoryAccount>,
@@ -47,7 +58,7 @@ pub struct ConnectionMemory {
     reserved: AtomicUsize,
     /// [`OWN_BYTES`], or [`FREE_BYTES`] with a loan from the pool. The lock also serializes changes of `reserved`.
     free: Mutex<usize>,
-    activity: Arc<Activity>,
+    pub(super) activity: Arc<Activity>,
 }
 
 impl ConnectionMemory {
@@ -177,9 +188,32 @@ impl ConnectionMemory {
         self.activity.begin(now() + delay)
     }
 
-    /// Returns for how long some data of this connection has not moved.
-    pub(super) fn oldest_charge(&self) -> Duration {
-        self.activity.oldest_charge(now())
+    /// Returns how long the connection has held data without reading any.
+    pub(super) fn stalled(&self) -> Duration {
+        self.activity.stalled(now())
+    }
+
+    /// Returns whether the client has stopped reading.
+    #[doc(hidden)]
+    pub fn is_stalled(&self) -> bool {
+        self.stalled() >= STALLED_AFTER
+    }
+
+    pub(super) fn note_reading(&self) {
+        self.activity.note_reading(now());
+    }
+
+    /// Begins work that the client waits for. It must not depend on the client or on free memory.
+    #[doc(hidden)]
+    pub fn begin_work(&self) -> Work {
+        self.activity.begin_work();
+        Work(Arc::clone(&self.activity))
+    }
+
+    /// Returns whether buffers that only save work are about to run out of memory.
+    #[doc(hidden)]
+    pub fn is_scarce(&self) -> bool {
+        self.account.reserved() > self.limit() / 4
     }
 
     fn reserve(&self, claim: Claim) -> Result<(), Status> {
@@ -300,6 +334,13 @@ mod tests {
             let clients = [1, 2, 3, 4, 5].map(|host| account.connect(Some([10, 0, 0, host].into())));
             let mut held = Vec::new();
             for client in &clients {
+                // Evicts the previous client, which has stalled by then.
+                if account
+                    .reserve(client.id, MIB, Claim::Urgent, now() + STALLED_AFTER)
+                    .is_ok()
+                {
+                    account.release(client.id, MIB);
+                }
                 held.extend(std::iter::from_fn(|| client.charge(MIB).ok()));
                 if evicts_itself {
                     client.evict();
@@ -307,7 +348,8 @@ mod tests {
             }
             assert_eq!(held.len(), 8, "MiB in use");
             held.drain(..4);
-            assert!(account.connect(None).charge(MIB).is_ok());
+            let (next, later) = (account.connect(None), now() + STALLED_AFTER);
+            assert!(account.reserve(next.id, MIB, Claim::Urgent, later).is_ok());
         }
     }
 
@@ -316,7 +358,16 @@ mod tests {
         let account = MemoryAccount::new(4 * MIB);
         let [stalled, other] = [1, 2].map(|host| account.connect(Some([10, 0, 0, host].into())));
         let held = stalled.charge(4 * MIB - STEP).unwrap();
-        let charge = other.charge(3 * MIB).expect("the first connection gives way");
+        assert!(
+            other.charge(3 * MIB).is_err(),
+            "the first connection is still active"
+        );
+        let later = now() + STALLED_AFTER;
+        account
+            .reserve(other.id, MIB, Claim::Urgent, later)
+            .expect("now it gives way");
+        account.release(other.id, MIB);
+        let charge = other.charge(3 * MIB).unwrap();
         stalled.evicted().await;
         assert!(stalled.charge(MIB).is_err());
         drop(held);
@@ -324,6 +375,17 @@ mod tests {
         assert!((3 * MIB - FREE_BYTES..=3 * MIB).contains(&account.reserved()));
         drop(charge);
         assert_eq!(account.reserved(), 0);
+    }
+
+    /// Fault: transfers have exceeded the limit, and a request that needs two charges fails after its first eviction.
+    #[test]
+    fn stalled_connections_give_way_while_the_limit_is_exceeded() {
+        let account = MemoryAccount::new(32 * MIB);
+        let _held = Vec::from_iter((0..50).map(|_| account.connect(None).transfer(MIB)));
+        let (writer, later) = (account.connect(None), now() + STALLED_AFTER);
+        for _ in 0..3 {
+            assert!(account.reserve(writer.id, MIB / 2, Claim::Urgent, later).is_ok());
+        }
     }
 
     #[test]
@@ -344,7 +406,7 @@ mod tests {
     fn an_upload_is_progress_but_a_trickle_is_not() {
         let connection = MemoryAccount::new(4 * MIB).connect(None);
         let request = connection.charge(100_000).unwrap();
-        while connection.oldest_charge().is_zero() {
+        while connection.stalled().is_zero() {
             std::hint::spin_loop();
         }
         let before = now();

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 /// A connection that has held the same bytes for less time counts as active.
-const STALLED_AFTER: Duration = Duration::from_secs(1);
+pub(super) const STALLED_AFTER: Duration = Duration::from_secs(1);
 
 /// Memory of one connection, as the account sees it.
 #[derive(Clone, Copy, Debug)]
@@ -14,8 +14,10 @@ pub(super) struct Holding {
     /// Connections from one address share their fate. `None` for Unix sockets.
     pub client: Option<IpAddr>,
     pub bytes: usize,
-    /// Age of the oldest bytes that the connection still holds.
+    /// Time for which the connection has held data without reading any.
     pub stalled: Duration,
+    /// The part of `bytes` for open calls, if they are many and nothing happens on them.
+    pub idle_bytes: usize,
 }
 
 /// Chooses connections to close so that `needed` bytes become free for the connection `requester`. Returns `None` if the
@@ -23,7 +25,8 @@ pub(super) struct Holding {
 ///
 /// - The client that holds most gives way, including the requester with what it asks for.
 /// - Its connections are closed in the order of their oldest bytes, and only if they have stalled.
-/// - An active client is disconnected only if it holds more than half of `limit`, and another client needs memory.
+/// - Idle calls never end by themselves. If they take more than half of `limit`, their connections are closed too.
+/// - A client that reads is never disconnected. If it holds more than half of `limit`, others can exceed that by an eighth.
 pub(super) fn choose(
     holdings: &[Holding],
     requester: u64,
@@ -43,13 +46,21 @@ pub(super) fn choose(
         let (largest, total) = totals
             .into_iter()
             .max_by_key(|(client, bytes)| (*bytes, *client))?;
-        let may_cut_active = largest != client && total > limit / 2;
-        let victim = left
-            .iter()
-            .enumerate()
-            .filter(|(_, holding)| holding.client == largest && holding.bytes > 0 && holding.id != requester)
-            .filter(|(_, holding)| may_cut_active || holding.stalled >= STALLED_AFTER)
-            .max_by_key(|(_, holding)| (holding.stalled, holding.bytes))?;
+        let of_largest = || {
+            left.iter()
+                .enumerate()
+                .filter(|(_, holding)| holding.client == largest)
+        };
+        let is_hoarding = of_largest().map(|(_, holding)| holding.idle_bytes).sum::<usize>() > limit / 2;
+        let victim = of_largest()
+            .filter(|(_, holding)| holding.bytes > 0 && holding.id != requester)
+            .filter(|(_, holding)| holding.stalled >= STALLED_AFTER || is_hoarding && holding.idle_bytes > 0)
+            .max_by_key(|(_, holding)| (holding.stalled, holding.bytes));
+        let Some(victim) = victim else {
+            let wanted = needed + left.iter().map(|holding| holding.bytes).sum::<usize>();
+            let is_crowded_out = largest != client && total > limit / 2;
+            return (is_crowded_out && wanted <= limit.saturating_add(limit / 8)).then_some(victims);
+        };
         let victim = left.swap_remove(victim.0);
         missing = missing.saturating_sub(victim.bytes);
         victims.push(victim.id);
@@ -86,6 +97,7 @@ mod tests {
             client: Some(IpAddr::from([10, 0, 0, host])),
             bytes,
             stalled: Duration::from_secs(stalled),
+            idle_bytes: 0,
         }
     }
 
@@ -126,11 +138,25 @@ mod tests {
     }
 
     #[test]
-    fn an_active_client_gives_way_once_it_holds_more_than_half() {
+    fn an_active_client_with_more_than_half_stays_and_others_are_served() {
         let greedy = [holding(1, ATTACKER, 90, 0), holding(2, 1, 10, 0)];
-        assert_eq!(choose(&greedy, 2, 10, 0, 100), Some(vec![1]));
+        assert_eq!(choose(&greedy, 2, 10, 0, 100), Some(vec![]));
+        assert_eq!(choose(&greedy, 2, 20, 0, 100), None);
+        assert_eq!(choose(&greedy, 1, 10, 0, 100), None);
         let even = [holding(1, 2, 50, 0), holding(2, 1, 20, 0), holding(3, 3, 30, 0)];
         assert_eq!(choose(&even, 2, 10, 0, 100), None);
+    }
+
+    /// Fault: a client with a hundred quiet watches is disconnected, or one with thousands locks out all others.
+    #[test]
+    fn idle_calls_give_way_only_if_they_take_more_than_half() {
+        let idle = |id, bytes| Holding {
+            idle_bytes: bytes,
+            ..holding(id, 1, bytes, 0)
+        };
+        assert_eq!(choose(&[idle(1, 40), holding(2, 1, 60, 0)], 2, 10, 0, 100), None);
+        let hoarded = [idle(1, 10), idle(2, 80), holding(3, 1, 10, 0)];
+        assert_eq!(choose(&hoarded, 3, 10, 0, 100), Some(vec![2]));
     }
 
     #[test]

@@ -61,7 +61,12 @@ impl QueueCharge {
 
     /// Returns whether queues are about to run out of spare memory.
     pub fn is_scarce(&self) -> bool {
-        self.connection.account.reserved() > self.connection.limit() / 4
+        self.connection.is_scarce()
+    }
+
+    /// Notes that the queue waits for the member, and not for its client.
+    pub fn note_progress(&self) {
+        self.charge.lock().iter().for_each(Charge::note_progress);
     }
 
     /// Waits for memory for an item of `bytes`, and keeps it for the next [`resize`](Self::resize).

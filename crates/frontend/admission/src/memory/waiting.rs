@@ -102,7 +102,7 @@ impl ConnectionMemory {
         match charge.resize_by_claim(bytes, claim) {
             Ok(()) => ControlFlow::Break(Ok(())),
             // A client that does not read its own responses must not hold up the line.
-            Err(_) if *waited > WAIT_MAX || self.oldest_charge() > 2 * GRACE => {
+            Err(_) if *waited > WAIT_MAX || self.stalled() > 2 * GRACE => {
                 ControlFlow::Break(Err(Rejection::TooManyRequests))
             }
             Err(_) => ControlFlow::Continue(()),

@@ -5,13 +5,14 @@
 
 mod encoder;
 pub(crate) mod error;
+mod frame_buffer;
 mod layout;
 mod message_bytes;
 mod messages;
 mod metadata;
 mod partial_message;
 mod request;
-mod response;
+pub(crate) mod response;
 mod schema;
 pub(crate) mod socket;
 mod spellings;

@@ -17,6 +17,12 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Charged for the chunks of one response that have not been sent: as much as the HTTP library buffers.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
 
+/// Returns the memory for the text of a message, in addition to the message itself. Short values become several times as
+/// long, because of the names of their fields.
+pub(crate) fn text_bytes(message_len: usize) -> usize {
+    message_len.saturating_mul(4).min(UNSENT_BYTES_MAX)
+}
+
 /// Text around the message.
 #[derive(Clone, Copy)]
 pub(super) struct Envelope {
@@ -76,8 +82,7 @@ impl JsonChunks {
     ) -> Result<JsonChunks, Status> {
         let size = match message.remaining() {
             ..LARGE_MESSAGE_BYTES => Size::Small(Arc::clone(memory)),
-            // Short values become several times as long, because of the names of their fields.
-            len => Size::Large(memory.transfer((4 * len).min(UNSENT_BYTES_MAX))),
+            len => Size::Large(memory.transfer(text_bytes(len))),
         };
         Ok(JsonChunks {
             encoder: schema.encoder(message),
@@ -106,6 +111,7 @@ impl JsonChunks {
                 ));
             }
         };
+        let _work = charge.begin_work();
         let convert = move || {
             let whole_max = std::mem::take(&mut self.whole_max);
             // Without memory for the whole text, several chunks are better than an error.

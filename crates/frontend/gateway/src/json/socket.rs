@@ -4,6 +4,7 @@
 //! The token can be sent as `Authorization`. Browsers cannot set headers here, so it can also be the second of the
 //! protocols `Bearer, TOKEN`, or the cookie `token`.
 
+use super::frame_buffer::FrameBuffer;
 use super::messages::MessageReader;
 use super::partial_message::{ChargedStream, PartialMessage};
 use super::request::{self, call_permit, json_bytes_max};
@@ -215,6 +216,7 @@ impl Call {
             Ok(messages) => messages,
             Err(status) => return end(sink, Some(&status), is_stream).await,
         };
+        let mut buffer = FrameBuffer::default();
         loop {
             let first = async {
                 match messages.next().await? {
@@ -226,7 +228,7 @@ impl Call {
                 }
             };
             match first.await {
-                Ok(Some((first, rest))) => send(&mut sink, first, rest).await?,
+                Ok(Some((first, rest))) => send(&mut sink, &mut buffer, first, rest).await?,
                 Ok(None) => return end(sink, None, is_stream).await,
                 Err(cause) => return end(sink, Some(&outcome.undelivered(cause)), is_stream).await,
             }
@@ -336,21 +338,30 @@ impl Requests {
     }
 }
 
-/// Sends one message, in several frames if it is converted in chunks. Each chunk stays charged until it has been sent.
+/// Sends one message, in several frames if it is large. Each chunk stays charged until it has been sent.
 async fn send(
     sink: &mut SplitSink<Socket, Message>,
+    buffer: &mut FrameBuffer,
     first: Bytes,
     mut rest: Option<JsonChunks>,
 ) -> Result<(), Error> {
     let (mut json, mut kind) = (first, Data::Text);
     loop {
-        let frame = SocketFrame::message(json.clone(), OpCode::Data(kind), rest.is_none());
+        let payload = json.split_to(buffer.fit(json.len()));
+        let frame = SocketFrame::message(
+            payload.clone(),
+            OpCode::Data(kind),
+            json.is_empty() && rest.is_none(),
+        );
         sink.send(Message::Frame(frame)).await?;
+        kind = Data::Continue;
+        if !json.is_empty() {
+            continue;
+        }
         let Some(chunks) = rest else {
             return Ok(());
         };
         (json, rest) = chunks.next().await.map_err(io::Error::other)?;
-        kind = Data::Continue;
     }
 }
 

@@ -93,6 +93,11 @@ impl RequestBody {
         std::mem::take(&mut self.received)
     }
 
+    /// Returns whether the call came through the JSON gateway.
+    pub(crate) fn is_json(&self) -> bool {
+        matches!(self.body.source(), RequestSource::Json(_))
+    }
+
     /// Returns the account of the call, if it has one.
     pub fn account(&self) -> Option<&Arc<CallAccount>> {
         self.account.as_ref()

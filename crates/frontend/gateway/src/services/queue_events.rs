@@ -36,7 +36,7 @@ impl Events {
         connection: Option<Arc<ConnectionMemory>>,
     ) -> Events {
         let memory = connection.map(|connection| Memory {
-            queue: WatchMemory::new(Arc::clone(&connection)),
+            queue: WatchMemory::new(Arc::clone(&connection), false),
             connection,
             returned: None,
         });

@@ -44,7 +44,7 @@ impl Watch {
         }
         let decoder = SmallCodec::<pb::WatchResponse, pb::WatchRequest>::default().decoder();
         let connection = Arc::clone(request.body().memory());
-        let memory = WatchMemory::new(Arc::clone(&connection));
+        let memory = WatchMemory::new(Arc::clone(&connection), request.body().is_json());
         let account = request.body().account().cloned();
         // The body enforces the size limit, with grpc-go's message.
         let request = request.map(|body| Streaming::new_request(decoder, body, None, Some(usize::MAX)));

@@ -1,6 +1,7 @@
 //! The way of a connection from its socket to its protocol.
 
 use super::application::{Application, Handler};
+use super::charged_socket::ChargedSocket;
 use super::client::{Client, ConnectionGuard, Phase, Transport};
 use super::protocol::{self, Protocol};
 use super::seats::Seat;
@@ -8,6 +9,7 @@ use super::{http1, http2, refusal};
 use crate::backpressure::Backpressure;
 use crate::socket::{Accepted, AllowedProtocols, ClientCertificate, Handshake, Socket};
 use admission::client_identity::ClientIdentity;
+use net::SendQueue;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +36,7 @@ pub(super) async fn connection<A: Application>(
 ) {
     let from = accepted.socket.from();
     let ip = accepted.socket.client();
-    let (socket, certificate) = match Box::pin(secure(accepted.socket, accepted.handshake)).await {
+    let (socket, queue, certificate) = match Box::pin(secure(accepted.socket, accepted.handshake)).await {
         Ok(secured) => secured,
         // Port scans and TCP health checks connect without a handshake: warnings about them would fill the log.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
@@ -67,7 +69,7 @@ pub(super) async fn connection<A: Application>(
         _guard: accepted.guard,
     });
     let handler = Arc::new(application.connect(Arc::clone(&client)));
-    let mut socket = socket;
+    let mut socket = ChargedSocket::new(socket, queue, Arc::clone(&client.memory));
     let detected = tokio::select! {
         detected = tokio::time::timeout(PREFACE_TIMEOUT, protocol::detect(&mut socket)) => detected,
         _ = phase.wait_for(|phase| *phase != Phase::Serving) => return,
@@ -95,7 +97,16 @@ pub(super) async fn connection<A: Application>(
     }
 }
 
-async fn secure(socket: Accepted, handshake: Handshake) -> io::Result<(Socket, Option<ClientCertificate>)> {
+async fn secure(
+    socket: Accepted,
+    handshake: Handshake,
+) -> io::Result<(Socket, Option<SendQueue>, Option<ClientCertificate>)> {
     let socket = socket.into_socket()?;
-    tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake.perform(socket)).await?
+    let queue = match &socket {
+        Socket::Tcp(stream) => Some(SendQueue::of(stream)),
+        Socket::Unix(_) | Socket::Secured(_) => None,
+    };
+    queue.iter().for_each(SendQueue::limit_unsent);
+    let (socket, certificate) = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake.perform(socket)).await??;
+    Ok((socket, queue, certificate))
 }

@@ -4,6 +4,7 @@
 
 pub(crate) mod application;
 pub(crate) mod body;
+mod charged_socket;
 pub(crate) mod client;
 mod connection;
 pub(crate) mod content_type;

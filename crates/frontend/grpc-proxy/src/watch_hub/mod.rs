@@ -6,7 +6,8 @@
 //! * Any other watcher gets an upstream watch of its own. When it has caught up, `WatchHub::merge` moves it to an
 //!   existing one.
 //! * A client that does not read its responses leaves the shared watch when its queue is full. When the queue has room
-//!   again, its watchers continue where they stopped, from the cluster's history.
+//!   again, its watchers continue where they stopped, from the cluster's history. So do those of a client whose
+//!   events find no memory.
 //!
 //! Calls leave [`Action`]s for the caller, see [`WatchHub::take_actions`].
 
@@ -24,11 +25,21 @@ use model::pb::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use shared_watch::{SharedWatch, WatcherId, revision};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use stream::Stream;
+use stream::{RESPONSE_BYTES, Stream};
 use tonic::Status;
 
 /// Bytes of memory that a queued event takes in addition to its content.
 const EVENT_OVERHEAD: usize = 64;
+
+seeded_bugs::declare! {
+    /// Bugs that the test with random clients must find.
+    #[doc(hidden)]
+    #[non_exhaustive]
+    pub enum ProxyBug {
+        /// Watchers whose events found no memory never continue.
+        StaysPaused,
+    }
+}
 
 /// Limits of a hub.
 #[derive(Clone, Copy, Debug)]
@@ -118,6 +129,18 @@ impl WatchHub {
 
     /// Handles a response of an upstream watch. Fragments must have been joined.
     pub fn receive(&mut self, id: u64, response: WatchResponse) {
+        self.receive_within(id, response, &mut |_, _, _| true);
+    }
+
+    /// Like [`WatchHub::receive`], but asks `charge` before it queues events, with the stream, the memory of its queue, and
+    /// the memory to add. After a refusal, the stream's watchers pause until [`WatchHub::memory_available`].
+    #[doc(hidden)]
+    pub fn receive_within(
+        &mut self,
+        id: u64,
+        response: WatchResponse,
+        charge: &mut dyn FnMut(u64, usize, usize) -> bool,
+    ) {
         let Some(shared) = self.shared.get_mut(&id) else {
             return;
         };
@@ -134,7 +157,7 @@ impl WatchHub {
             self.created(id);
         } else if let (Some(first), Some(last)) = (response.events.first(), response.events.last()) {
             let revisions = (revision(first), revision(last));
-            self.deliver(id, &response, revisions);
+            self.deliver(id, &response, revisions, charge);
             self.merge(id);
         } else {
             self.progressed(id, response.watch_id == NO_WATCH);
@@ -222,7 +245,13 @@ impl WatchHub {
         }
     }
 
-    fn deliver(&mut self, id: u64, response: &WatchResponse, (first, last): (i64, i64)) {
+    fn deliver(
+        &mut self,
+        id: u64,
+        response: &WatchResponse,
+        (first, last): (i64, i64),
+        charge: &mut dyn FnMut(u64, usize, usize) -> bool,
+    ) {
         let Some(shared) = self.shared.get_mut(&id) else {
             return;
         };
@@ -232,33 +261,36 @@ impl WatchHub {
         }
         let mut paused = Vec::new();
         let mut receivers = 0;
+        let event_bytes = |event: &Bytes| event.len() + EVENT_OVERHEAD;
+        let all_bytes: usize = response.events.iter().map(event_bytes).sum();
         for (watcher_id, from) in &shared.watchers {
             let (stream_id, watch_id) = *watcher_id;
             let Some(stream) = self.streams.get_mut(&stream_id) else {
                 continue;
             };
             // Only watchers that joined ahead of the watch need to skip events.
-            let events: Vec<Bytes> = match *from > first {
-                true => {
-                    let later = |event: &&Bytes| revision(event) >= *from;
-                    response.events.iter().filter(later).cloned().collect()
-                }
-                false => response.events.clone(),
+            let skipped = match *from > first {
+                true => response.events.partition_point(|event| revision(event) < *from),
+                false => 0,
             };
+            let (skipped, events) = response.events.split_at(skipped);
             if events.is_empty() {
                 continue;
             }
-            if stream.bytes() >= self.limits.queue_bytes {
+            let bytes = all_bytes - skipped.iter().map(event_bytes).sum::<usize>();
+            let is_full = stream.bytes() >= self.limits.queue_bytes;
+            if !is_full && !stream.lacks_memory {
+                stream.lacks_memory = !charge(stream_id, stream.memory_bytes(), bytes + RESPONSE_BYTES);
+            }
+            if is_full || stream.lacks_memory {
                 paused.push((*watcher_id, first.max(*from)));
                 continue;
             }
             receivers += 1;
-            let event_bytes = |event: &Bytes| event.len() + EVENT_OVERHEAD;
-            let bytes: usize = events.iter().map(event_bytes).sum();
             let response = WatchResponse {
                 header: Some(shared.header),
                 watch_id,
-                events,
+                events: events.to_vec(),
                 ..WatchResponse::default()
             };
             let has_fragments = stream

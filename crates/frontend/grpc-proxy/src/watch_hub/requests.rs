@@ -1,9 +1,10 @@
 //! Requests of clients, and the delivery of responses to them.
 
 use super::stream::{NO_WATCH, Position, Stream, Watcher};
-use super::{Action, Caller, Interest, WatchHub, WatcherId};
+use super::{Action, Caller, Interest, ProxyBug, WatchHub, WatcherId};
 use model::Rejection;
 use model::pb::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchResponse};
+use seeded_bugs::seeded_bug;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tonic::Status;
@@ -41,6 +42,21 @@ impl WatchHub {
         self.streams.get(&stream_id).map_or(0, Stream::bytes)
     }
 
+    /// Returns the memory of a stream's queue in bytes.
+    pub(crate) fn memory_bytes(&self, stream_id: u64) -> usize {
+        self.streams.get(&stream_id).map_or(0, Stream::memory_bytes)
+    }
+
+    /// Lets the watchers of a stream try again after [`WatchHub::receive_within`] found no memory for them.
+    #[doc(hidden)]
+    #[seeded_bug(ProxyBug::StaysPaused, stream.lacks_memory = false => stream.lacks_memory = true)]
+    pub fn memory_available(&mut self, stream_id: u64) {
+        if let Some(stream) = self.streams.get_mut(&stream_id) {
+            stream.lacks_memory = false;
+            self.actions.push(Action::Wake(stream_id));
+        }
+    }
+
     /// Returns whether the stream can take another request. Otherwise a created watcher is not confirmed yet.
     pub fn is_ready(&self, stream_id: u64) -> bool {
         self.streams
@@ -53,7 +69,7 @@ impl WatchHub {
     pub fn pop(&mut self, stream_id: u64) -> Option<Result<WatchResponse, Status>> {
         let stream = self.streams.get_mut(&stream_id)?;
         let response = stream.pop();
-        if stream.paused > 0 && stream.bytes() <= self.limits.queue_bytes / 2 {
+        if stream.paused > 0 && !stream.lacks_memory && stream.bytes() <= self.limits.queue_bytes / 2 {
             self.resume(stream_id);
         }
         match response {

@@ -11,6 +11,9 @@ use tonic::Status;
 /// Watch ID of responses that belong to no watcher.
 pub(crate) const NO_WATCH: i64 = -1;
 
+/// Memory of a queued response apart from its events.
+pub(super) const RESPONSE_BYTES: usize = size_of::<(WatchResponse, usize)>();
+
 #[derive(Default)]
 pub(super) struct Stream {
     pub caller: Caller,
@@ -20,6 +23,8 @@ pub(super) struct Stream {
     pub creating: Option<i64>,
     /// Number of watchers that wait until the queue has room.
     pub paused: usize,
+    /// Whether they also wait for memory.
+    pub lacks_memory: bool,
     /// Error that ends the stream.
     pub error: Option<Status>,
     next_id: i64,
@@ -68,6 +73,11 @@ impl Stream {
         self.bytes
     }
 
+    /// Returns the memory of the queue. The responses are larger than a small event.
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.bytes + self.queue.len() * RESPONSE_BYTES
+    }
+
     pub fn push(&mut self, response: WatchResponse, bytes: usize) {
         self.bytes += bytes;
         self.queue.push_back((response, bytes));
@@ -82,6 +92,10 @@ impl Stream {
     pub fn pop(&mut self) -> Option<WatchResponse> {
         let (response, bytes) = self.queue.pop_front()?;
         self.bytes -= bytes;
+        if self.queue.is_empty() {
+            // A burst must not leave each of many thousand streams with a long buffer.
+            self.queue.shrink_to(8);
+        }
         Some(response)
     }
 }

@@ -5,12 +5,13 @@
 
 pub mod memory;
 pub mod outage;
+mod queue;
 pub mod stream;
 
 use crate::namespace::Namespace;
 use crate::upstream::{Connection, Lane, Upstream, connection_failure};
 use crate::watch_hub::{Action, Caller, Limits, NO_WATCH, WatchHub};
-use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
+use admission::memory::ConnectionMemory;
 use api::etcdserverpb::kv_client::KvClient;
 use client::{Continuity, ProgressCheck};
 use futures::StreamExt;
@@ -21,6 +22,7 @@ use model::pb::etcdserverpb::{WatchCreateRequest, WatchProgressRequest, WatchReq
 use outage::Outage;
 use parking_lot::Mutex;
 use prost::Message;
+use queue::QueueMemory;
 use std::collections::HashMap;
 use std::marker::PhantomData;
 use std::pin::pin;
@@ -74,9 +76,8 @@ struct Resumption {
 /// The part of a client's stream that other tasks use.
 struct StreamState {
     wake: Arc<Notify>,
-    memory: Option<Arc<ConnectionMemory>>,
-    /// Charge for the queued responses.
-    queued: Option<Charge>,
+    /// `None` for streams of the proxy itself.
+    memory: Option<QueueMemory>,
 }
 
 impl Watches {
@@ -104,8 +105,7 @@ impl Watches {
         let wake = Arc::new(Notify::new());
         let stream = StreamState {
             wake: Arc::clone(&wake),
-            memory,
-            queued: None,
+            memory: memory.map(QueueMemory::new),
         };
         let mut state = self.state.lock();
         let id = state.hub.open(caller);
@@ -123,10 +123,10 @@ impl Watches {
     pub fn pop(self: &Arc<Self>, id: u64) -> (Option<Result<WatchResponse, Status>>, bool) {
         let mut state = self.state.lock();
         let response = state.hub.pop(id);
-        // The age of a charge is the time for which its client has made no progress.
-        if let (Some(_), Some(stream)) = (&response, state.streams.get_mut(&id)) {
-            stream.queued = None;
-            state.charge_queue(id);
+        if response.is_some()
+            && let Some(memory) = state.streams.get(&id).and_then(|stream| stream.memory.as_ref())
+        {
+            memory.shrink(state.hub.memory_bytes(id));
         }
         self.act(&mut state);
         (response, state.hub.is_ready(id))
@@ -143,6 +143,21 @@ impl Watches {
         let result = change(&mut state.hub);
         self.act(&mut state);
         result
+    }
+
+    /// Passes a response of the cluster to its watchers, as far as there is memory for it.
+    fn deliver(self: &Arc<Self>, id: u64, response: WatchResponse) {
+        let state = &mut *self.state.lock();
+        state
+            .hub
+            .receive_within(id, response, &mut |stream, queued, more| {
+                let memory = state
+                    .streams
+                    .get_mut(&stream)
+                    .and_then(|stream| stream.memory.as_mut());
+                memory.is_none_or(|memory| memory.grow(queued, more, self, stream))
+            });
+        self.act(state);
     }
 
     fn act(self: &Arc<Self>, state: &mut State) {
@@ -169,7 +184,6 @@ impl Watches {
                         }
                     }
                     Action::Wake(id) => {
-                        state.charge_queue(id);
                         if let Some(stream) = state.streams.get(&id) {
                             stream.wake.notify_one();
                         }
@@ -286,7 +300,7 @@ impl Watches {
             if response.fragment {
                 fragments = Some(response);
             } else {
-                self.update(|hub| hub.receive(id, response));
+                self.deliver(id, response);
             }
         }
     }
@@ -322,33 +336,6 @@ impl Watches {
         let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
         let responses = client.streaming(request, path, SmallBuffers::default()).await?;
         Ok((responses.into_inner(), pooled))
-    }
-}
-
-impl State {
-    /// Charges the queue of a stream to its client. Ends the stream if there is no memory for it.
-    fn charge_queue(&mut self, id: u64) {
-        let Some(StreamState {
-            memory: Some(memory),
-            queued,
-            ..
-        }) = self.streams.get_mut(&id)
-        else {
-            return;
-        };
-        let bytes = self.hub.queued_bytes(id);
-        let charged = match queued {
-            _ if bytes < SMALL_BYTES => {
-                *queued = None;
-                Ok(())
-            }
-            Some(charge) => charge.resize(bytes),
-            None => memory.charge(bytes).map(|charge| *queued = Some(charge)),
-        };
-        if let Err(status) = charged {
-            // After this code, clients resume their watches behind the last event that they received.
-            self.hub.abort(id, Status::unavailable(status.message()));
-        }
     }
 }
 

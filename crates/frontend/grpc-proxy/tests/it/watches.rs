@@ -20,6 +20,10 @@ struct World {
     cluster: Cluster,
     upstream: BTreeMap<u64, Upstream>,
     clients: Vec<Client>,
+    /// Number of the next charges that are refused.
+    refusals: u8,
+    /// Streams that wait for memory.
+    refused: Vec<u64>,
 }
 
 struct Client {
@@ -55,6 +59,8 @@ impl World {
             hub,
             cluster: Cluster::default(),
             upstream: BTreeMap::new(),
+            refusals: 0,
+            refused: Vec::new(),
         }
     }
 
@@ -87,6 +93,8 @@ impl World {
                 }
             }
             9 if choice < 40 => self.cluster.compacted = self.cluster.revision,
+            9 if choice < 140 => self.refusals = choice % 4,
+            9 if choice < 180 => self.free_memory(),
             10 if choice < 40 => self.reopen(client),
             _ => {
                 let ids: Vec<u64> = self.upstream.keys().copied().collect();
@@ -154,9 +162,22 @@ impl World {
         let response = upstream.receive();
         let has_response = response.is_some();
         if let Some(response) = response {
-            self.hub.receive(id, response);
+            self.hub.receive_within(id, response, &mut |stream, _, _| {
+                if self.refusals == 0 {
+                    return true;
+                }
+                self.refusals -= 1;
+                self.refused.push(stream);
+                false
+            });
         }
         has_response
+    }
+
+    fn free_memory(&mut self) {
+        for stream in self.refused.drain(..) {
+            self.hub.memory_available(stream);
+        }
     }
 
     fn act(&mut self) {
@@ -191,14 +212,18 @@ impl World {
     fn settle(&mut self) {
         let mut is_busy = true;
         while is_busy {
-            is_busy = false;
+            is_busy = !self.refused.is_empty();
+            self.free_memory();
             for id in self.upstream.keys().copied().collect::<Vec<_>>() {
                 is_busy |= self.transfer(id, 100, false);
             }
             for client in 0..STREAMS {
                 is_busy |= self.read(client, 100);
             }
+            // A stream without responses can have continued its watchers.
+            let newest = self.upstream.keys().last().copied();
             self.act();
+            is_busy |= self.upstream.keys().last().copied() > newest;
         }
     }
 }
@@ -262,34 +287,57 @@ impl Watcher {
     }
 }
 
+fn check_steps(steps: impl IntoIterator<Item = (u8, u8)>) {
+    let mut world = World::new();
+    for (kind, choice) in steps {
+        world.step(kind, choice);
+    }
+    world.settle();
+    for client in &world.clients {
+        assert!(client.requested.is_empty());
+        for watcher in client.watchers.values() {
+            let missed = world
+                .cluster
+                .events(&watcher.range, watcher.next, world.cluster.revision);
+            assert_eq!(missed, []);
+        }
+    }
+    // After events for all ranges, one upstream watch for each range is enough.
+    world.refusals = 0;
+    for _ in 0..4 {
+        world.cluster.write(&KEYS);
+        world.settle();
+    }
+    let watchers = world.clients.iter().flat_map(|client| client.watchers.values());
+    let ranges: BTreeSet<String> = watchers.map(|watcher| format!("{:?}", watcher.range)).collect();
+    assert_eq!(world.upstream.len(), ranges.len());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     /// Fault: a joined, moved, paused or reconnected watcher loses or repeats events, or is told of progress too early.
     #[test]
     fn watchers_receive_every_event_once(steps in prop::collection::vec(any::<(u8, u8)>(), 1..150)) {
-        let mut world = World::new();
-        for (kind, choice) in steps {
-            world.step(kind, choice);
-        }
-        world.settle();
-        for client in &world.clients {
-            prop_assert!(client.requested.is_empty());
-            for watcher in client.watchers.values() {
-                let missed = world.cluster.events(&watcher.range, watcher.next, world.cluster.revision);
-                prop_assert_eq!(missed, []);
-            }
-        }
-        // After events for all ranges, one upstream watch for each range is enough.
-        for _ in 0..4 {
-            world.cluster.write(&KEYS);
-            world.settle();
-        }
-        let watchers = world.clients.iter().flat_map(|client| client.watchers.values());
-        let ranges: BTreeSet<String> = watchers.map(|watcher| format!("{:?}", watcher.range)).collect();
-        prop_assert_eq!(world.upstream.len(), ranges.len());
+        check_steps(steps);
     }
 }
+
+seeded_bugs::test_detection!(
+    random_clients_find_each_seeded_bug,
+    grpc_proxy::watch_hub::ProxyBug,
+    || {
+        use proptest::strategy::ValueTree;
+        let mut runner = proptest::test_runner::TestRunner::deterministic();
+        (0..200).any(|_| {
+            let steps = prop::collection::vec(any::<(u8, u8)>(), 150)
+                .new_tree(&mut runner)
+                .unwrap()
+                .current();
+            std::panic::catch_unwind(|| check_steps(steps)).is_err()
+        })
+    }
+);
 
 /// Returns a world in which the first two clients watch `a` with one upstream watch.
 fn two_watchers() -> World {

@@ -77,6 +77,7 @@ mod saturation;
 mod service;
 mod sites;
 mod slow_readers;
+mod steady_readers;
 mod syscalls;
 mod targets;
 mod tls;

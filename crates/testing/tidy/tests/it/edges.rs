@@ -218,7 +218,16 @@ const INTERNAL: &[(&str, &[&str])] = &[
     // Knows a cluster only through its API. gateway: its transport.
     (
         "grpc-proxy",
-        &["admission", "api", "client", "gateway", "http2", "model", "tls"],
+        &[
+            "admission",
+            "api",
+            "client",
+            "gateway",
+            "http2",
+            "model",
+            "seeded-bugs",
+            "tls",
+        ],
     ),
     (
         "ctl",
@@ -307,6 +316,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "logging",
             "membership",
             "model",
+            "net",
             "node",
             "otlp",
             "peer",

@@ -206,7 +206,7 @@ pub(super) fn with_disk(shared: &Shared, disk: Option<(i64, i64)>) -> MemberStat
         db_quota_bytes: status.db_size_quota,
         disk_free_bytes,
         disk_total_bytes,
-        memory_bytes: resident_bytes().unwrap_or(0),
+        memory_bytes: resident_bytes().unwrap_or(0) + net::socket_memory() as i64,
         memory_limit_bytes: options.memory_limit as i64,
         client_memory_bytes: shared.memory.reserved() as i64,
         client_memory_max_bytes: shared.memory.limit() as i64,

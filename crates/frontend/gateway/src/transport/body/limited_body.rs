@@ -63,6 +63,11 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
         }
     }
 
+    /// Returns the body that this one wraps.
+    pub(crate) fn source(&self) -> &B {
+        &self.source
+    }
+
     /// Returns the decompressor, if the messages can be compressed.
     pub fn decompressor(&mut self) -> Option<&mut Decompressor> {
         self.decompressor.as_deref_mut()

@@ -6,8 +6,8 @@ mod socket;
 
 use super::application::Handler;
 use super::body::client_body::{ClientBody, MESSAGE_TIMEOUT};
+use super::charged_socket::ChargedSocket;
 use super::client::{Client, Phase};
-use crate::socket::Socket;
 use headers_timer::{HeadersTimer, IDLE_MIN};
 use http::{Method, Request, Response, header};
 use http_body::Body;
@@ -23,7 +23,12 @@ use std::pin::pin;
 use std::sync::Arc;
 
 /// Serves an HTTP/1 connection until one side ends it. `received` has been read already.
-pub(super) async fn serve(client: &Client, handler: Arc<impl Handler>, socket: Socket, received: Vec<u8>) {
+pub(super) async fn serve(
+    client: &Client,
+    handler: Arc<impl Handler>,
+    socket: ChargedSocket,
+    received: Vec<u8>,
+) {
     let mut phase = client.transport.phase.subscribe();
     let memory = &client.memory;
     let state = Arc::new(ReadState::default());

@@ -61,11 +61,12 @@ impl<H: Handler> Incoming<'_, H> {
         self.calls.start(stream, async move {
             if client.backpressure.is_blocked() && is_call(&request) {
                 // Charged while it waits: a client can send thousands of calls without reading.
-                let Ok(_charge) = client.memory.start_call() else {
+                match client.memory.start_call() {
+                    Ok(_charge) => client.backpressure.released().await,
                     // Not even the rejections would be read.
-                    return client.memory.evict();
-                };
-                client.backpressure.released().await;
+                    Err(_) if client.memory.is_stalled() => return client.memory.evict(),
+                    Err(_) => {}
+                }
             }
             // Boxed, so that a stream does not keep this memory for as long as it lives.
             let response = Box::pin(handler.handle(request)).await;

@@ -37,7 +37,13 @@ pub(super) async fn send(
     }
     while let Some(frame) = poll_fn(|cx| body.as_mut().poll_frame(cx)).await {
         match frame.map(http_body::Frame::into_data) {
-            Ok(Ok(data)) => connection.send_data(stream, data).await,
+            Ok(Ok(data)) => {
+                connection.send_data(stream, data).await;
+                // Otherwise small responses, which need no memory of the account, pile up in the output.
+                if client.backpressure.is_blocked() && client.memory.is_scarce() {
+                    Box::pin(client.backpressure.released()).await;
+                }
+            }
             Ok(Err(frame)) => {
                 if let Ok(trailers) = frame.into_trailers() {
                     if trailers.contains_key(refusal::RECONNECT) {
