@@ -92,10 +92,6 @@ pub fn node_options(
         row_cache_bytes: store::row_cache_bytes(config.storage),
         watch: watch::Options {
             progress_interval: config.progress_interval,
-            // A watcher takes some 500 bytes, so by default they get at most half of the memory.
-            watchers_max: (memory / 1000)
-                .max(config.client_memory_bytes / 250)
-                .min(watch::Options::default().watchers_max),
             ring_bytes_max: (memory / 64).min(watch::Options::default().ring_bytes_max),
             ..watch::Options::default()
         },
@@ -119,6 +115,15 @@ pub fn node_options(
         tracer: None,
         registry,
     }
+}
+
+/// Returns the memory for watchers: the half that the store and the clients leave, less the member's own needs. More memory
+/// for clients raises it, so that an operator has a way past the limit.
+pub(crate) fn watcher_bytes_max(config: &Config) -> usize {
+    const OWN_BYTES: usize = 64 << 20;
+    let left = (system_memory::available() / 2).saturating_sub(OWN_BYTES);
+    left.max(OWN_BYTES)
+        .max(config.client_memory_bytes.saturating_mul(2))
 }
 
 pub fn gateway_options(config: &Config) -> gateway::Options {

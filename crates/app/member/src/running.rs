@@ -161,6 +161,8 @@ impl Running {
         let (clients, incoming) = process.into_ports().await?;
         let node = inherited_quota::start_node(config, options)?;
         node.set_open_to_clients(false);
+        node.watch_hub()
+            .limit_watcher_bytes(crate::options::watcher_bytes_max(config));
         node.raft().set_leader_priority(config.leader_priority);
         node.raft().set_one_round_trip(config.one_round_trip);
         node.raft().set_auto_handover(config.auto_handover);

@@ -57,6 +57,12 @@ impl Hub {
         }
     }
 
+    /// Rejects further watchers while the existing ones, with their keys, take this much memory.
+    #[doc(hidden)]
+    pub fn limit_watcher_bytes(&self, bytes: usize) {
+        self.shared.with_state(|state, _| state.watcher_bytes_max = bytes);
+    }
+
     /// Delivers the changes of a commit, in revision order. The store must show these revisions already. Call this
     /// before responding to the writer, which could otherwise miss its own change on a watch that it opens next.
     ///

@@ -50,6 +50,7 @@ pub(crate) struct State {
     pub(super) synced: usize,
     streams_opened: u64,
     pub watchers_max: usize,
+    pub(crate) watcher_bytes_max: usize,
     /// Reused between calls to avoid allocations.
     matches: Vec<deliver::Match>,
     /// Matches of a revision, beyond one for each watcher, that the apply thread still delivers itself.
@@ -96,6 +97,7 @@ impl State {
             synced: 0,
             streams_opened: 0,
             watchers_max: options.watchers_max,
+            watcher_bytes_max: usize::MAX,
             matches: Vec::new(),
             matches_max: options.queue_bytes_max / (2 * size_of::<deliver::Match>()),
         }

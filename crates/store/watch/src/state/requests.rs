@@ -1,7 +1,7 @@
 //! Handling of client requests and their responses.
 
 use super::progress::Occasion;
-use super::watcher::{Entry, SyncState, Watcher, requested_range};
+use super::watcher::{Entry, SyncState, Watcher, requested_range, watcher_bytes};
 use super::{State, Stream, WATCHERS_PER_STEP};
 use crate::NO_WATCH;
 use crate::stream::queue::header;
@@ -33,7 +33,9 @@ impl State {
             self.reject(stream_id, EMPTY_RANGE, wakers);
             return None;
         }
-        if self.watchers.len() >= self.watchers_max {
+        if self.watchers.len() >= self.watchers_max
+            || self.watchers.bytes() + watcher_bytes(&range) > self.watcher_bytes_max
+        {
             self.reject(stream_id, Rejection::TooManyRequests.message(), wakers);
             return None;
         }

@@ -82,12 +82,26 @@ pub(crate) struct WatchSpec<'a> {
 /// Returns the requested range. The keys are copied, because those of the request share the memory of everything that
 /// the client sent with them.
 pub(crate) fn requested_range(request: &WatchCreateRequest) -> KeyRange {
-    let key = if request.key.is_empty() {
-        Bytes::from_static(&[0])
+    let key: &[u8] = if request.key.is_empty() {
+        &[0]
     } else {
-        Bytes::copy_from_slice(&request.key)
+        &request.key
     };
-    KeyRange::new(key, Bytes::copy_from_slice(&request.range_end))
+    // One allocation and one reference count for both.
+    let mut keys = Bytes::from([key, &request.range_end].concat());
+    KeyRange::new(keys.split_to(key.len()), keys)
+}
+
+/// Returns the memory of a watcher whose range no other one shares.
+pub(crate) fn watcher_bytes(range: &KeyRange) -> usize {
+    /// The watcher, and its places in the hub, its stream and the index. Measured with jemalloc.
+    const FIXED_BYTES: usize = 400;
+    let keys = match range {
+        KeyRange::Single(key) | KeyRange::From(key) => key.len(),
+        KeyRange::Interval(start, end) => start.len() + end.len(),
+    };
+    // The allocator rounds up by a quarter at most.
+    FIXED_BYTES + keys + keys / 4
 }
 
 /// A watcher in the hub's [`WatcherSlab`].
@@ -121,11 +135,17 @@ pub(crate) enum SyncState {
 pub(crate) struct WatcherSlab {
     entries: Vec<Option<Entry>>,
     free: Vec<Id>,
+    bytes: usize,
 }
 
 impl WatcherSlab {
     pub fn len(&self) -> usize {
         self.entries.len() - self.free.len()
+    }
+
+    /// Returns the sum of [`watcher_bytes`].
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Returns the end of the ids in use.
@@ -134,6 +154,7 @@ impl WatcherSlab {
     }
 
     pub fn insert(&mut self, entry: Entry) -> Id {
+        self.bytes += watcher_bytes(&entry.watcher.range);
         match self.free.pop() {
             Some(id) => {
                 self.entries[id as usize] = Some(entry);
@@ -148,6 +169,7 @@ impl WatcherSlab {
 
     pub fn remove(&mut self, id: Id) -> Option<Entry> {
         let entry = self.entries.get_mut(id as usize)?.take()?;
+        self.bytes -= watcher_bytes(&entry.watcher.range);
         self.free.push(id);
         Some(entry)
     }

@@ -282,3 +282,19 @@ fn small_responses_for_many_watchers_stay_within_the_memory() {
     }
     assert_eq!((received, world.hub.stats().slow_watchers), (1000, 0));
 }
+
+/// Fault: watchers are only counted, so a few hundred with long keys use up the memory.
+#[test]
+fn watchers_are_limited_by_their_memory() {
+    let world = World::new(Options::default());
+    world.hub.limit_watcher_bytes(1 << 20);
+    let (sender, mut responses) = world.hub.open(StreamOptions::default());
+    for (key_len, expected) in [(100_000, 8..11), (10, 2000..4000)] {
+        let request = create("k".repeat(key_len), "");
+        let created: Vec<i64> = (0..5000).map_while(|_| sender.create(&request)).collect();
+        assert!(expected.contains(&created.len()), "{}", created.len());
+        let rejection = world::drain(&mut responses).pop().unwrap();
+        assert_eq!(rejection.cancel_reason, "etcdserver: too many requests");
+        created.into_iter().for_each(|id| sender.cancel(id));
+    }
+}
