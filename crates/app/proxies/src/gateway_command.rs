@@ -76,7 +76,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     if let Ok(log) = logging::Options::new("info", "json", vec!["default".into()]) {
         let _ = logging::init(&log);
     }
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match crate::runtime::new() {
         Ok(runtime) => runtime,
         Err(error) => return fail(error),
     };
@@ -126,6 +126,8 @@ fn parse(args: impl IntoIterator<Item = String>) -> Result<Option<Options>, Stri
 }
 
 async fn serve(options: Options) -> Result<(), String> {
+    // Raises the limit of open files, as Go's runtime does for etcd. The gateway also works with a low one.
+    let _ = member::fd_budget::FdBudget::allocate(1);
     let endpoints = endpoints(&options).await?;
     reject_own_address(&options.listen, &endpoints).await?;
     let listener = member::listen::bind_host_port(&options.listen)

@@ -37,7 +37,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     if let Ok(log) = logging::Options::new(level, "json", vec!["default".into()]) {
         let _ = logging::init(&log);
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = crate::runtime::new();
     let result = runtime
         .map_err(text)
         .and_then(|runtime| runtime.block_on(start(&values)));

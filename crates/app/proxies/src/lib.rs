@@ -2,4 +2,5 @@
 
 pub mod gateway_command;
 pub mod grpc_proxy_command;
+mod runtime;
 mod tcp_proxy;

@@ -13,6 +13,9 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tonic::body::Body;
 
+/// Each thread has a runtime with four file descriptors, which are not part of those for clients.
+const RPC_THREADS_MAX: usize = 16;
+
 /// Requests that a listener serves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Content {
@@ -64,7 +67,7 @@ pub async fn serve_all(proxy: Arc<Proxy>, listeners: Vec<Listener>, resources: R
     let connections = proxy.connections;
     let mut options = gateway::Options {
         // Unlike a member, the proxy has no other work for the processors.
-        rpc_threads: std::thread::available_parallelism().map_or(1, usize::from),
+        rpc_threads: std::thread::available_parallelism().map_or(1, |cores| cores.get().min(RPC_THREADS_MAX)),
         request_bytes_max: proxy.upstream.options().request_bytes_max,
         client_memory_max: resources.memory_max,
         concurrent_streams_max: connections.streams_max,
