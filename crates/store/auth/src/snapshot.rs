@@ -5,7 +5,7 @@ use crate::grants::{Access, Grants, RecentTrees, RolePermissions, Roles};
 use crate::password;
 use bytes::Bytes;
 use model::pb::authpb::User;
-use model::{KeyRange, Rejection};
+use model::{KeyRange, Rejection, Request};
 use seeded_bugs::{SeededBug, seeded_bug};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -138,6 +138,25 @@ impl AuthSnapshot {
             hash: account.user.password.clone(),
             revision: self.revision,
         })
+    }
+
+    /// Returns the approximate memory for the list in the response to a request; 0 if it has none.
+    #[doc(hidden)]
+    pub fn response_bytes(&self, request: &Request) -> usize {
+        let name_bytes = |name: &String| 2 * (size_of::<String>() + name.len());
+        match request {
+            Request::AuthUserList(_) => self.users.keys().map(name_bytes).sum(),
+            Request::AuthRoleList(_) => self.roles.keys().map(name_bytes).sum(),
+            Request::AuthUserGet(get) => self
+                .users
+                .get(&get.name)
+                .map_or(0, |account| account.user.roles.iter().map(name_bytes).sum()),
+            Request::AuthRoleGet(get) => self
+                .roles
+                .get(&get.role)
+                .map_or(0, |found| size_of_val(&found.role.key_permission[..])),
+            _ => 0,
+        }
     }
 
     /// Returns whether the user has the role `root`.

@@ -107,6 +107,17 @@ impl Handle {
         }
     }
 
+    /// Returns the approximate memory for a list of the keys of a lease.
+    #[doc(hidden)]
+    pub fn leased_key_bytes(&self, id: LeaseId) -> usize {
+        let mut bytes = 0;
+        self.node.state.lessor.lock().all_keys(id, |key| {
+            bytes += 2 * (size_of::<bytes::Bytes>() + key.len());
+            true
+        });
+        bytes
+    }
+
     /// Returns the time to live known to the leader; TTL -1 for an unknown lease.
     pub async fn time_to_live(
         &self,

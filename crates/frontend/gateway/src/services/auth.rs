@@ -2,6 +2,7 @@
 //! applied.
 
 use super::kv::unexpected_response;
+use super::lists;
 use crate::shared::Shared;
 use crate::shared::attribution::address_of;
 use crate::shared::caller::is_status_login;
@@ -24,11 +25,11 @@ impl Auth {
         command: impl FnOnce(T) -> Command,
     ) -> Result<model::Response, Status> {
         let caller = self.0.caller(&request).await?;
-        self.0
-            .node
-            .propose(command(request.into_inner()), &caller)
-            .await
-            .map_err(status)
+        let memory = lists::memory_of(&request);
+        let command = command(request.into_inner());
+        let bytes = self.0.node.auth().response_bytes(&command);
+        let _charge = lists::reserve(memory, bytes).await?;
+        self.0.node.propose(command, &caller).await.map_err(status)
     }
 }
 

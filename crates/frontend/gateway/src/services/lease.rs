@@ -1,6 +1,7 @@
 //! Lease service.
 
 use super::keep_alives::KeepAlives;
+use super::lists;
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::request_body::RequestBody;
 use crate::messages::responses::Responses;
@@ -81,6 +82,11 @@ impl lease_server::Lease for Lease {
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
         let caller = self.0.caller(&request).await?;
+        let bytes = match request.get_ref() {
+            request if request.keys => self.0.node.leased_key_bytes(LeaseId(request.id)),
+            _ => 0,
+        };
+        let _charge = lists::reserve(lists::memory_of(&request), bytes).await?;
         let mut response = self
             .0
             .node

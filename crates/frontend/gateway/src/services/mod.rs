@@ -8,6 +8,7 @@ mod health;
 mod keep_alives;
 mod kv;
 mod lease;
+mod lists;
 mod lock;
 mod maintenance;
 mod queue;
