@@ -1,5 +1,7 @@
 //! The heavy requests.
 
+mod pairs;
+
 use clap::ValueEnum;
 use etcd_client::{
     Client, DeleteOptions, Error, GetOptions, KvClient, LockOptions, PutOptions, SortOrder, SortTarget, Txn,
@@ -32,6 +34,11 @@ pub(super) enum Action {
     Defragment,
     Elections,
     NestedReads,
+    SharedRole,
+    CrowdedChange,
+    ManyWatchers,
+    LeaseLists,
+    UnreadSockets,
 }
 
 pub(super) struct Load {
@@ -239,6 +246,11 @@ impl Load {
             Action::Defragment => self.note(action, [client.defragment().await]),
             Action::Elections => self.election(endpoint).await?,
             Action::NestedReads => self.nested_reads(endpoint).await,
+            Action::SharedRole => self.shared_role(endpoint, random).await,
+            Action::CrowdedChange => self.crowded_change(endpoint, random).await?,
+            Action::ManyWatchers => self.many_watchers(endpoint, random).await,
+            Action::LeaseLists => self.lease_lists(endpoint).await?,
+            Action::UnreadSockets => self.unread_sockets(endpoint, prefix).await?,
         }
         Ok(())
     }
