@@ -4,14 +4,20 @@ use super::State;
 use super::index::Id;
 use super::ring::RevisionEvents;
 use super::watcher::SyncState;
-use crate::WatchBug;
 use crate::stream::queue::{EnqueueResult, Events};
+use crate::{Options, WatchBug};
 use bytes::Bytes;
 use seeded_bugs::seeded_bug;
 use std::task::Waker;
 
 /// A watcher, and the position of a change in its range.
 pub(super) type Match = (Id, u32);
+
+/// Returns how many matches of a revision, beyond one for each watcher, the apply thread delivers itself.
+/// A hub with shorter queues than usual takes fewer.
+pub(super) fn matches_max(options: &Options) -> usize {
+    options.queue_responses_max.min(128) * 2048
+}
 
 impl State {
     pub(super) fn deliver(&mut self, revision_events: &RevisionEvents, wakers: &mut Vec<Waker>) {

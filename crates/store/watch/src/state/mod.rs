@@ -53,7 +53,6 @@ pub(crate) struct State {
     pub(crate) watcher_bytes_max: usize,
     /// Reused between calls to avoid allocations.
     matches: Vec<deliver::Match>,
-    /// Matches of a revision, beyond one for each watcher, that the apply thread still delivers itself.
     matches_max: usize,
 }
 
@@ -99,7 +98,7 @@ impl State {
             watchers_max: options.watchers_max,
             watcher_bytes_max: usize::MAX,
             matches: Vec::new(),
-            matches_max: options.queue_bytes_max / (2 * size_of::<deliver::Match>()),
+            matches_max: deliver::matches_max(options),
         }
     }
 
