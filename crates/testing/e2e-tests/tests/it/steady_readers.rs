@@ -85,11 +85,17 @@ async fn slow_readers_outlast_stalled_ones(target: Target) {
     let stall = async {
         let mut stalled = Vec::new();
         for _ in 0..20 {
-            let mut wire = RawHttp2Client::open(attack.port(), 0).await.unwrap();
+            let mut wire = RawHttp2Client::open(attack.port(), 1000).await.unwrap();
             wire.request(1, WATCH, &create_request(), false).await.unwrap();
             stalled.push(wire);
         }
         eventually(Duration::from_secs(60), async || {
+            // A write cannot wait for memory, so it closes connections sooner than a watch does.
+            let _ = attack
+                .client()
+                .await
+                .put("other", vec![0; VALUE_BYTES], None)
+                .await;
             anyhow::ensure!(
                 stalled.iter().any(RawHttp2Client::is_closed),
                 "none has given way"
