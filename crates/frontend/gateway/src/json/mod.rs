@@ -12,7 +12,7 @@ mod messages;
 mod metadata;
 mod partial_message;
 mod request;
-pub(crate) mod response;
+mod response;
 mod schema;
 pub(crate) mod socket;
 mod spellings;

@@ -5,6 +5,7 @@
 use super::encoder::JsonEncoder;
 use super::message_bytes::MessageBytes;
 use super::schema::Schema;
+use crate::messages::json_memory::{UNSENT_BYTES_MAX, text_bytes};
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES};
 use bytes::{Buf, Bytes};
 use std::sync::Arc;
@@ -14,14 +15,6 @@ use tonic::Status;
 pub(super) const LARGE_MESSAGE_BYTES: usize = 64 << 10;
 /// A chunk ends after the value that reaches this size.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Charged for the chunks of one response that have not been sent: as much as the HTTP library buffers.
-const UNSENT_BYTES_MAX: usize = 1 << 20;
-
-/// Returns the memory for the text of a message, in addition to the message itself. Short values become several times as
-/// long, because of the names of their fields.
-pub(crate) fn text_bytes(message_len: usize) -> usize {
-    message_len.saturating_mul(4).min(UNSENT_BYTES_MAX)
-}
 
 /// Text around the message.
 #[derive(Clone, Copy)]

@@ -2,6 +2,7 @@
 
 pub(crate) mod chunked;
 pub(crate) mod grpc_body;
+pub(crate) mod json_memory;
 pub(crate) mod large_txns;
 pub(crate) mod long_lived_body;
 pub(crate) mod request_body;

@@ -1,6 +1,6 @@
 //! Keeps a watch stream within the memory for clients, whatever the size of a revision and the speed of the client.
 
-use crate::json::response::text_bytes;
+use crate::messages::json_memory::text_bytes;
 use crate::messages::long_lived_body::put_header;
 use crate::messages::responses::Responses;
 use admission::memory::{Charge, ConnectionMemory, QueueCharge};
