@@ -1,5 +1,6 @@
 //! Splits large responses for watchers that support fragments.
 
+use super::response::Response;
 use model::pb::etcdserverpb::WatchResponse;
 use prost::Message;
 use prost::encoding::encoded_len_varint;
@@ -7,6 +8,15 @@ use std::collections::VecDeque;
 
 /// Bytes that the gateway adds to a header: member, cluster and term, each a tag and a varint.
 const HEADER_ADDITIONS: usize = 33;
+
+/// Returns whether a response is small enough as it is. Its shared events then need not be encoded again for each watcher.
+pub(crate) fn fits(response: &Response, bytes_max: usize) -> bool {
+    let shared = response
+        .encoded
+        .as_ref()
+        .map_or(0, |encoded| encoded.bytes().len());
+    response.message.encoded_len() + shared + HEADER_ADDITIONS < bytes_max
+}
 
 /// Splits `response` into pieces that are smaller than `bytes_max` or have a single event. All but the last have
 /// `fragment` set. A response that is small enough, or has one event, is not split.

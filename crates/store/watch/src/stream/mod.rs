@@ -148,7 +148,9 @@ impl WatchReceiver {
                 self.resume();
             }
             match dequeued.delivery {
-                Delivery::Ready(response) if dequeued.fragment => {
+                Delivery::Ready(response)
+                    if dequeued.fragment && !fragment::fits(&response, self.fragment_bytes) =>
+                {
                     self.pieces = fragment::split_response(response.into_message(), self.fragment_bytes);
                 }
                 delivery => return Poll::Ready(Some(delivery)),

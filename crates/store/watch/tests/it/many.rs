@@ -230,8 +230,11 @@ fn a_change_of_many_keys_with_many_watchers_is_encoded_once() {
     world.write(&puts);
     let (sender, mut responses) = world.hub.open(StreamOptions::default());
     sender.create(&create("other".into(), ""));
-    for _ in 0..WATCHERS {
-        sender.create(&create("a".into(), "b"));
+    for number in 0..WATCHERS {
+        sender.create(&WatchCreateRequest {
+            fragment: number % 2 == 0,
+            ..create("a".into(), "b")
+        });
     }
     world::drain(&mut responses);
     world.write(&[Op::Delete(model::KeyRange::prefix("a".into()))]);
