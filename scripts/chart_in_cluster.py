@@ -1,6 +1,6 @@
 """Tests the Helm chart with real pods, while a client writes through its Service. Needs helm and kubectl.
 
-Each storage engine gets a new namespace, which is deleted unless a step fails. An engine takes about 20 minutes, and ten
+Each storage engine gets a new namespace, which is deleted unless a step fails. An engine takes about 25 minutes, and eleven
 volumes of the default storage class. No step may lose an acknowledged write, and no planned step may interrupt the writes.
 """
 
@@ -97,9 +97,10 @@ class Release:
     def inside(self, number: int, *command: str) -> str:
         return self.kubectl("exec", f"{SET}-{number}", "--", *command)
 
-    def apply(self, *flags: str, is_old: bool = False) -> None:
+    def apply(self, *flags: str, is_chart_old: bool = False, is_image_old: bool = False) -> None:
         """Installs or upgrades the release with the current values."""
-        chart, image = (self.options.old_chart, self.options.old_image) if is_old else (CHART, self.options.image)
+        chart = self.options.old_chart if is_chart_old else CHART
+        image = self.options.old_image if is_image_old else self.options.image
         repository, _, tag = image.rpartition(":")
         values = json.dumps({**self.values, "image": {"repository": repository, "tag": tag}})
         files = [f"--values={file}" for file in ["-", *self.options.values]]
@@ -190,6 +191,16 @@ def upgrade(release: Release) -> None:
         release.apply("--reuse-values")
 
 
+def pin_image(release: Release) -> None:
+    with release.step("use the earlier image with this chart"):
+        release.apply(is_image_old=True)
+    with release.step("lose a volume with that image"):
+        release.kubectl("delete", "pvc", f"data-{SET}-1", "--wait=false")
+        release.kubectl("delete", "pod", f"{SET}-1")
+    with release.step("return to the current image"):
+        release.apply()
+
+
 def restart(release: Release) -> None:
     # Older versions of Kubernetes ignore this pause, so no later step may depend on it.
     release.values["minReadySeconds"] = 0
@@ -258,13 +269,13 @@ def swap_engine(release: Release) -> None:
         release.apply()
 
 
-STEPS = {step.__name__: step for step in [upgrade, restart, scale, lose_volume, repair, restore, swap_engine]}
+STEPS = {step.__name__: step for step in [upgrade, restart, pin_image, scale, lose_volume, repair, restore, swap_engine]}
 
 
 def test(release: Release, steps: list[str]) -> None:
     print(f"== namespace {release.namespace}", flush=True)
     release.kubectl("create", "namespace", release.namespace)
-    release.apply(is_old="upgrade" in steps)
+    release.apply(is_chart_old="upgrade" in steps, is_image_old="upgrade" in steps)
     release.settle()
     release.start_pod("writer", WRITER)
     release.check_members()
@@ -293,9 +304,10 @@ def main() -> None:
     if not all(re.fullmatch(r".+:[\w.-]+", image) for image in [options.image, options.old_image] if image):
         parser.error("an image needs a tag")
     steps = [name for name in STEPS if name in options.steps]
-    if "upgrade" in steps and not options.old_image:
-        print("skipping the upgrade, which needs --old-image and --old-chart")
-        steps.remove("upgrade")
+    for name in ["upgrade", "pin_image"]:
+        if name in steps and not options.old_image:
+            print(f"skipping {name}, which needs --old-image and --old-chart")
+            steps.remove(name)
     os.environ["KUBECONFIG"] = options.kubeconfig
     for engine in [options.engine] if options.engine else ENGINES:
         release = Release(options, engine)

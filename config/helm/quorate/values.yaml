@@ -26,7 +26,8 @@ settings:
   # quota-backend-bytes: 8589934592
 
 auth:
-  # Turned on while the cluster is founded. To turn it on later, see README.md.
+  # Turned on while the cluster is founded. To turn it on later, see README.md. Protects only the client port, so set
+  # tls.peer.enabled too.
   enabled: false
   # Generated if empty. Tools that render the chart without access to the cluster, such as Argo CD, would generate a new
   # one each time: give them an existingSecret.

@@ -2,7 +2,6 @@
 
 #[cfg(feature = "jemalloc")]
 mod allocator;
-mod container;
 #[cfg(feature = "jemalloc")]
 mod memory_pressure;
 

@@ -35,21 +35,8 @@ resolves() { getent hosts "$1" >/dev/null; }
 # Succeeds if the cluster's DNS works, and does not know the name $1.
 is_unknown() { resolves "kubernetes.default.svc.${PEER_DOMAIN#*.*.svc.}" && ! resolves "$1"; }
 
-# A pod reports its state to the others by listening on a port: that its volume is empty, or that it is being deleted.
-declare -A state_ports=([empty]=2382 [terminating]=2383)
-
-# Starts a listener in the background. Any would do; this one is in the image.
-report() {
-    quorate gateway start --listen-addr="0.0.0.0:${state_ports[$1]}" --endpoints=127.0.0.1:1 </dev/null >/dev/null 2>&1 &
-}
-
-# reports POD STATE
-reports() { timeout 2 bash -c "exec 3<>/dev/tcp/$1.$PEER_DOMAIN/${state_ports[$2]}" 2>/dev/null; }
-
-# http_get HOST PATH: prints a response of a member's metrics port, with its status line. The image has no curl.
-http_get() {
-    timeout 3 bash -c "exec 3<>/dev/tcp/$1/2381 && printf 'GET $2 HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3 && cat <&3" 2>/dev/null
-}
+# Succeeds with an image of 0.4 or older, which lacks the commands that the pods and hooks run.
+is_old_image() { ! quorate container chart check 2>/dev/null; }
 
 # A Secret that was made from a file often ends with a newline, which is not part of the stored password. Fails if there is
 # nothing to remove, or with an image of 0.3.
@@ -77,6 +64,9 @@ list_members() {
     list_members "$1"
 }
 
+# Prints "ID is-learner" for the entries of the pod $1 in `members`.
+members_of() { awk -F', ' -v host="//$1.$PEER_DOMAIN:" 'index($4, host) { print $1, $6 }' <<<"$members"; }
+
 # Prints the names of all pods but this one: those that the release is to have, and more if the StatefulSet was scaled
 # manually. A Job has no POD_NAME and gets all.
 other_pods() {
@@ -92,7 +82,8 @@ find_cluster() {
     local pod url
     for pod in $(other_pods); do
         url=$(client_url "$pod")
-        if list_members "$url"; then
+        # An old address in a DNS cache can lead to another cluster.
+        if list_members "$url" && [[ $members == *".$PEER_DOMAIN:"* ]]; then
             endpoint=$url
             return 0
         fi

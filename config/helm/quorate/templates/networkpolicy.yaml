@@ -13,7 +13,7 @@ spec:
     - from:
         - podSelector:
             matchLabels: {{ include "quorate.selectorLabels" . | nindent 14 }}
-      ports: [{port: client}, {port: peer}, {port: metrics}, {port: empty-volume}, {port: terminating}]
+      ports: [{port: client}, {port: peer}, {port: metrics}, {port: empty-volume}, {port: terminating}, {port: staying}]
     - ports: [{port: client}]
       {{- with .Values.networkPolicy.clients }}
       from: {{ toYaml . | nindent 8 }}

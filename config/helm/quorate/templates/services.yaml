@@ -37,3 +37,7 @@ spec:
     - {name: client, port: 2379, targetPort: client}
     - {name: peer, port: 2380, targetPort: peer}
     - {name: metrics, port: 2381, targetPort: metrics}
+    # Pods report their state on these ports. A service mesh may reject connections to ports that no Service lists.
+    - {name: empty-volume, port: 2382, targetPort: 2382}
+    - {name: terminating, port: 2383, targetPort: 2383}
+    - {name: staying, port: 2384, targetPort: 2384}

@@ -133,6 +133,7 @@ spec:
             - {name: metrics, containerPort: 2381}
             - {name: empty-volume, containerPort: 2382}
             - {name: terminating, containerPort: 2383}
+            - {name: staying, containerPort: 2384}
           {{- /* The server gets the last 15 seconds for its shutdown. */}}
           {{- $patience := sub (int .Values.terminationGracePeriodSeconds) 15 }}
           {{- if gt $patience 0 }}

@@ -1,8 +1,9 @@
-//! Support for the images and the Helm chart.
+//! The server's part in the images and the Helm chart.
 //!
 //! Their scripts ask `quorate container` what a setting or a secret means, so that they cannot disagree with the server. The
-//! command is internal, and help does not list it.
+//! chart's pods and hooks run `quorate container chart`. The command is internal, and help does not list it.
 
+mod chart;
 mod engine;
 mod secret;
 mod settings;
@@ -19,8 +20,10 @@ const FIND_DATA: &str = "QUORATE_FIND_DATA";
 const CONVERT_STORE: &str = "QUORATE_CONVERT_STORE";
 
 /// Runs the command; `args` are the arguments after `container`.
-pub(crate) fn run(args: &[String]) -> ExitCode {
+#[doc(hidden)]
+pub fn run(args: &[String]) -> ExitCode {
     let result = match args.split_first().map(|(first, rest)| (first.as_str(), rest)) {
+        Some(("chart", args)) => return chart::run(args),
         Some(("settings", flags)) => match settings::assignments(flags, is_on(FIND_DATA)) {
             Ok(text) => Ok(text),
             Err(error) => return error.report(),
@@ -28,7 +31,7 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
         Some(("client-url", [])) => Ok(settings::client_url()),
         Some(("value", [])) => input().and_then(|bytes| secret::value(&bytes)),
         Some(("password", [])) => input().and_then(|bytes| secret::password(&bytes)),
-        _ => Err("usage: quorate container settings [FLAGS] | client-url | value | password".into()),
+        _ => Err("usage: quorate container settings [FLAGS] | client-url | value | password | chart".into()),
     };
     match result {
         Ok(text) => command_line::print(&text),
@@ -40,7 +43,8 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
 }
 
 /// Finds and converts the member's data before its start, if the environment asks for that.
-pub(crate) fn prepare(config: &mut Config) -> Result<(), String> {
+#[doc(hidden)]
+pub fn prepare(config: &mut Config) -> Result<(), String> {
     if is_on(FIND_DATA) {
         volumes::relocate(config);
         volumes::warn_of_other_data(config);

@@ -1,0 +1,151 @@
+//! Founds a cluster of one member. Its data directory gets its final name only when it is complete.
+
+use super::ROUND;
+use super::pod::Pod;
+use super::volume::{DATA, SCRATCH, SNAPSHOT};
+use client::{Client, Options};
+use config::command_line::{CommandLineError, Request};
+use model::Rejection;
+use model::pb::etcdserverpb::{
+    AuthEnableRequest, AuthRoleAddRequest, AuthUserAddRequest, AuthUserChangePasswordRequest,
+    AuthUserGrantRoleRequest, AuthUserListRequest,
+};
+use std::process::Stdio;
+use tokio::time::sleep;
+use tracing::info;
+
+const ROOT: &str = "root";
+const LOOPBACK_URL: &str = "http://127.0.0.1:2379";
+
+/// Gives the volume the first member of a new cluster, or returns what prevents that for now.
+pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
+    let restores = crate::is_on("RESTORE");
+    if restores && !has_snapshot(pod).await? {
+        let path = pod.volume.path(SNAPSHOT);
+        return Ok(Some(format!(
+            "waiting for a complete snapshot in {}",
+            path.display()
+        )));
+    }
+    // A new token gives a new cluster ID, so members of an earlier cluster cannot get mixed up with this one.
+    let flags = [
+        "--initial-cluster-state=new".to_owned(),
+        format!("--initial-cluster={}={}", pod.name, pod.peer_url),
+        format!("--initial-cluster-token={:032x}", rand::random::<u128>()),
+    ];
+    // An interrupted attempt to join or to found leaves files behind.
+    pod.volume.forget_member()?;
+    if restores {
+        restore(pod, &flags).await?;
+    }
+    if crate::is_on("AUTH") {
+        enable_auth(pod, &flags).await?;
+    }
+    info!("founding a new cluster");
+    pod.volume.rename(SCRATCH, DATA)?;
+    pod.volume.assign(&flags)?;
+    pod.volume.remove(SNAPSHOT)?;
+    Ok(None)
+}
+
+async fn has_snapshot(pod: &Pod) -> Result<bool, String> {
+    if !pod.volume.has(SNAPSHOT)? {
+        return Ok(false);
+    }
+    let mut check = pod.command("quorateutl");
+    check.args(["snapshot", "status"]).arg(pod.volume.path(SNAPSHOT));
+    Ok(pod.child.run(check.stderr(Stdio::null())).await?.success())
+}
+
+/// Restores the snapshot at a revision that no client has seen.
+async fn restore(pod: &Pod, flags: &[String]) -> Result<(), String> {
+    let snapshot = pod.volume.path(SNAPSHOT);
+    info!("restoring {}", snapshot.display());
+    let parsed = pod.parse(&pod.server_flags(SCRATCH, flags));
+    let Ok(Request::Run(config)) = parsed.map_err(CommandLineError::report) else {
+        return Err("cannot restore the snapshot, because the settings are invalid".into());
+    };
+    let mut command = pod.command("quorateutl");
+    command
+        .args(["member", "restore", "--alone"])
+        .arg(&snapshot)
+        .env("ETCD_NAME", &pod.name)
+        .env("ETCD_DATA_DIR", pod.volume.path(SCRATCH))
+        .env("ETCD_INITIAL_ADVERTISE_PEER_URLS", &pod.peer_url)
+        .env("ETCD_STORAGE_BACKEND", member::engine_name(config.storage.engine));
+    let status = pod.child.run(&mut command).await?;
+    if !status.success() {
+        return Err(format!(
+            "cannot restore the snapshot: quorateutl has failed ({status}), see its message above"
+        ));
+    }
+    Ok(())
+}
+
+/// Sets the root password and turns authentication on while the member listens on the loopback interface only, so that the
+/// cluster is never reachable without a password.
+async fn enable_auth(pod: &Pod, flags: &[String]) -> Result<(), String> {
+    let password = pod.access.password.as_ref();
+    let password =
+        password.map_err(|cause| format!("not founding the cluster: in the Secret of root, {cause}"))?;
+    let private = [
+        format!("--listen-client-urls={LOOPBACK_URL}"),
+        format!("--advertise-client-urls={LOOPBACK_URL}"),
+        "--listen-peer-urls=http://127.0.0.1:2380".into(),
+        "--listen-metrics-urls=http://127.0.0.1:2381".into(),
+    ];
+    pod.start_server(&pod.server_flags(SCRATCH, &[flags, &private].concat()))?;
+    tokio::select! {
+        result = create_root(password) => result.map_err(|error| format!("cannot enable authentication: {error}"))?,
+        status = pod.child.wait() => {
+            return Err(format!("cannot enable authentication: the server has exited ({})", status?));
+        }
+    }
+    pod.child.stop().await
+}
+
+async fn create_root(password: &str) -> client::Result<()> {
+    let options = Options {
+        endpoints: vec![LOOPBACK_URL.into()],
+        ..Options::default()
+    };
+    let client = Client::connect(options).await?;
+    let users = loop {
+        match client.user_list(AuthUserListRequest {}).await {
+            Ok(list) => break list.users,
+            Err(error) if error.is(Rejection::UserEmpty) => {
+                info!(
+                    "the snapshot has authentication turned on; its root password must be the one in the Secret"
+                );
+                return Ok(());
+            }
+            Err(_) => sleep(ROUND / 5).await,
+        }
+    };
+    if users.iter().any(|user| user == ROOT) {
+        let request = AuthUserChangePasswordRequest {
+            name: ROOT.into(),
+            password: password.into(),
+            ..Default::default()
+        };
+        client.user_change_password(request).await?;
+    } else {
+        let request = AuthUserAddRequest {
+            name: ROOT.into(),
+            password: password.into(),
+            options: Some(Default::default()),
+            ..Default::default()
+        };
+        client.user_add(request).await?;
+    }
+    match client.role_add(AuthRoleAddRequest { name: ROOT.into() }).await {
+        Err(error) if !error.is(Rejection::RoleExists) => return Err(error),
+        _ => {}
+    }
+    let grant = AuthUserGrantRoleRequest {
+        user: ROOT.into(),
+        role: ROOT.into(),
+    };
+    client.user_grant_role(grant).await?;
+    client.auth_enable(AuthEnableRequest {}).await.map(drop)
+}

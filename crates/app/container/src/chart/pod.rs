@@ -1,0 +1,376 @@
+//! The first process of a pod. It gives an empty volume a member, and runs the server.
+
+use super::child::Child;
+use super::cluster::{Access, Cluster};
+use super::flags::Flags;
+use super::rules::release::Release;
+use super::rules::reply::{Answer, Lookup, State};
+use super::rules::start::{self, AfterExit, Exit, FOUNDER, Step};
+use super::volume::{DATA, LEARNER, PROMOTING, Volume};
+use super::{Progress, ROUND, founding, network, optional, required};
+use client::{Client, Options};
+use config::command_line::{self, CommandLineError, Request};
+use member::signal::Signals;
+use model::pb::etcdserverpb::{AuthStatusRequest, MemberAddRequest, MemberPromoteRequest};
+use std::convert::Infallible;
+use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Command, ExitCode, ExitStatus};
+use std::time::Duration;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+/// File that exists once the cluster has confirmed the member of this pod.
+const SERVED: &str = "served";
+/// File with which the pre-stop hook tells the first process that the pod is being deleted.
+pub(super) const TERMINATING: &str = "terminating";
+/// Time for which a removed member passes its clients on. The Service sends them until the readiness probe has failed.
+const FORWARDING_TIME: Duration = Duration::from_secs(60);
+
+pub(super) struct Pod {
+    release: Release,
+    number: u32,
+    flags: Flags,
+    /// A directory that survives a restart of the container, and is deleted with the pod.
+    dir: Volume,
+    pub name: String,
+    pub peer_url: String,
+    pub access: Access,
+    pub volume: Volume,
+    pub child: Child,
+}
+
+/// Runs until the pod is stopped or the server fails. `settings` are flags for the server.
+pub(super) async fn run(settings: &[String]) -> Result<ExitCode, String> {
+    let mut signals = Signals::catch().map_err(|error| format!("cannot catch signals: {error}"))?;
+    let pod = Pod::from_environment(settings)?;
+    // The hook also runs before a failed liveness probe restarts the container.
+    pod.dir.remove(TERMINATING)?;
+    let result = tokio::select! {
+        biased;
+        _ = signals.next() => Ok(ExitCode::SUCCESS),
+        result = pod.live() => result,
+        never = pod.report_deletion() => match never {},
+    };
+    let host = pod.host();
+    tokio::select! {
+        biased;
+        stopped = pod.child.stop() => stopped.and(result),
+        never = network::report(&host, State::Terminating) => match never {},
+    }
+}
+
+fn variables() -> Vec<(String, String)> {
+    let text = |text: OsString| text.to_string_lossy().into_owned();
+    std::env::vars_os()
+        .map(|(name, value)| (text(name), text(value)))
+        .collect()
+}
+
+impl Pod {
+    fn from_environment(settings: &[String]) -> Result<Pod, String> {
+        let release = super::release()?;
+        let number = super::own_pod(&release)?;
+        let mut flags = Flags::new(settings, &variables(), optional("MEMORY_REQUEST")?);
+        if release.is_replica(number) {
+            flags.settings.push("--replica".into());
+        }
+        Ok(Pod {
+            name: release.name(number),
+            peer_url: format!(
+                "{}://{}:2380",
+                required::<String>("PEER_SCHEME")?,
+                release.host(number)
+            ),
+            access: Access::from_environment()?,
+            volume: Volume(required("VOLUME")?),
+            dir: Volume(required("POD_DIR")?),
+            child: Child::default(),
+            release,
+            number,
+            flags,
+        })
+    }
+
+    fn host(&self) -> String {
+        self.release.host(self.number)
+    }
+
+    async fn report_deletion(&self) -> Infallible {
+        let host = self.host();
+        let deletion = async {
+            while self.dir.has(TERMINATING) != Ok(true) {
+                sleep(ROUND / 2).await;
+            }
+        };
+        tokio::select! {
+            () = deletion => network::report(&host, State::Terminating).await,
+            never = network::report(&host, State::Staying) => never,
+        }
+    }
+
+    async fn live(&self) -> Result<ExitCode, String> {
+        loop {
+            if !self.volume.has_member()? {
+                let host = self.host();
+                tokio::select! {
+                    result = self.get_member() => result?,
+                    never = network::report(&host, State::Empty) => match never {},
+                }
+            }
+            let status = self.serve().await?;
+            match start::after_exit(Exit {
+                is_removed: status.success(),
+                has_served: self.dir.has(SERVED)?,
+                is_unconfirmed: self.volume.has(LEARNER)?,
+            }) {
+                AfterExit::Rejoin => {
+                    info!(
+                        "the member of an earlier pod was removed from the cluster; joining as a new member"
+                    );
+                    self.volume.forget_member()?;
+                }
+                AfterExit::Idle => {
+                    info!(
+                        "this member was removed from the cluster; delete the pod to let it join again as a new member"
+                    );
+                    self.forward_clients().await?;
+                    return std::future::pending().await;
+                }
+                AfterExit::ForgetAndFail => {
+                    info!("the server failed before it had joined; it will join again as a new member");
+                    self.volume.forget_member()?;
+                    return Ok(exit_code(status));
+                }
+                AfterExit::Fail => return Ok(exit_code(status)),
+            }
+        }
+    }
+
+    /// Joins or founds the cluster.
+    async fn get_member(&self) -> Result<(), String> {
+        info!("the volume is empty; looking for the cluster");
+        let mut progress = Progress::default();
+        while !self.volume.has_member()? {
+            let cluster = self.access.find(&self.release, Some(self.number)).await;
+            let members = cluster.as_ref().ok().map(|cluster| &cluster.members[..]);
+            let mut probes = Vec::new();
+            if members.is_none() && self.number == FOUNDER {
+                probes = network::probe_volumes(&self.release).await;
+            }
+            // Asking the others takes seconds, in which an operator may have copied a data directory to the volume.
+            if self.volume.has_member()? {
+                break;
+            }
+            let step = start::step(&self.release, self.number, members, &probes);
+            let obstacle = match (step, cluster) {
+                (Step::Replace(id), Ok(cluster)) => {
+                    progress.log(format!(
+                        "this volume is empty, but the cluster has member {id:x} for this pod"
+                    ));
+                    cluster.remove(id).await.err()
+                }
+                (Step::Join, Ok(cluster)) => self.join(&cluster).await?,
+                (Step::Found, _) => founding::found(self).await?,
+                (Step::WaitFor(pod), Err(cause)) => Some(format!(
+                    "{cause}; waiting for {} to answer or to report an empty volume. See \"A pod waits\" in the chart's README",
+                    self.release.name(pod)
+                )),
+                (_, cluster) => Some(format!(
+                    "{}; waiting for {} to found the cluster",
+                    cluster.err().unwrap_or_default(),
+                    self.release.name(FOUNDER)
+                )),
+            };
+            if let Some(obstacle) = obstacle {
+                progress.log(obstacle);
+                sleep(ROUND).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds this pod as a learner, or returns what prevents that for now.
+    async fn join(&self, cluster: &Cluster) -> Result<Option<String>, String> {
+        let request = MemberAddRequest {
+            peer_urls: vec![self.peer_url.clone()],
+            is_learner: true,
+        };
+        let added = match cluster.client.member_add(request).await {
+            Ok(added) => added,
+            Err(error) => return Ok(Some(format!("cannot join yet: {error}"))),
+        };
+        // The client may have reconnected, and reached another pod.
+        let is_ours = self
+            .release
+            .members(added.header.as_ref(), &added.members)
+            .is_some();
+        let Some(id) = added.member.map(|member| member.id).filter(|_| is_ours) else {
+            return Ok(Some(
+                "cannot join yet: a member of another cluster has answered".into(),
+            ));
+        };
+        info!("joining the cluster as the learner {id:x}");
+        let entries = added.members.iter().flat_map(|member| {
+            let name = if member.id == id { &self.name } else { &member.name };
+            member.peer_urls.iter().map(move |url| format!("{name}={url}"))
+        });
+        self.volume.write(LEARNER, "")?;
+        self.volume.assign(&[
+            "--initial-cluster-state=existing".into(),
+            format!("--initial-cluster={}", Vec::from_iter(entries).join(",")),
+        ])?;
+        Ok(None)
+    }
+
+    /// Returns a command with the variables of this pod, except for those that the chart ignores.
+    pub fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
+        for variable in &self.flags.ignored_variables {
+            command.env_remove(variable);
+        }
+        command
+    }
+
+    /// Returns the server's flags for a data directory of the volume. Later flags override earlier ones.
+    pub fn server_flags(&self, dir: &str, more: &[String]) -> Vec<String> {
+        let own = [
+            format!("--name={}", self.name),
+            format!("--data-dir={}", self.volume.path(dir).display()),
+            format!("--initial-advertise-peer-urls={}", self.peer_url),
+            format!("--advertise-client-urls={}", self.access.url(&self.host())),
+        ];
+        [&self.flags.settings, &own[..], more].concat()
+    }
+
+    /// Returns what a server would make of these flags.
+    pub fn parse(&self, flags: &[String]) -> Result<Request, CommandLineError> {
+        let is_used = |name: &OsString| {
+            !self
+                .flags
+                .ignored_variables
+                .iter()
+                .any(|ignored| **ignored == *name)
+        };
+        let variables = command_line::environment(std::env::vars_os().filter(|(name, _)| is_used(name)))?;
+        command_line::parse(flags.to_vec(), variables)
+    }
+
+    pub fn start_server(&self, flags: &[String]) -> Result<(), String> {
+        // That server would exit with 0, like one whose member was removed.
+        if matches!(self.parse(flags), Ok(Request::Print(_))) {
+            return Err("the settings ask for help or the version instead of a server".into());
+        }
+        let mut command = self.command("quorate");
+        // A change of settings.storage-backend converts the store, and so does its rollback.
+        if optional::<String>(crate::CONVERT_STORE)?.is_none() {
+            command.env(crate::CONVERT_STORE, "true");
+        }
+        self.child.start(command.args(flags))
+    }
+
+    /// Runs the server until it exits.
+    async fn serve(&self) -> Result<ExitStatus, String> {
+        self.start_server(&self.server_flags(DATA, &self.volume.first_flags()?))?;
+        let finish = async {
+            let mut progress = Progress::default();
+            // A full volume must not stop a server that can still be read from.
+            while let Err(cause) = self.finish_joining().await {
+                progress.log(cause);
+                sleep(ROUND).await;
+            }
+            std::future::pending::<Infallible>().await
+        };
+        tokio::select! {
+            status = self.child.wait() => status,
+            never = finish => match never {},
+        }
+    }
+
+    /// Waits until the cluster confirms the member, and promotes it if it has joined as a learner.
+    async fn finish_joining(&self) -> Result<(), String> {
+        while !is_confirmation(&network::get_own("/readyz/linearizable_read").await) {
+            sleep(ROUND / 2).await;
+        }
+        self.volume.rename(LEARNER, PROMOTING)?;
+        self.dir.write(SERVED, "")?;
+        if self.volume.has(PROMOTING)? && !self.release.is_replica(self.number) {
+            self.promote().await?;
+            self.volume.remove(PROMOTING)?;
+        }
+        if crate::is_on("AUTH") && self.serves_without_login().await == Some(true) {
+            warn!(
+                "auth.enabled is set, but clients need no password. It takes effect only in a new cluster; see the README"
+            );
+        }
+        Ok(())
+    }
+
+    async fn promote(&self) -> Result<(), String> {
+        let obstacle = |cause: &dyn std::fmt::Display| format!("cannot promote this member yet: {cause}");
+        let cluster = self.access.find(&self.release, Some(self.number)).await;
+        let cluster = cluster.map_err(|cause| obstacle(&cause))?;
+        let own = cluster
+            .members
+            .iter()
+            .find(|member| member.pod == Some(self.number));
+        let own = own.ok_or_else(|| obstacle(&"the cluster does not list it"))?;
+        if own.is_learner {
+            let promoted = cluster
+                .client
+                .member_promote(MemberPromoteRequest { id: own.id })
+                .await;
+            promoted.map_err(|error| obstacle(&error))?;
+            info!("promoted member {:x} to a voter", own.id);
+        }
+        Ok(())
+    }
+
+    async fn serves_without_login(&self) -> Option<bool> {
+        let options = Options {
+            endpoints: vec![self.access.url(&self.host())],
+            credentials: None,
+            ..self.access.options.clone()
+        };
+        let client = Client::connect(options).await.ok()?;
+        Some(!client.auth_status(AuthStatusRequest {}).await.ok()?.enabled)
+    }
+
+    /// Passes clients on to other pods for a while. A scale-down removes the highest number first, and using only lower ones
+    /// rules out a loop.
+    async fn forward_clients(&self) -> Result<(), String> {
+        let mut targets = Vec::new();
+        for host in (0..self.number).map(|pod| self.release.host(pod)) {
+            if network::look_up(&self.release, &host).await == Lookup::Found {
+                targets.push(format!("{host}:2379"));
+            }
+        }
+        if targets.is_empty() {
+            return Ok(());
+        }
+        let mut gateway = self.command("quorate");
+        gateway.args([
+            "gateway",
+            "start",
+            "--listen-addr=0.0.0.0:2379",
+            "--endpoints",
+            &targets.join(","),
+        ]);
+        self.child.start(&mut gateway)?;
+        sleep(FORWARDING_TIME).await;
+        self.child.stop().await
+    }
+}
+
+/// Returns whether the cluster has confirmed the member; `/livez` answers before that. A learner rejects the read of the
+/// check, but gives that reason only after it was confirmed.
+fn is_confirmation(answer: &Answer) -> bool {
+    matches!(answer, Answer::Response { status, body } if *status == 200 || body.contains("not supported for learner"))
+}
+
+/// Returns the status that a shell would report.
+fn exit_code(status: ExitStatus) -> ExitCode {
+    let code = status.code().or(status.signal().map(|signal| 128 + signal));
+    code.and_then(|code| u8::try_from(code).ok())
+        .map_or(ExitCode::FAILURE, ExitCode::from)
+}

@@ -1,0 +1,48 @@
+//! The chart's decisions, as functions of what a pod has seen on the network.
+//!
+//! Neither a connection nor a name proves anything. The sidecar of a service mesh accepts connections on every port, and a DNS
+//! cache can lead to a pod that has inherited the address of another. Only a reply that names its sender counts.
+
+pub(super) mod release;
+pub(super) mod reply;
+pub(super) mod scale_down;
+pub(super) mod start;
+pub(super) mod stop;
+#[cfg(test)]
+mod tests;
+
+seeded_bugs::declare! {
+    /// Bugs that the models of the chart must find.
+    pub enum ChartBug {
+        /// An open port counts as the report of an empty volume.
+        OpenPortIsEmpty,
+        /// A reply counts for the pod that was asked, whichever pod it names.
+        AnyPodReplies,
+        /// The member list of another cluster is taken for that of the release.
+        AnyClusterReplies,
+        /// A pod without a name in the DNS counts as empty.
+        UnnamedPodIsEmpty,
+        /// Pods that were added with `kubectl scale` are overlooked.
+        OverlooksExtraPods,
+        /// Every pod may found the cluster.
+        EveryPodFounds,
+        /// A pod without data joins beside its old member.
+        KeepsOldMember,
+        /// The data of a voter is deleted when its server fails.
+        FailureDeletesVoter,
+        /// An open port counts as the report that a pod is being deleted.
+        OpenPortIsTerminating,
+        /// A pod that gives no reply counts as staying.
+        SilentPodStays,
+        /// A member that is connected, but whose pod does not reply, counts as down.
+        HiddenMemberIsDown,
+        /// A member of another cluster, or the stopping member itself, counts for the remaining quorum.
+        AnyMemberCounts,
+        /// Members count for the remaining quorum although they do not reach each other.
+        IgnoresPartition,
+        /// A failed DNS lookup counts as proof that a pod does not exist.
+        FailedLookupIsMissing,
+        /// A scale-down removes the lowest surplus member first.
+        RemovesLowestFirst,
+    }
+}

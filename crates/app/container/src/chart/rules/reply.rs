@@ -1,0 +1,99 @@
+//! What a pod says about itself, and what others can conclude from a request to it.
+
+use super::ChartBug;
+use super::release::Release;
+use seeded_bugs::seeded_bug;
+
+/// A state that a pod reports.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum State {
+    /// Its volume has no member.
+    Empty,
+    /// It is being deleted.
+    Terminating,
+    /// It is not being deleted.
+    Staying,
+}
+
+impl State {
+    /// Returns the port on which a pod reports this state.
+    pub fn port(self) -> u16 {
+        match self {
+            State::Empty => 2382,
+            State::Terminating => 2383,
+            State::Staying => 2384,
+        }
+    }
+
+    fn word(self) -> &'static str {
+        match self {
+            State::Empty => "empty",
+            State::Terminating => "terminating",
+            State::Staying => "staying",
+        }
+    }
+
+    /// Returns the body of the reply. The host name tells apart pods of the same name in different namespaces.
+    pub fn report(self, host: &str) -> String {
+        format!("{host} {}\n", self.word())
+    }
+}
+
+/// The outcome of an HTTP request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Answer {
+    /// The name has no address, or nothing responds at the address.
+    Unreachable,
+    /// The port is closed.
+    Refused,
+    /// Something accepted the connection, and then closed it or sent no response in time.
+    Silent,
+    Response {
+        status: u16,
+        body: String,
+    },
+}
+
+impl Answer {
+    /// Returns the body of a successful response.
+    pub fn body(&self) -> Option<&str> {
+        match self {
+            Answer::Response { status: 200, body } => Some(body),
+            _ => None,
+        }
+    }
+
+    /// Returns the pod of the release that reports `state` with this answer.
+    pub fn reporter(&self, release: &Release, state: State) -> Option<u32> {
+        let host = self.body()?.trim_end().strip_suffix(state.word())?;
+        release.pod_at(host.strip_suffix(' ')?)
+    }
+}
+
+/// What the DNS says about a name.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Lookup {
+    Found,
+    /// The DNS works, and does not know the name.
+    Missing,
+    Failed,
+}
+
+/// The result of asking a pod whether its volume is empty.
+#[derive(Clone, Debug)]
+pub(crate) struct VolumeProbe {
+    pub pod: u32,
+    pub lookup: Lookup,
+    pub answer: Answer,
+}
+
+impl VolumeProbe {
+    /// Returns whether this very pod has reported an empty volume.
+    #[seeded_bug(ChartBug::OpenPortIsEmpty, if self.answer == Answer::Silent { return true })]
+    #[seeded_bug(ChartBug::UnnamedPodIsEmpty, if self.lookup == Lookup::Missing { return true })]
+    #[seeded_bug(ChartBug::AnyPodReplies, reporter == Some(self.pod) => reporter.is_some())]
+    pub fn is_empty(&self, release: &Release) -> bool {
+        let reporter = self.answer.reporter(release, State::Empty);
+        reporter == Some(self.pod)
+    }
+}
