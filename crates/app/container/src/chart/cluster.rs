@@ -9,6 +9,8 @@ use futures::stream::FuturesOrdered;
 use model::Rejection;
 use model::pb::etcdserverpb::{MemberListRequest, MemberRemoveRequest};
 use std::os::unix::ffi::OsStringExt;
+use tracing::instrument::WithSubscriber;
+use tracing::subscriber::NoSubscriber;
 
 /// How the release's clients connect. The manifests set the variables of `quoratectl`.
 pub(super) struct Access {
@@ -85,10 +87,15 @@ impl Access {
 
     /// Asks one pod for the members. The request is linearizable, so only a member with a quorum responds.
     pub async fn ask(&self, release: &Release, pod: u32) -> client::Result<Option<Cluster>> {
-        let client = self.connect(&release.host(pod)).await?;
-        let list = client
-            .member_list(MemberListRequest { linearizable: true })
-            .await?;
+        let request = async {
+            let client = self.connect(&release.host(pod)).await?;
+            let list = client
+                .member_list(MemberListRequest { linearizable: true })
+                .await?;
+            Ok::<_, client::Error>((client, list))
+        };
+        // The client's warning about each failed attempt would bury the message that says what the pod waits for.
+        let (client, list) = request.with_subscriber(NoSubscriber::new()).await?;
         let members = release.members(list.header.as_ref(), &list.members);
         Ok(members.map(|members| Cluster { client, members }))
     }
