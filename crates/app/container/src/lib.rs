@@ -7,17 +7,14 @@ mod chart;
 mod engine;
 mod secret;
 mod settings;
+mod variables;
 mod volumes;
 
 use config::Config;
 use config::command_line;
 use std::io::Read;
 use std::process::ExitCode;
-
-/// Set by the images: look for data on the volumes of the container.
-const FIND_DATA: &str = "QUORATE_FIND_DATA";
-/// Set by the chart and the Compose file: convert a store that has another engine than the configured one.
-const CONVERT_STORE: &str = "QUORATE_CONVERT_STORE";
+use variables::{CONVERT_STORE, FIND_DATA, is_on};
 
 /// Runs the command; `args` are the arguments after `container`.
 #[doc(hidden)]
@@ -53,11 +50,6 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
         engine::convert(config)?;
     }
     Ok(())
-}
-
-/// These switches are not settings, because a configuration file would override them, and older images would reject a flag.
-fn is_on(variable: &str) -> bool {
-    std::env::var(variable).is_ok_and(|text| config::value::boolean(&text) == Some(true))
 }
 
 fn input() -> Result<Vec<u8>, String> {

@@ -1,8 +1,9 @@
-//! Finds a member of the release that has a quorum.
+//! Reads the release from the environment, and finds a member of it that has a quorum.
 
+use super::network;
 use super::rules::release::{Member, Release};
-use super::{network, optional, required};
 use crate::secret;
+use crate::variables::{is_on, optional, required};
 use client::{Client, Options, Tls};
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
@@ -11,6 +12,23 @@ use model::pb::etcdserverpb::{MemberListRequest, MemberRemoveRequest};
 use std::os::unix::ffi::OsStringExt;
 use tracing::instrument::WithSubscriber;
 use tracing::subscriber::NoSubscriber;
+
+/// Reads the release from the variables that the manifests set.
+pub(super) fn release() -> Result<Release, String> {
+    Ok(Release {
+        set: required("SET_NAME")?,
+        domain: required("PEER_DOMAIN")?,
+        replicas: required("REPLICAS")?,
+        voters: optional("VOTERS")?.filter(|voters| *voters > 0),
+    })
+}
+
+/// Returns the number of this pod.
+pub(super) fn own_pod(release: &Release) -> Result<u32, String> {
+    let name: String = required("POD_NAME")?;
+    let number = release.pod_at(&format!("{name}.{}", release.domain));
+    number.ok_or_else(|| format!("POD_NAME={name} is not a pod of {}", release.set))
+}
 
 /// How the release's clients connect. The manifests set the variables of `quoratectl`.
 pub(super) struct Access {
@@ -47,7 +65,7 @@ impl Access {
             trusted_ca: optional("ETCDCTL_CACERT")?,
             identity: optional("ETCDCTL_CERT")?.zip(optional("ETCDCTL_KEY")?),
             server_name: None,
-            insecure_skip_verify: crate::is_on("ETCDCTL_INSECURE_SKIP_TLS_VERIFY"),
+            insecure_skip_verify: is_on("ETCDCTL_INSECURE_SKIP_TLS_VERIFY"),
         };
         let duration =
             |name| config::value::duration(&std::env::var(name).ok()?).filter(|time| !time.is_zero());

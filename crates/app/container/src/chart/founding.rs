@@ -1,8 +1,9 @@
 //! Founds a cluster of one member. Its data directory gets its final name only when it is complete.
 
-use super::ROUND;
 use super::pod::Pod;
+use super::progress::ROUND;
 use super::volume::{DATA, SCRATCH, SNAPSHOT};
+use crate::variables::is_on;
 use client::{Client, Options};
 use config::command_line::{CommandLineError, Request};
 use model::Rejection;
@@ -19,7 +20,7 @@ const LOOPBACK_URL: &str = "http://127.0.0.1:2379";
 
 /// Gives the volume the first member of a new cluster, or returns what prevents that for now.
 pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
-    let restores = crate::is_on("RESTORE");
+    let restores = is_on("RESTORE");
     if restores && !has_snapshot(pod).await? {
         let path = pod.volume.path(SNAPSHOT);
         return Ok(Some(format!(
@@ -38,7 +39,7 @@ pub(super) async fn found(pod: &Pod) -> Result<Option<String>, String> {
     if restores {
         restore(pod, &flags).await?;
     }
-    if crate::is_on("AUTH") {
+    if is_on("AUTH") {
         enable_auth(pod, &flags).await?;
     }
     info!("founding a new cluster");

@@ -1,13 +1,15 @@
 //! The hooks that run before a pod stops, and before a release shrinks.
 
-use super::cluster::Access;
+use super::cluster::{self, Access};
+use super::network;
 use super::pod::TERMINATING;
+use super::progress::{Progress, ROUND};
 use super::rules::release::Release;
 use super::rules::reply::Lookup;
 use super::rules::scale_down::{self, Step};
 use super::rules::stop::{Metrics, View};
 use super::volume::Volume;
-use super::{Progress, ROUND, network, required};
+use crate::variables::required;
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -24,8 +26,8 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns when the member of this pod may stop. The manifest limits the time.
 pub(super) async fn pre_stop() -> Result<(), String> {
-    let release = super::release()?;
-    let pod = super::own_pod(&release)?;
+    let release = cluster::release()?;
+    let pod = cluster::own_pod(&release)?;
     let access = Access::from_environment()?;
     if let Err(error) = Volume(required("POD_DIR")?).write(TERMINATING, "") {
         warn!(error, "cannot tell the other pods that this one is being deleted");
@@ -78,7 +80,7 @@ async fn is_uninstalled(release: &Release) -> bool {
 
 /// Removes the members whose pods a scale-down is about to delete. An error makes Helm abort the change.
 pub(super) async fn scale_down() -> Result<(), String> {
-    let release = super::release()?;
+    let release = cluster::release()?;
     let mut access = Access::from_environment()?;
     // This hook runs before the upgrade that creates a Secret. Without it, the members still run without TLS.
     let trusted_ca = access

@@ -10,17 +10,12 @@ mod founding;
 mod hooks;
 mod network;
 mod pod;
+mod progress;
 mod rules;
 mod volume;
 
-use rules::release::Release;
 use std::process::ExitCode;
-use std::str::FromStr;
-use std::time::Duration;
-use tracing::{error, info};
-
-/// Pause between two attempts of anything that waits for other pods.
-const ROUND: Duration = Duration::from_secs(1);
+use tracing::error;
 
 /// Runs the command; `args` are the arguments after `chart`.
 pub(crate) fn run(args: &[String]) -> ExitCode {
@@ -54,51 +49,4 @@ async fn dispatch(args: &[String]) -> Result<ExitCode, String> {
         }
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// Reads the release from the variables that the manifests set.
-fn release() -> Result<Release, String> {
-    Ok(Release {
-        set: required("SET_NAME")?,
-        domain: required("PEER_DOMAIN")?,
-        replicas: required("REPLICAS")?,
-        voters: optional("VOTERS")?.filter(|voters| *voters > 0),
-    })
-}
-
-/// Returns the number of this pod.
-fn own_pod(release: &Release) -> Result<u32, String> {
-    let name: String = required("POD_NAME")?;
-    let number = release.pod_at(&format!("{name}.{}", release.domain));
-    number.ok_or_else(|| format!("POD_NAME={name} is not a pod of {}", release.set))
-}
-
-/// Returns the value of a variable, unless it is empty.
-fn optional<T: FromStr>(name: &str) -> Result<Option<T>, String> {
-    let Some(text) = std::env::var_os(name).filter(|text| !text.is_empty()) else {
-        return Ok(None);
-    };
-    let value = text.to_str().and_then(|text| text.parse().ok());
-    value
-        .map(Some)
-        .ok_or_else(|| format!("{name} has an invalid value"))
-}
-
-fn required<T: FromStr>(name: &str) -> Result<T, String> {
-    optional(name)?.ok_or_else(|| format!("{name} is not set; the Helm chart sets it"))
-}
-
-/// Log of a loop, which omits a message that it has just written.
-#[derive(Default)]
-struct Progress {
-    last: String,
-}
-
-impl Progress {
-    fn log(&mut self, message: String) {
-        if message != self.last {
-            info!("{message}");
-            self.last = message;
-        }
-    }
 }

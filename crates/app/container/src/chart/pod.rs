@@ -1,13 +1,15 @@
 //! The first process of a pod. It gives an empty volume a member, and runs the server.
 
 use super::child::Child;
-use super::cluster::{Access, Cluster};
+use super::cluster::{self, Access, Cluster};
 use super::flags::Flags;
+use super::progress::{Progress, ROUND};
 use super::rules::release::Release;
 use super::rules::reply::{Answer, Lookup, State};
 use super::rules::start::{self, AfterExit, Exit, FOUNDER, Step};
 use super::volume::{DATA, LEARNER, PROMOTING, Volume};
-use super::{Progress, ROUND, founding, network, optional, required};
+use super::{founding, network};
+use crate::variables::{CONVERT_STORE, is_on, optional, required};
 use client::{Client, Options};
 use config::command_line::{self, CommandLineError, Request};
 use member::signal::Signals;
@@ -69,8 +71,8 @@ fn variables() -> Vec<(String, String)> {
 
 impl Pod {
     fn from_environment(settings: &[String]) -> Result<Pod, String> {
-        let release = super::release()?;
-        let number = super::own_pod(&release)?;
+        let release = cluster::release()?;
+        let number = cluster::own_pod(&release)?;
         let mut flags = Flags::new(settings, &variables(), optional("MEMORY_REQUEST")?);
         if release.is_replica(number) {
             flags.settings.push("--replica".into());
@@ -263,8 +265,8 @@ impl Pod {
         }
         let mut command = self.command("quorate");
         // A change of settings.storage-backend converts the store, and so does its rollback.
-        if optional::<String>(crate::CONVERT_STORE)?.is_none() {
-            command.env(crate::CONVERT_STORE, "true");
+        if optional::<String>(CONVERT_STORE)?.is_none() {
+            command.env(CONVERT_STORE, "true");
         }
         self.child.start(command.args(flags))
     }
@@ -298,7 +300,7 @@ impl Pod {
             self.promote().await?;
             self.volume.remove(PROMOTING)?;
         }
-        if crate::is_on("AUTH") && self.serves_without_login().await == Some(true) {
+        if is_on("AUTH") && self.serves_without_login().await == Some(true) {
             warn!(
                 "auth.enabled is set, but clients need no password. It takes effect only in a new cluster; see the README"
             );
