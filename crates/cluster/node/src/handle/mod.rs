@@ -16,7 +16,7 @@ mod stages;
 mod supervised;
 mod txn_limit;
 
-use crate::lifecycle::shutdown::Stop;
+use crate::lifecycle::Stop;
 use crate::state::inner::NodeInner;
 use crate::{Caller, Error, Result};
 use ::watch::Hub;

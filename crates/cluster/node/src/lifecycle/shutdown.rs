@@ -1,5 +1,6 @@
 //! Stops a node in order.
 
+use super::Stop;
 use crate::error::fault;
 use crate::state::inner::NodeInner;
 use model::{MemberId, Rejection};
@@ -12,17 +13,6 @@ const BACKLOG_TIME: Duration = Duration::from_millis(500);
 const BACKLOG_TIME_MIN: Duration = Duration::from_millis(100);
 /// Further time for a large entry or a job, if the process exits anyway. Both survive a crash at any point.
 const EXIT_WAIT: Duration = Duration::from_millis(500);
-
-/// The way in which a node stops.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stop {
-    /// The other members notice after an election timeout.
-    Halt,
-    /// It first tries to hand over leadership.
-    Graceful,
-    /// Like `Graceful`, but threads that are still busy remain until the process exits.
-    BeforeExit,
-}
 
 impl NodeInner {
     /// Shuts the node down in order.

@@ -1,6 +1,6 @@
 //! Stops a member that was removed from the cluster.
 
-use crate::lifecycle::shutdown::Stop;
+use crate::lifecycle::Stop;
 use crate::state::inner::NodeInner;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

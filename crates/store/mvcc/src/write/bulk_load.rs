@@ -3,7 +3,7 @@
 //! The rows are those of [`Writer::import`](crate::Writer::import), except for the fences of the counts. But nobody reads the
 //! store before it is complete, so the keys are counted once at the end, and a new key needs no lookup.
 
-use super::import::{Imported, superseded};
+use super::import_rules::{Imported, superseded};
 use crate::counts::index_rows;
 use crate::format::kv::Fields;
 use crate::format::meta::{STORE_META_KEY, StoreMeta};

@@ -2,6 +2,7 @@
 
 pub(crate) mod bulk_load;
 mod import;
+mod import_rules;
 pub(crate) mod overlay;
 pub(crate) mod prefetched;
 pub(crate) mod tx;

@@ -1,6 +1,6 @@
 //! The single writer, which commits the changes of many requests as one batch.
 
-use super::import::Imported;
+use super::import_rules::Imported;
 use super::overlay::{Overlay, Version};
 use super::prefetched::PrefetchedRows;
 use super::undo;
