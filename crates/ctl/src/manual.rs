@@ -31,7 +31,13 @@ pub type Group = (&'static str, &'static [&'static str]);
 
 /// Replaces the program names in an example with those of etcd's programs if `program` is installed under such a name.
 fn localize(line: &str, program: &str) -> String {
-    let line = line.replace("quoratectl", program);
+    // An example of quorateutl that uses both tools means each by its name.
+    let has_both = program.ends_with("utl") && line.contains("quorateutl");
+    let line = if has_both {
+        line.to_owned()
+    } else {
+        line.replace("quoratectl", program)
+    };
     match program.starts_with("etcd") {
         true => line.replace("quorateutl", "etcdutl"),
         false => line,

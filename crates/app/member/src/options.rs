@@ -117,13 +117,10 @@ pub fn node_options(
     }
 }
 
-/// Returns the memory for watchers: the half that the store and the clients leave, less the member's own needs. More memory
-/// for clients raises it, so that an operator has a way past the limit.
+/// Returns the memory for watchers: the half that the store and the clients leave. That admits as many with ordinary keys
+/// as version 0.4. More memory for clients raises it, so that an operator has a way past the limit.
 pub(crate) fn watcher_bytes_max(config: &Config) -> usize {
-    const OWN_BYTES: usize = 64 << 20;
-    let left = (system_memory::available() / 2).saturating_sub(OWN_BYTES);
-    left.max(OWN_BYTES)
-        .max(config.client_memory_bytes.saturating_mul(2))
+    (system_memory::available() / 2).max(config.client_memory_bytes.saturating_mul(2))
 }
 
 pub fn gateway_options(config: &Config) -> gateway::Options {

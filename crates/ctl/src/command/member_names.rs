@@ -45,12 +45,13 @@ impl MemberNames {
             .filter(|member| member.name == text && !text.is_empty());
         match Vec::from_iter(named.map(|member| member.id))[..] {
             [only] => Ok(only),
-            [] => id.map_err(|failure| {
+            [] => id.map_err(|_| {
                 let all = Vec::from_iter(self.0.iter().map(|member| member.id));
-                failure.with_line(Some(&format!(
-                    "No member has this name. A member gets its name when it first starts. The members are: {}",
+                Failure::settings(format!(
+                    "no member has the name or ID {text:?}. The members are {}. A new member is listed by its ID until it \
+                     has joined",
                     self.list(&all)
-                )))
+                ))
             }),
             _ => Err(Failure::arguments(format!(
                 "several members are named {text}; use an ID from `member list`"

@@ -70,8 +70,8 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
     ];
     if voters != listed {
         lines.push(format!(
-            "This member's initial-cluster is out of date, because it lists a machine that has left the cluster. Correct \
-             it. To restore with that list anyway, repeat this command with --initial-cluster {listed}"
+            "That differs from this member's initial-cluster, which lists a machine that has left the cluster. If you \
+             want those voters instead, repeat this command with --initial-cluster {listed}"
         ));
     }
     match aside.or_else(|| machine.dirs.previous().ok()?.into_iter().next()) {

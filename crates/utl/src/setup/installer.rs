@@ -4,6 +4,7 @@
 use super::authority::{PEER, SERVER};
 use super::cli::DEFAULT_DIR;
 use super::folder::{Folder, MEMBERS};
+use super::texts::host;
 use crate::member::quote;
 use crate::{Result, cli};
 use ctl::Failure;
@@ -33,11 +34,16 @@ pub(super) fn script(folder: &Folder, args: &[String], now_secs: i64) -> Result<
     for pair in [SERVER, PEER] {
         check_pair(folder, name, pair, now_secs)?;
     }
+    let peers = folder.peers()?;
+    let others = peers.iter().filter(|(other, _)| *other != name);
+    let others = others.map(|(other, url)| quote(&format!("{other}={}", host(url))));
     let mut script = format!(
-        "{}\n# One block, so that a script that was cut off does nothing.\n{{\nbegin {} {}\n",
+        "{}\n# One block, so that a script that was cut off does nothing.\n{{\nbegin {} {} {} {}\n",
         include_str!("installer.sh"),
         quote(name),
         quote(&folder.setting(name, "initial-cluster-token")?),
+        quote(host(&peers[name])),
+        Vec::from_iter(others).join(" "),
     );
     for (file, text) in folder.member_files(name)? {
         script += &format!("stage {} {}\n", quote(&file), quote(&text));

@@ -17,21 +17,38 @@ fail() {
 # has_setting KEY VALUE: succeeds if the installed configuration has it.
 has_setting() { sed -e 's/#.*//' -e "s/[\"' \r]//g" "$CONFIG" 2>/dev/null | grep -qxF "$1:$2"; }
 
-has_log() { [ -n "$(find "$DATA/member" -name '*.wal' -o -name db 2>/dev/null)" ]; }
+# installed KEY: prints the value of a setting.
+installed() { sed -n "s/^$1: *[\"']\{0,1\}\([^\"' #]*\).*/\1/p" "$CONFIG" 2>/dev/null || true; }
 
-# begin NAME TOKEN
+has_log() { [ -n "$(find "$(installed data-dir | grep . || echo $DATA)/member" -name '*.wal' -o -name db 2>/dev/null)" ]; }
+
+# is_here HOST: succeeds if it has an address of this machine.
+is_here() {
+    for address in "$1" $(getent ahosts "$1" | cut -d ' ' -f 1); do
+        # Debian gives the machine's own name this address.
+        [ "$address" != 127.0.1.1 ] || return 0
+        if ip -o address 2>/dev/null | grep -qF " $address/"; then return 0; fi
+    done
+    return 1
+}
+
+# begin NAME TOKEN HOST OTHER=HOST …
 begin() {
     NAME=$1
     [ "$(id -u)" = 0 ] || fail "run this script as root, for example with: ssh USER@ADDRESS sudo sh"
     { command -v quorate && getent group quorate; } >/dev/null || fail "install the quorate package on this machine first"
     IS_INSTALLED=false
     if has_setting name "$NAME" && has_setting initial-cluster-token "$2"; then IS_INSTALLED=true; fi
-    # The configuration file may name another data directory.
-    configured=$(sed -n "s/^data-dir: *[\"']\{0,1\}\([^\"' #]*\).*/\1/p" "$CONFIG" 2>/dev/null) || true
-    DATA=${configured:-$DATA}
+    # Behind NAT, a machine has none of the addresses, so only another member's is a proof.
+    if ! is_here "$3"; then
+        shift 3
+        for other in "$@"; do
+            ! is_here "${other#*=}" || fail "this is the machine of ${other%%=*}, not of $NAME. Nothing was changed"
+        done
+    fi
     if has_log && ! $IS_INSTALLED; then
-        fail "$DATA has the data of another member or cluster, and nothing was changed. If this is the right machine for" \
-            "$NAME, run these commands on it, and try again:
+        fail "this machine has the data of another member or cluster, under the name $(installed name), and nothing was" \
+            "changed. If it is the right machine for $NAME, run these commands on it, and try again:
   systemctl stop quorate
   quorateutl member set-aside --config-file $CONFIG"
     fi
@@ -90,7 +107,7 @@ finish() {
     # Without data, it can only be waiting for a cluster.
     systemctl stop quorate
     install_files
-    report=$(quorate check --config-file "$CONFIG" 2>&1) || fail "$NAME cannot start. Is this the right machine?
+    report=$(quorate check --config-file "$CONFIG" 2>&1) || fail "$NAME cannot start. Correct its files on the workstation, and try again:
 $report"
     systemctl enable --quiet quorate
     if has_setting initial-cluster-state new; then

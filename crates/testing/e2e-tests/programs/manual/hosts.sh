@@ -35,6 +35,7 @@ boot() {
     cp "$REPOSITORY/config/package/quorate.yaml" "$home/etc/quorate"
     cp -a /etc/{alternatives,ld.so.cache,nsswitch.conf} "$home/etc" 2>/dev/null || true
     printf '%s\n' root:x:0:0::/:/bin/sh quorate:x:4711:4711::/:/bin/false >"$home/etc/passwd"
+    echo '127.0.0.1 localhost' >"$home/etc/hosts"
     printf '%s\n' root:x:0: quorate:x:4711: >"$home/etc/group"
     chown 4711:4711 "$home/lib/quorate"
     chmod 700 "$home/lib/quorate"

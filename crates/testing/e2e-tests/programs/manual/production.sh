@@ -20,7 +20,10 @@ run 'quorateutl setup cluster'
 await ssh root@10.0.0.2 systemctl is-active quorate
 refused 'data of another member' install node2 2
 ssh root@10.0.0.2 "$(grep '^  ' printed)"
-refused 'right machine' install node1 3
+refused 'the machine of node3' install node1 3
+# The operator has chosen another disk for one member.
+command install -d -o 4711 10.0.0.3/lib/disk
+sed -i '/^data-dir:/c data-dir: /var/lib/disk/data' "$SETUP/members/node3/quorate.yaml"
 run 'quorateutl setup installer node1'
 run 'quorateutl setup installer node2'
 run 'quorateutl setup installer node3'
@@ -60,6 +63,7 @@ as root
 
 # Prepare a new machine, with the commands that the first one prints.
 ssh root@10.0.0.3 systemctl stop quorate
+command install -d -o 4711 10.0.0.4/lib/disk
 run 'quorateutl setup member'
 mapfile -t NEXT < <(grep -E '^  (quoratectl|ssh)' printed)
 run 'quorateutl setup installer node3'
@@ -80,7 +84,7 @@ run 'quorateutl setup renew'
 run 'quorateutl setup installer node1'
 install node2 2
 install node3 4
-refused 'data of another member' install node1 2
+refused 'the machine of node2' install node1 2
 for pair in server:2379 peer:2380; do
     NEW=$(openssl x509 -noout -serial -in "$SETUP/members/node3/${pair%:*}.pem")
     [ "$(served "10.0.0.4:${pair#*:}")" = "$NEW" ]
@@ -103,7 +107,7 @@ for n in 1 2 4; do
     cp backup.db 10.0.0.$n/lib
 done
 ssh root@10.0.0.1 quorateutl member restore /var/lib/backup.db --config-file /etc/quorate/quorate.yaml >printed
-printed 'initial-cluster is out of date'
+printed 'has left the cluster'
 for n in 2 4; do ssh root@10.0.0.$n "$(grep -e --plan printed)"; done
 for n in 1 2 4; do ssh root@10.0.0.$n systemctl start quorate; done
 

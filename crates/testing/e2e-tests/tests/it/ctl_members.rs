@@ -13,7 +13,7 @@ async fn commands_accept_all_endpoints_and_the_names_of_members() {
     assert_eq!(cluster.leader().await, follower);
 
     let (success, text) = ctl.run(&["member", "remove", "m7"], "");
-    assert!(!success && text.contains("No member has this name"), "{text}");
+    assert!(!success && text.contains("no member has the name"), "{text}");
     cluster.members[0].stop().await;
     let file = cluster.dir().join("backup.db");
     ctl.ok(&["snapshot", "save", file.to_str().unwrap()]);

@@ -20,8 +20,8 @@ pub fn lone_member_warning(node: &node::Handle, listed: &[String]) -> Option<Str
     Some(format!(
         "it is a cluster of its own, and does not share its writes with {}, because its data directory was created \
          without this initial-cluster. To form one cluster, stop the members, run `quorateutl member set-aside` on each, \
-         and start them empty. To keep this member's data, replace the others instead. If it should run alone, remove them \
-         from initial-cluster. See docs/troubleshooting.md#each-member-is-a-cluster-of-its-own",
+         and start them empty. To keep this member's data, restore its snapshot on all of them instead. If it should run \
+         alone, remove the others from initial-cluster. See docs/troubleshooting.md#each-member-is-a-cluster-of-its-own",
         listed.join(", ")
     ))
 }
