@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# shellcheck disable=SC1090 # the environments exist only while the test runs
+# shellcheck disable=SC1090,SC1091 # the environments exist only while the test runs
+# shellcheck disable=SC2029 # the machines run the commands that the workstation has printed
 # production.md and tls.md, followed by a restore.
 SETUP=$WORK/workstation/quorate-setup
 for n in 1 2 3 4; do boot $n; done
@@ -75,10 +76,12 @@ await quoratectl endpoint health
 (
     trap - ERR
     cp -r "$SETUP/clients/shop" old-shop && . old-shop/env
+    count=0
     until [ -e renewed ]; do quoratectl put shop/counter "$((count += 1))" >/dev/null || exit 1; done
     echo "$count" >last-count
 ) &
 WRITER=$!
+await eval 'quoratectl get shop/counter | grep .'
 OLD=$(served 10.0.0.1:2379)
 run 'quorateutl setup renew'
 run 'quorateutl setup installer node1'
@@ -90,7 +93,6 @@ for pair in server:2379 peer:2380; do
     [ "$(served "10.0.0.4:${pair#*:}")" = "$NEW" ]
 done
 [ "$(served 10.0.0.1:2379)" != "$OLD" ]
-await eval 'quoratectl get shop/counter | grep .'
 touch renewed
 wait $WRITER
 
