@@ -51,7 +51,7 @@ promote() {
     rm "$VOLUME/promoting"
 }
 
-trap 'jobs -p | xargs -r kill 2>/dev/null || true; wait; exit 0' TERM INT
+trap 'kill $(jobs -p) 2>/dev/null || true; wait; exit 0' TERM INT
 until [ -e "$VOLUME/first-flags" ] || [ -e "$VOLUME/data/member" ] || { find_cluster && join; }; do
     log_change "the volume is empty; waiting to join a cluster. To found one, use the image of this chart's version"
     sleep 1
