@@ -3,7 +3,7 @@
 use crate::cli::NewMember;
 use crate::point_cli::Point;
 use clap::{Args, Subcommand, ValueHint};
-use ctl::{Failure, go};
+use ctl::go;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,28 +23,6 @@ pub struct Source {
     /// Use only this timeline, as printed by backup list
     #[arg(long, value_name = "TIMELINE")]
     pub timeline: Option<archive::Timeline>,
-}
-
-impl Source {
-    /// Fills in what the flags leave open.
-    pub fn read_config_file(&mut self) -> crate::Result {
-        if let Some(file) = &self.config_file {
-            let settings = crate::member::read_settings(Some(file))?;
-            if self.from.is_empty() {
-                let missing = || Failure::error(format!("{file} has no backup destination; give --from"));
-                self.from = settings.backup_destination.ok_or_else(missing)?;
-            }
-            if self.encryption_key_files.is_empty() {
-                self.encryption_key_files.extend(settings.backup_key_file);
-            }
-        }
-        if self.from.is_empty() {
-            return Err(Failure::error(
-                "required flag(s) \"from\" not set; give --from or --config-file",
-            ));
-        }
-        Ok(())
-    }
 }
 
 #[derive(Args, Debug)]

@@ -1,7 +1,7 @@
 //! The grammar of the command line.
 
 use crate::Result;
-use crate::backup_cli::{Backup, PointInTime, Source};
+use crate::backup_cli::{Backup, PointInTime};
 use crate::directory::Engine;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueHint};
 use ctl::completion::words;
@@ -78,20 +78,6 @@ pub enum Command {
     // These abbreviations are older than `convert`.
     #[command(aliases = ["c", "co"])]
     Completion(Completion),
-}
-
-impl Command {
-    fn backup_source(&mut self) -> Option<&mut Source> {
-        match self {
-            Command::Restore(flags) => Some(&mut flags.source),
-            Command::Backup(Backup::List(source)) => Some(source),
-            Command::Backup(Backup::Verify(flags)) => Some(&mut flags.source),
-            Command::Backup(Backup::RestorePrefix(flags)) => Some(&mut flags.source),
-            Command::Backup(Backup::Prune(flags)) => Some(&mut flags.source),
-            Command::Backup(Backup::Snapshot(flags)) => Some(&mut flags.source),
-            _ => None,
-        }
-    }
 }
 
 #[derive(Args, Debug)]
@@ -478,10 +464,7 @@ pub fn documented() -> clap::Command {
 pub fn parse(args: Vec<OsString>) -> Result<(Cli, String)> {
     let args = grammar::accept_version_flag(args);
     let matches = manual::parse(&args, grammar(), documented, GROUPS, &["write-out", "timeout"])?;
-    let mut cli = Cli::from_arg_matches(&matches).map_err(ctl::Failure::error)?;
-    if let Some(source) = cli.command.backup_source() {
-        source.read_config_file()?;
-    }
+    let cli = Cli::from_arg_matches(&matches).map_err(ctl::Failure::error)?;
     Ok((cli, manual::command_name(&program_name(), &matches)))
 }
 

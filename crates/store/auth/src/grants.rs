@@ -123,7 +123,9 @@ impl<'a> Grants<'a> {
 /// The last [`PermissionTree`] that was needed for each [`Access`]. Few clients ever need one, so it is built on demand,
 /// but a transaction can need the same one for thousands of operations.
 #[derive(Clone, Default)]
-pub(crate) struct RecentTrees(Arc<[Mutex<Option<(Roles, PermissionTree)>>; 2]>);
+pub(crate) struct RecentTrees(Arc<[RecentTree; 2]>);
+
+type RecentTree = Mutex<Option<(Roles, PermissionTree)>>;
 
 impl RecentTrees {
     #[seeded_bug(GrantBug::TreeOfOtherUser, Arc::ptr_eq(..) => true)]

@@ -2,6 +2,7 @@
 
 mod backup;
 mod completion;
+mod config_file;
 mod convert;
 mod defrag;
 mod downgrade;
@@ -12,13 +13,11 @@ mod passwd;
 mod point_in_time;
 mod prune;
 mod request_snapshot;
-mod restore;
+pub(crate) mod restore;
 mod restore_prefix;
 mod revert;
 pub(crate) mod split_brain;
 mod status;
-
-pub(crate) use restore::open as open_snapshot;
 
 use crate::backup_cli::Backup;
 use crate::cli::{Cli, Command, Snapshot};
@@ -28,7 +27,8 @@ use ctl::print::Format;
 use ctl::{Failure, write_out};
 use std::path::Path;
 
-pub fn run(cli: Cli) -> Result {
+pub fn run(mut cli: Cli) -> Result {
+    config_file::complete(&mut cli.command)?;
     let owners = Ownership::before(&cli.command);
     // A command that fails may have created files too.
     dispatch(&cli).and(owners.iter().try_for_each(Ownership::restore))
@@ -71,12 +71,6 @@ fn dispatch(cli: &Cli) -> Result {
         }
         Command::Completion(flags) => completion::run(flags),
     }
-}
-
-pub(crate) fn warn_of_old_passwords() {
-    let message =
-        "a restore also brings back old users, passwords and permissions; repeat any later change to them";
-    crate::log("warn", message, &[]);
 }
 
 /// Fails with Go's message if the file does not exist.

@@ -107,7 +107,13 @@ fn log_bump(newest: i64, bump: u64) {
                        `quorateutl member restore`, which raises the revision";
         log("warn", message, &[("revision", &newest.to_string())]);
     }
-    super::warn_of_old_passwords();
+    warn_of_old_passwords();
+}
+
+pub(crate) fn warn_of_old_passwords() {
+    let message =
+        "a restore also brings back old users, passwords and permissions; repeat any later change to them";
+    log("warn", message, &[]);
 }
 
 /// Opens the snapshot after checking its hash and its pages.

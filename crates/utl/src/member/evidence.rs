@@ -101,7 +101,7 @@ impl Evidence {
         stopped.catch_up(&read_log(dirs)?)?;
         self.note(stopped.state.revision().0);
         if self.members.is_none() {
-            self.members = Some(Recorded::of(&stopped.state.cluster()));
+            self.members = Some(Recorded::of(stopped.state.cluster()));
             let setting = machine.config.initial_cluster.as_deref();
             self.has_run_with_setting =
                 setting.is_some_and(|text| startup::has_had_quorum_with(&dirs.data, text));

@@ -40,7 +40,7 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
     }
 
     let state = State::read(&origin, flags, machine)?;
-    crate::command::warn_of_old_passwords();
+    crate::command::restore::warn_of_old_passwords();
     let recorded = evidence.members.clone().or_else(|| state.members(&origin));
     let voters = choose_voters(flags, &machine.config, &listed, &evidence, recorded)?;
     let (revision, state_digest) = state.identify()?;
@@ -231,7 +231,7 @@ impl State {
                     "checking the snapshot",
                     &[("path", &path.display().to_string())],
                 );
-                let opened = crate::command::open_snapshot(path, flags.skip_hash_check, machine.timeout);
+                let opened = crate::command::restore::open(path, flags.skip_hash_check, machine.timeout);
                 State::Snapshot(Box::new(
                     opened.map_err(|failure| explain_missing_hash(path, failure))?,
                 ))

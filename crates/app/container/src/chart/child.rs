@@ -11,7 +11,7 @@ pub(super) struct Child(RefCell<Option<std::process::Child>>);
 
 impl Child {
     /// Starts a process. The previous one must have exited.
-    pub fn start(&self, command: &mut Command) -> Result<(), String> {
+    pub(super) fn start(&self, command: &mut Command) -> Result<(), String> {
         let program = command.get_program().display().to_string();
         let process = command
             .spawn()
@@ -22,7 +22,7 @@ impl Child {
     }
 
     /// Waits for the process to exit.
-    pub async fn wait(&self) -> Result<ExitStatus, String> {
+    pub(super) async fn wait(&self) -> Result<ExitStatus, String> {
         let failed = |error| format!("cannot wait for a process: {error}");
         let mut exits = signal(SignalKind::child()).map_err(failed)?;
         loop {
@@ -40,13 +40,13 @@ impl Child {
         }
     }
 
-    pub async fn run(&self, command: &mut Command) -> Result<ExitStatus, String> {
+    pub(super) async fn run(&self, command: &mut Command) -> Result<ExitStatus, String> {
         self.start(command)?;
         self.wait().await
     }
 
     /// Asks the process to stop, if there is one, and waits for that.
-    pub async fn stop(&self) -> Result<(), String> {
+    pub(super) async fn stop(&self) -> Result<(), String> {
         let Some(pid) = self.0.borrow().as_ref().map(Pid::from_child) else {
             return Ok(());
         };

@@ -45,7 +45,7 @@ pub(super) struct Cluster {
 }
 
 impl Access {
-    pub fn from_environment() -> Result<Access, String> {
+    pub(super) fn from_environment() -> Result<Access, String> {
         let scheme: String = required("CLIENT_SCHEME")?;
         let bytes = std::env::var_os("ETCDCTL_PASSWORD")
             .unwrap_or_default()
@@ -85,7 +85,7 @@ impl Access {
         })
     }
 
-    pub fn url(&self, host: &str) -> String {
+    pub(super) fn url(&self, host: &str) -> String {
         format!("{}://{host}:2379", self.scheme)
     }
 
@@ -104,7 +104,7 @@ impl Access {
     }
 
     /// Asks one pod for the members. The request is linearizable, so only a member with a quorum responds.
-    pub async fn ask(&self, release: &Release, pod: u32) -> client::Result<Option<Cluster>> {
+    pub(super) async fn ask(&self, release: &Release, pod: u32) -> client::Result<Option<Cluster>> {
         let request = async {
             let client = self.connect(&release.host(pod)).await?;
             let list = client
@@ -119,7 +119,7 @@ impl Access {
     }
 
     /// Returns the cluster as the lowest pod with a quorum sees it, except for the pod `own`. The error is for the log.
-    pub async fn find(&self, release: &Release, own: Option<u32>) -> Result<Cluster, String> {
+    pub(super) async fn find(&self, release: &Release, own: Option<u32>) -> Result<Cluster, String> {
         let others = network::pods(release, release.replicas)
             .await
             .filter(|pod| Some(*pod) != own);
@@ -140,7 +140,7 @@ impl Access {
 }
 
 impl Cluster {
-    pub async fn remove(&self, id: u64) -> Result<(), String> {
+    pub(super) async fn remove(&self, id: u64) -> Result<(), String> {
         let result = self.client.member_remove(MemberRemoveRequest { id }).await;
         result
             .map(drop)

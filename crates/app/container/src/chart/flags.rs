@@ -32,7 +32,11 @@ pub(super) struct Flags {
 
 impl Flags {
     /// A variable replaces a setting, but not a reserved flag. `memory_request` is set if the container has no memory limit.
-    pub fn new(settings: &[String], variables: &[(String, String)], memory_request: Option<u64>) -> Flags {
+    pub(super) fn new(
+        settings: &[String],
+        variables: &[(String, String)],
+        memory_request: Option<u64>,
+    ) -> Flags {
         let mut settings = settings.to_vec();
         let mut ignored_variables = Vec::new();
         for (variable, value) in variables {

@@ -226,7 +226,7 @@ impl Pod {
     }
 
     /// Returns a command with the variables of this pod, except for those that the chart ignores.
-    pub fn command(&self, program: &str) -> Command {
+    pub(super) fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         for variable in &self.flags.ignored_variables {
             command.env_remove(variable);
@@ -235,7 +235,7 @@ impl Pod {
     }
 
     /// Returns the server's flags for a data directory of the volume. Later flags override earlier ones.
-    pub fn server_flags(&self, dir: &str, more: &[String]) -> Vec<String> {
+    pub(super) fn server_flags(&self, dir: &str, more: &[String]) -> Vec<String> {
         let own = [
             format!("--name={}", self.name),
             format!("--data-dir={}", self.volume.path(dir).display()),
@@ -246,7 +246,7 @@ impl Pod {
     }
 
     /// Returns what a server would make of these flags.
-    pub fn parse(&self, flags: &[String]) -> Result<Request, CommandLineError> {
+    pub(super) fn parse(&self, flags: &[String]) -> Result<Request, CommandLineError> {
         let is_used = |name: &OsString| {
             !self
                 .flags
@@ -258,7 +258,7 @@ impl Pod {
         command_line::parse(flags.to_vec(), variables)
     }
 
-    pub fn start_server(&self, flags: &[String]) -> Result<(), String> {
+    pub(super) fn start_server(&self, flags: &[String]) -> Result<(), String> {
         // That server would exit with 0, like one whose member was removed.
         if matches!(self.parse(flags), Ok(Request::Print(_))) {
             return Err("the settings ask for help or the version instead of a server".into());

@@ -21,7 +21,7 @@ const FIRST_FLAGS: &str = "first-flags";
 pub(super) struct Volume(pub PathBuf);
 
 impl Volume {
-    pub fn path(&self, name: &str) -> PathBuf {
+    pub(super) fn path(&self, name: &str) -> PathBuf {
         self.0.join(name)
     }
 
@@ -36,16 +36,16 @@ impl Volume {
     }
 
     /// Fails if that cannot be determined: a volume that cannot be read is not empty.
-    pub fn has(&self, name: &str) -> Result<bool, String> {
+    pub(super) fn has(&self, name: &str) -> Result<bool, String> {
         self.with(name, Path::try_exists)
     }
 
-    pub fn has_member(&self) -> Result<bool, String> {
+    pub(super) fn has_member(&self) -> Result<bool, String> {
         Ok(self.has(FIRST_FLAGS)? || self.has("data/member")?)
     }
 
     /// Writes a file so that it exists either completely or not at all, and survives a power failure.
-    pub fn write(&self, name: &str, text: &str) -> Result<(), String> {
+    pub(super) fn write(&self, name: &str, text: &str) -> Result<(), String> {
         self.with(name, |path| {
             let draft = path.with_extension("new");
             let mut file = File::create(&draft)?;
@@ -57,7 +57,7 @@ impl Volume {
     }
 
     /// Renames a file or a directory, if it exists.
-    pub fn rename(&self, from: &str, to: &str) -> Result<(), String> {
+    pub(super) fn rename(&self, from: &str, to: &str) -> Result<(), String> {
         self.with(from, |path| match fs::rename(path, self.path(to)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             result => result.and_then(|()| self.sync()),
@@ -65,7 +65,7 @@ impl Volume {
     }
 
     /// Deletes a file or a directory, if it exists.
-    pub fn remove(&self, name: &str) -> Result<(), String> {
+    pub(super) fn remove(&self, name: &str) -> Result<(), String> {
         self.with(name, |path| {
             let result = if path.is_dir() {
                 fs::remove_dir_all(path)
@@ -79,7 +79,7 @@ impl Volume {
         })
     }
 
-    pub fn first_flags(&self) -> Result<Vec<String>, String> {
+    pub(super) fn first_flags(&self) -> Result<Vec<String>, String> {
         if !self.has(FIRST_FLAGS)? {
             return Ok(Vec::new());
         }
@@ -88,12 +88,12 @@ impl Volume {
     }
 
     /// Gives the volume to the member that starts with these flags.
-    pub fn assign(&self, flags: &[String]) -> Result<(), String> {
+    pub(super) fn assign(&self, flags: &[String]) -> Result<(), String> {
         self.write(FIRST_FLAGS, &(flags.join("\n") + "\n"))
     }
 
     /// Deletes everything but the snapshot. A crash leaves the data directory either whole or gone.
-    pub fn forget_member(&self) -> Result<(), String> {
+    pub(super) fn forget_member(&self) -> Result<(), String> {
         self.remove(SCRATCH)?;
         self.remove(FIRST_FLAGS)?;
         self.rename(DATA, SCRATCH)?;

@@ -16,7 +16,7 @@ use client::pb::etcdserverpb::{
 use model::Rejection;
 
 #[derive(Args, Debug)]
-pub struct Access {
+pub(crate) struct Access {
     /// Let the user read and write the keys under this prefix, through a role with the user's name. Can be repeated
     #[arg(long = "prefix", value_name = "PREFIX")]
     prefixes: Vec<String>,

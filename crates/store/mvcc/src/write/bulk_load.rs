@@ -178,7 +178,7 @@ impl<'a> BulkLoad<'a> {
     }
 
     /// Writes the collected rows in key order, which is the fastest for an LSM tree to ingest.
-    #[seeded_bug(BulkLoadBug::RunCutShort, self.write_batch() => Ok(self.batch = Batch::new()))]
+    #[seeded_bug(BulkLoadBug::RunCutShort, self.write_batch() => { self.batch = Batch::new(); Ok(()) })]
     fn write_run(&mut self) -> Result<()> {
         self.run_bytes = 0;
         for (family, mut rows) in [

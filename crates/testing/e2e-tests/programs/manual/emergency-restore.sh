@@ -41,5 +41,5 @@ check_clients
 restore_newest 1
 await has_value greeting restored
 await is_uploaded
-await quorateutl backup verify --from bucket --quick
+await quorateutl backup verify --config-file "$(settings node1)" --quick
 [ "$(cd node2/var/lib/quorate && echo *)" = 'member set-aside-1 set-aside-2 set-aside-3' ]

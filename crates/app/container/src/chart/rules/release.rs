@@ -27,28 +27,32 @@ pub(crate) struct Member {
 }
 
 impl Release {
-    pub fn name(&self, pod: u32) -> String {
+    pub(crate) fn name(&self, pod: u32) -> String {
         format!("{}-{pod}", self.set)
     }
 
-    pub fn host(&self, pod: u32) -> String {
+    pub(crate) fn host(&self, pod: u32) -> String {
         format!("{}-{pod}.{}", self.set, self.domain)
     }
 
     /// Returns the number of the pod with this host name.
-    pub fn pod_at(&self, host: &str) -> Option<u32> {
+    pub(crate) fn pod_at(&self, host: &str) -> Option<u32> {
         let name = host.strip_suffix(&self.domain)?.strip_suffix('.')?;
         name.strip_prefix(&self.set)?.strip_prefix('-')?.parse().ok()
     }
 
-    pub fn is_replica(&self, pod: u32) -> bool {
+    pub(crate) fn is_replica(&self, pod: u32) -> bool {
         self.voters.is_some_and(|voters| pod >= voters)
     }
 
     /// Returns the members of a list, unless it comes from outside the release. The peer URL identifies a member's pod,
     /// because a member that has not started yet has no name.
     #[seeded_bug(ChartBug::AnyClusterReplies, member.pod.is_some() => true)]
-    pub fn members(&self, header: Option<&pb::ResponseHeader>, list: &[pb::Member]) -> Option<Vec<Member>> {
+    pub(crate) fn members(
+        &self,
+        header: Option<&pb::ResponseHeader>,
+        list: &[pb::Member],
+    ) -> Option<Vec<Member>> {
         let pod_at_url = |url: &String| self.pod_at(url.split_once("://")?.1.rsplit_once(':')?.0);
         let members = Vec::from_iter(list.iter().map(|member| Member {
             id: member.id,

@@ -17,7 +17,7 @@ pub(crate) enum State {
 
 impl State {
     /// Returns the port on which a pod reports this state.
-    pub fn port(self) -> u16 {
+    pub(crate) fn port(self) -> u16 {
         match self {
             State::Empty => 2382,
             State::Terminating => 2383,
@@ -34,7 +34,7 @@ impl State {
     }
 
     /// Returns the body of the reply. The host name tells apart pods of the same name in different namespaces.
-    pub fn report(self, host: &str) -> String {
+    pub(crate) fn report(self, host: &str) -> String {
         format!("{host} {}\n", self.word())
     }
 }
@@ -56,7 +56,7 @@ pub(crate) enum Answer {
 
 impl Answer {
     /// Returns the body of a successful response.
-    pub fn body(&self) -> Option<&str> {
+    pub(crate) fn body(&self) -> Option<&str> {
         match self {
             Answer::Response { status: 200, body } => Some(body),
             _ => None,
@@ -64,7 +64,7 @@ impl Answer {
     }
 
     /// Returns the pod of the release that reports `state` with this answer.
-    pub fn reporter(&self, release: &Release, state: State) -> Option<u32> {
+    pub(crate) fn reporter(&self, release: &Release, state: State) -> Option<u32> {
         let host = self.body()?.trim_end().strip_suffix(state.word())?;
         release.pod_at(host.strip_suffix(' ')?)
     }
@@ -92,7 +92,7 @@ impl VolumeProbe {
     #[seeded_bug(ChartBug::OpenPortIsEmpty, if self.answer == Answer::Silent { return true })]
     #[seeded_bug(ChartBug::UnnamedPodIsEmpty, if self.lookup == Lookup::Missing { return true })]
     #[seeded_bug(ChartBug::AnyPodReplies, reporter == Some(self.pod) => reporter.is_some())]
-    pub fn is_empty(&self, release: &Release) -> bool {
+    pub(crate) fn is_empty(&self, release: &Release) -> bool {
         let reporter = self.answer.reporter(release, State::Empty);
         reporter == Some(self.pod)
     }

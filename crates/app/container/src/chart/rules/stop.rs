@@ -22,7 +22,7 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     /// Returns `None` unless the answer names a member.
-    pub fn parse(answer: &Answer) -> Option<Metrics> {
+    pub(crate) fn parse(answer: &Answer) -> Option<Metrics> {
         let set = Vec::from_iter(answer.body()?.lines().filter_map(|line| line.strip_suffix(" 1")));
         let ids = |name: &str, label: &str| {
             let labels = set
@@ -71,7 +71,7 @@ pub(crate) struct View<'a> {
 impl View<'_> {
     /// Returns whether a majority of the voters stays, serves and is connected, or whether waiting cannot lead to that.
     #[seeded_bug(ChartBug::IgnoresPartition, voter.connected.contains(..) => { let _ = voter; true })]
-    pub fn may_stop(&self) -> bool {
+    pub(crate) fn may_stop(&self) -> bool {
         let count = self.voter_count();
         let voters = BTreeMap::from_iter(self.probes.iter().filter_map(|probe| self.voter(probe)));
         // One or two voters can never spare a member.

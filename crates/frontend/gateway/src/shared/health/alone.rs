@@ -3,10 +3,6 @@
 //! As in etcd, its data directory decides, so it remains a cluster of one. It keeps serving, because the operator may be
 //! about to add the other members.
 
-use super::Shared;
-use console::pb::Finding;
-use console::pb::finding::Kind;
-
 /// Returns the warning for a member whose `--initial-cluster` names these other members.
 pub fn lone_member_warning(node: &node::Handle, listed: &[String]) -> Option<String> {
     let cluster = node.cluster();
@@ -24,8 +20,4 @@ pub fn lone_member_warning(node: &node::Handle, listed: &[String]) -> Option<Str
          alone, remove the others from initial-cluster. See docs/troubleshooting.md#each-member-is-a-cluster-of-its-own",
         listed.join(", ")
     ))
-}
-
-pub(super) fn finding(shared: &Shared) -> Option<Finding> {
-    lone_member_warning(&shared.node, &shared.more.listed_members).map(|detail| Kind::Settings.found(detail))
 }

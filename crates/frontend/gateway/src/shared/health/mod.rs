@@ -36,7 +36,8 @@ impl Shared {
         }
         findings.extend_from_slice(&self.health.symptoms.lock().findings);
         findings.extend(self.health.auth_failures.finding());
-        findings.extend(alone::finding(self));
+        let alone = alone::lone_member_warning(&self.node, &self.more.listed_members);
+        findings.extend(alone.map(|detail| Kind::Settings.found(detail)));
         let key_bytes = self.node.lessor().lock().key_bytes() as u64;
         findings.extend(leased_keys::finding(key_bytes, self.options.console.memory_limit));
         findings

@@ -1,0 +1,35 @@
+//! `--config-file` of the commands that read a continuous backup.
+
+use crate::Result;
+use crate::backup_cli::Backup;
+use crate::cli::Command;
+use ctl::Failure;
+
+/// Fills in the location and the key of the backup, where the flags leave them open.
+pub(super) fn complete(command: &mut Command) -> Result {
+    let source = match command {
+        Command::Restore(flags) => &mut flags.source,
+        Command::Backup(Backup::List(source)) => source,
+        Command::Backup(Backup::Verify(flags)) => &mut flags.source,
+        Command::Backup(Backup::RestorePrefix(flags)) => &mut flags.source,
+        Command::Backup(Backup::Prune(flags)) => &mut flags.source,
+        Command::Backup(Backup::Snapshot(flags)) => &mut flags.source,
+        _ => return Ok(()),
+    };
+    if let Some(file) = &source.config_file {
+        let settings = crate::member::read_settings(Some(file))?;
+        if source.from.is_empty() {
+            let missing = || Failure::error(format!("{file} has no backup destination; give --from"));
+            source.from = settings.backup_destination.ok_or_else(missing)?;
+        }
+        if source.encryption_key_files.is_empty() {
+            source.encryption_key_files.extend(settings.backup_key_file);
+        }
+    }
+    if source.from.is_empty() {
+        return Err(Failure::error(
+            "required flag(s) \"from\" not set; give --from or --config-file",
+        ));
+    }
+    Ok(())
+}
