@@ -206,7 +206,7 @@ async fn events_survive_a_crash_and_damage() {
     saved("was compacted").await;
     cluster.members[0].kill();
     let mut contents = std::fs::read(&file).unwrap();
-    let at = contents.windows(5).position(|part| part == b"Leads").unwrap();
+    let at = contents.windows(5).position(|part| part == b"Elect").unwrap();
     contents[at] = b'R';
     std::fs::write(&file, contents).unwrap();
 
@@ -215,7 +215,7 @@ async fn events_survive_a_crash_and_damage() {
     saved("while it was down").await;
     let events = ctl.ok(&["events"]);
     assert!(
-        events.contains("begins here") && events.contains("was compacted") && !events.contains("Reads in"),
+        events.contains("begins here") && events.contains("was compacted") && !events.contains("Rlected"),
         "{events}"
     );
     cluster.members[0]
