@@ -69,10 +69,9 @@ pub(super) fn run(flags: &Restore, machine: &Machine) -> Result {
         format!("Its voters are {voters}."),
     ];
     if voters != listed {
-        lines.push(format!(
-            "That differs from this member's initial-cluster, which lists a machine that has left the cluster. If you \
-             want those voters instead, repeat this command with --initial-cluster {listed}"
-        ));
+        let note = "That differs from this member's initial-cluster, which lists a machine that has left the cluster. If \
+                    you want other voters, repeat this command with --initial-cluster.";
+        lines.push(note.to_owned());
     }
     match aside.or_else(|| machine.dirs.previous().ok()?.into_iter().next()) {
         Some(aside) => lines.push(format!("The previous data is in {aside}.")),
