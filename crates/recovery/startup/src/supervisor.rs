@@ -28,7 +28,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{Instant, sleep};
-use tracing::{debug, warn};
+use tracing::{info, warn};
 
 /// Interval of the guard's clock until the member has served.
 const TICK: Duration = Duration::from_millis(50);
@@ -332,7 +332,7 @@ impl Supervisor {
 
     fn enter_stage(&self, node: &Arc<dyn Node>, record: &Record, before: Stage) {
         if let Some(id) = record.stage.id() {
-            debug!(founding = %id, "the bootstrap of the cluster has an ID");
+            info!(founding = %id, "the bootstrap of the cluster has an ID");
             node.set_founding(id.0);
         }
         self.stage.0.send_replace(record.stage);
