@@ -201,6 +201,8 @@ pub(crate) fn transport(
         .origin(origin)
         // The largest window of HTTP/2, so that watches that nobody reads cannot hold up the renewals of leases.
         .initial_connection_window_size((1 << 31) - 1)
+        // Each late frame of a canceled call counts as an error, and by default 1,024 of them close the connection.
+        .http2_max_local_error_reset_streams(None)
         .tcp_nodelay(true);
     if !options.dial_timeout.is_zero() {
         target = target.connect_timeout(options.dial_timeout);

@@ -2,5 +2,6 @@
 
 mod calls;
 mod failover;
+mod late_frames;
 mod server;
 mod streams;

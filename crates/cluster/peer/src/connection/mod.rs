@@ -78,6 +78,8 @@ pub(crate) async fn connect(
         .connect_timeout(timeout)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        // Late responses to canceled calls count as errors, and must not close the connection.
+        .http2_max_local_error_reset_streams(None)
         .http2_keep_alive_interval(PROBE_INTERVAL)
         .keep_alive_timeout(PROBE_TIMEOUT)
         .keep_alive_while_idle(true);
