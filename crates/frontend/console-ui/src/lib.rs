@@ -65,6 +65,7 @@ files! {
     "format.js",
     "icon.svg",
     "import.js",
+    "importparts.js",
     "instances.js",
     "jsoncheck.js",
     "linediff.js",

@@ -4,7 +4,8 @@ import * as api from './api.js';
 import { decode, encode, toBase64 } from './bytes.js';
 import { h } from './dom.js';
 import { Code } from './failure.js';
-import { bytes, plural } from './format.js';
+import { plural } from './format.js';
+import { join, split } from './importparts.js';
 import { atomicityNote, leaseNote, rollback, undoable, valueDiff } from './rollback.js';
 import { preview, undoHint } from './transfer.js';
 import { button, field } from './ui.js';
@@ -14,13 +15,13 @@ const FILE_BYTES_MAX = 16 << 20;
 const DIFFS_MAX = 20;
 const TYPING_PAUSE_MS = 300;
 const USE_COMMAND = 'Use "quoratectl import" instead.';
+const TOO_LARGE = /request (is|body) too large|larger than max|object larger than|length limit exceeded|too large for the/;
 const FORMATS = { '': 'Detect', json: 'JSON', yaml: 'YAML', toml: 'TOML', properties: 'Properties', env: '.env' };
 const LAYOUTS = { '': 'Not chosen', flatten: 'One key per leaf', whole: 'The whole file in one key' };
 
 /**
  * @typedef {import('./rollback.js').Change} Change
- * @typedef {{ changes?: { key: string, value?: string, mod_revision?: string, before?: string }[], unchanged?: string,
- *   leased?: string, atomic?: boolean, undo_prefixes?: string[], notes?: string[] }} Plan
+ * @typedef {import('./importparts.js').Plan} Plan
  */
 
 /**
@@ -39,17 +40,39 @@ export function importing(file, prefix, close) {
   let plan = {};
   /** @type {Promise<string>} */
   let compressed;
+  /** @type {Promise<string[]>} */
+  let parts;
   const writer = undoable(() => Boolean(plan.atomic));
+
+  /**
+   * @param {object} options
+   * @param {AbortSignal} signal
+   * @returns {Promise<Plan>}
+   */
+  async function upload(options, signal) {
+    // Not `read`, which would upload the file again and again if it is what makes the request fail.
+    const send = (/** @type {string} */ data) => api.write('console/preview-import', { ...options, file: data }, signal);
+    if (file.size <= FILE_BYTES_MAX) {
+      try {
+        return await send(await (compressed ??= compress(file)));
+      } catch (failure) {
+        if (!TOO_LARGE.test(failure.message)) throw failure;
+      }
+    }
+    const isJson = choices.layout !== 'whole' && ['', 'json'].includes(choices.format);
+    const plans = [];
+    for (const part of isJson ? await (parts ??= split(file)) : []) plans.push(await send(await compress(new Blob([part]))));
+    if (plans.length === 0) throw new Error('the file is too large for the console');
+    return join(plans);
+  }
 
   /** @param {AbortSignal} signal */
   async function prepare(signal) {
-    if (file.size > FILE_BYTES_MAX) throw new Error(`The file is larger than ${bytes(FILE_BYTES_MAX)}. ${USE_COMMAND}`);
-    if (compressed) await new Promise((resolve) => setTimeout(resolve, TYPING_PAUSE_MS));
+    if (compressed ?? parts) await new Promise((resolve) => setTimeout(resolve, TYPING_PAUSE_MS));
     if (choices.layout === 'whole' && !choices.key) throw new Error('Enter a name for the key.');
     const number = choices.layout === 'whole' ? '' : choices.document.trim();
     if (!/^([1-9]\d{0,8})?$/.test(number)) throw new Error('Documents are numbered from 1.');
     const request = {
-      file: await (compressed ??= compress(file)),
       name: file.name,
       // A binary prefix has no text.
       prefix: choices.prefix === initial ? prefix : encode(choices.prefix),
@@ -59,8 +82,7 @@ export function importing(file, prefix, close) {
       document: Number(number),
       exact_prefix: Boolean(choices.exact),
     };
-    // Not `read`, which would upload the file again and again if it is what makes the request fail.
-    plan = await api.write('console/preview-import', request, signal).catch((failure) => {
+    plan = await upload(request, signal).catch((failure) => {
       suggest(failure.message);
       throw refusal(failure);
     });
@@ -128,7 +150,7 @@ export function importing(file, prefix, close) {
   });
 }
 
-/** @param {File} file */
+/** @param {Blob} file */
 async function compress(file) {
   const stream = file.stream().pipeThrough(new CompressionStream('gzip'));
   return toBase64(new Uint8Array(await new Response(stream).arrayBuffer()));
@@ -140,8 +162,6 @@ function refusal(failure) {
   if (code === Code.unimplemented || code === Code.notFound) {
     return new Error(`This member cannot preview imports. ${USE_COMMAND}`);
   }
-  if (/request (is|body) too large|larger than max|object larger than|length limit exceeded/.test(message)) {
-    return new Error(`Even compressed, the file exceeds the request size limit. ${USE_COMMAND}`);
-  }
+  if (TOO_LARGE.test(message)) return new Error(`The file is too large for the console. ${USE_COMMAND}`);
   return code === Code.invalidArgument ? new Error(message) : failure;
 }

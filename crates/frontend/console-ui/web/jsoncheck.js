@@ -52,6 +52,32 @@ export function jsonError(text) {
 }
 
 /**
+ * Returns the members of a valid JSON object with their text as it was written. `JSON.parse` would round large numbers,
+ * and drop a member whose name is repeated.
+ * @param {string} text
+ * @returns {{ name: string, source: string }[]}
+ */
+export function objectMembers(text) {
+  const next = () => TOKEN.exec(text)?.[1] ?? '';
+  const members = [];
+  TOKEN.lastIndex = 0;
+  next();
+  for (let name = next(); name.startsWith('"'); name = next()) {
+    next();
+    const start = TOKEN.lastIndex;
+    let depth = 0;
+    do {
+      const token = next();
+      if (token === '{' || token === '[') depth++;
+      else if (token === '}' || token === ']') depth--;
+    } while (depth > 0);
+    members.push({ name: JSON.parse(name), source: text.slice(start, TOKEN.lastIndex).trim() });
+    next();
+  }
+  return members;
+}
+
+/**
  * @param {string} text
  * @returns {boolean}
  */

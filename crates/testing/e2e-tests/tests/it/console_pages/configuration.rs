@@ -102,6 +102,41 @@ async fn files_are_previewed_imported_and_undone() {
     assert_eq!(tab.errors, Vec::<String>::new());
 }
 
+/// Fault: a file that exceeds the size of a request is refused, or loses keys between its parts.
+#[needs(chromium)]
+#[tokio::test(flavor = "multi_thread")]
+async fn large_json_files_are_imported_in_parts() {
+    let browser = Browser::start().expect("Chromium is installed");
+    let cluster = Cluster::start(1).await;
+    let mut client = cluster.client().await;
+    let mut tab = browser.tab().await;
+    client.put("app/0", "old", None).await.unwrap();
+    tab.open(&address(&cluster.members[0], "keys/app/*")).await;
+    tab.click("header label", "Editing").await;
+    let files = [
+        "Object.fromEntries(entries)",
+        "{ 'quorate-prefix': 'app/', 'quorate-keys': Object.fromEntries(entries) }",
+        "{ count: 40, kvs: entries.map(([name, value]) => ({ key: btoa('app/' + name), value: btoa(value) })) }",
+    ];
+    for file in files {
+        // Random values, which stay large when they are compressed.
+        let script = format!(
+            "(() => {{ const random = () => crypto.getRandomValues(new Uint8Array(50000)); \
+             window.entries = Array.from({{ length: 40 }}, (_, i) => [`${{i}}`, btoa(String.fromCharCode(...random()))]); \
+             const files = new DataTransfer(); files.items.add(new File([JSON.stringify({file})], 'app.json')); \
+             const input = document.querySelector('input[type=file]'); input.files = files.files; \
+             return input.dispatchEvent(new Event('change')); }})()"
+        );
+        tab.wait_for(&script).await;
+        tab.wait_for_text("This is not atomic").await;
+        confirm(&mut tab, "Write 40 keys").await;
+        let expected =
+            "entries.sort(([a], [b]) => (a < b ? -1 : 1)).map(([name, value]) => `app/${name}=${value}`)";
+        let (stored, expected) = (contents(&mut client, "app/").await, tab.eval(expected).await);
+        assert!(json!(stored) == expected.unwrap(), "{file}");
+    }
+}
+
 /// Fault: a key's page misses the watchers on another member, or takes the console for a service.
 #[needs(chromium)]
 #[tokio::test(flavor = "multi_thread")]
