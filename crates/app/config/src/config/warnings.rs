@@ -59,8 +59,6 @@ pub fn collect(settings: &Settings, values: &Values) -> Vec<String> {
                                  enforced, ignoring user input"
                     .to_owned()
             }
-            // A replica presents this certificate when it adds itself.
-            "client-cert-file" | "client-key-file" if values.replica => continue,
             _ if is_default(settings, flag) => continue,
             name => format!("flag --{name} has no effect in Quorate"),
         });

@@ -112,8 +112,10 @@ flags! {
             "Revocation list for client certificates (PEM or DER)";
         "auto-tls" Bool, "", "false" at "client-transport-security.auto-tls" => Full,
             "Use a self-signed certificate, which encrypts traffic but doesn't authenticate the server";
-        "client-cert-file" Text, "FILE", "" at "client-transport-security.client-cert-file" => NoEffect, "";
-        "client-key-file" Text, "FILE", "" at "client-transport-security.client-key-file" => NoEffect, "";
+        "client-cert-file" Text, "FILE", "" at "client-transport-security.client-cert-file" => Full,
+            "Certificate with which a replica adds itself to the cluster";
+        "client-key-file" Text, "FILE", "" at "client-transport-security.client-key-file" => Full,
+            "Private key for --client-cert-file";
     }
 
     "TLS for peers" {
