@@ -1,5 +1,6 @@
 //! `del`
 
+use super::delete_batches;
 use crate::command::args::key_range;
 use crate::context::Context;
 use crate::exit::{Failure, Result};
@@ -41,9 +42,13 @@ pub struct Flags {
     /// Skip the warning and the 2-second delay before deleting a range
     #[arg(long)]
     range: bool,
+    /// Delete N keys at a time, which doesn't hold up other writes but is not atomic
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    batch: Option<u32>,
 }
 
-pub async fn run(context: &Context, flags: Flags) -> Result {
+pub async fn run(context: &Context, mut flags: Flags) -> Result {
+    let batch = flags.batch.take();
     let request = flags.request()?;
     if let ([key, end], false) = (&flags.args[..], flags.range) {
         print_error!(
@@ -54,7 +59,10 @@ pub async fn run(context: &Context, flags: Flags) -> Result {
         );
         tokio::time::sleep(Duration::from_secs(2)).await;
     }
-    let response = context.client().await?.delete_range(request).await?;
+    let response = match batch.filter(|_| !request.range_end.is_empty()) {
+        Some(size) => delete_batches::run(&context.bulk_client().await?, request, size).await?,
+        None => context.client().await?.delete_range(request).await?,
+    };
     context.print(Report::Delete(&response))
 }
 
@@ -65,6 +73,9 @@ impl Flags {
             return Err(Failure::arguments(
                 "del command needs one argument as key and an optional argument as range_end",
             ));
+        }
+        if self.batch.is_some() {
+            return Err(Failure::arguments("`--batch` cannot be used in a transaction"));
         }
         if self.prefix && self.from_key {
             return Err(Failure::arguments(

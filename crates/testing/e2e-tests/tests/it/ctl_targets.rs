@@ -26,6 +26,10 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("echo 'exit 1' | ctl lock job sh 2>&1", "--stdin"),
     ("ctl del a; ctl compaction 3", "compacted revision 3"),
     (
+        "for key in b b/1 b/2 b/3 b0; do ctl put $key v; done; ctl del --prefix --batch 2 b/; ctl get --prefix --keys-only b",
+        "OK\n3\nb\n\nb0\n",
+    ),
+    (
         "ctl member list; ctl alarm list; ctl endpoint status; ctl endpoint hashkv; ctl endpoint health 2>&1",
         "is healthy",
     ),
