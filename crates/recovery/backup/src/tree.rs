@@ -7,7 +7,8 @@
 //! ```
 //!
 //! Each level collects one page. When a page is full, it is written, and its first key goes to the level above. An
-//! element that is larger than a page is written with overflow pages.
+//! element that is larger than a page is written with overflow pages. So are a few large rows together, if that saves
+//! padding.
 
 use crate::page::ELEMENT_BYTES;
 use crate::pages::{HEADER_BYTES, PAGE_BYTES, PageType, PageWriter};
@@ -16,6 +17,11 @@ use std::io::Write;
 
 /// Minimum number of children of a branch.
 const CHILDREN_MIN: usize = 2;
+/// Limits of a leaf whose rows share overflow pages. bbolt leaves up to four rows together as well.
+const SHARING_ROWS_MAX: usize = 4;
+const SHARING_BYTES_MAX: usize = 128 << 10;
+/// Padding of less than this fraction of a leaf is not worth another row.
+const PADDING_DIVISOR: usize = 16;
 
 /// Writer of a tree. Holds one page for each level.
 pub(crate) struct BTreeWriter {
@@ -80,7 +86,8 @@ impl BTreeWriter {
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
         let leaf = &self.levels[0];
-        if !leaf.has_room(key.len() + value.len()) && !leaf.elements.is_empty() {
+        let row_len = key.len() + value.len();
+        if !leaf.elements.is_empty() && !leaf.has_room(row_len) && !leaf.shares_with(row_len) {
             self.close(pages, 0, leaf.elements.len())?;
         }
         let len = length(value)?;
@@ -142,9 +149,21 @@ impl Node {
         }
     }
 
+    fn bytes(&self) -> usize {
+        HEADER_BYTES + ELEMENT_BYTES * self.elements.len() + self.data.len()
+    }
+
     fn has_room(&self, data_len: usize) -> bool {
-        let elements = ELEMENT_BYTES * (self.elements.len() + 1);
-        HEADER_BYTES + elements + self.data.len() + data_len <= PAGE_BYTES
+        self.bytes() + ELEMENT_BYTES + data_len <= PAGE_BYTES
+    }
+
+    /// Returns whether a leaf of large rows should take another one, instead of being padded.
+    fn shares_with(&self, data_len: usize) -> bool {
+        let bytes = self.bytes();
+        self.elements.len() < SHARING_ROWS_MAX
+            && bytes > PAGE_BYTES / 2
+            && bytes + data_len <= SHARING_BYTES_MAX
+            && bytes.next_multiple_of(PAGE_BYTES) - bytes > bytes / PADDING_DIVISOR
     }
 
     fn push(&mut self, key: &[u8], value: &[u8], content: Content) -> Result<()> {

@@ -79,6 +79,21 @@ fn large_values_get_overflow_pages() {
     assert_eq!(database.levels["authUsers"], 2);
 }
 
+/// The fault: each row is padded to whole pages, which adds up to twice its size to the file.
+#[test]
+fn large_rows_share_their_pages() {
+    for value_len in [2100, 4200, 10_000, 17_000] {
+        let rows = many(120, 16, value_len);
+        let database = users(rows.clone());
+        assert_eq!(database.buckets["authUsers"], rows);
+        let per_row = (database.bytes.len() - 15 * 4096) / 120;
+        assert!(
+            per_row < value_len + value_len / 16 + 1024,
+            "{value_len}: {per_row}"
+        );
+    }
+}
+
 #[test]
 fn branches_with_large_keys_get_overflow_pages() {
     let rows = many(40, 5000, 0);
