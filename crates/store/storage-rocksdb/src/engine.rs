@@ -377,6 +377,10 @@ impl Backend for Engine {
         self.memory.reserve(bytes);
     }
 
+    fn expect_burst(&self) {
+        self.memory.expect_burst();
+    }
+
     fn sizes(&self) -> Result<Sizes> {
         let disk = self.sum(TOTAL_SST_FILES_SIZE.as_c_str())?;
         Ok(Sizes {

@@ -87,6 +87,14 @@ impl Memory {
         }
     }
 
+    /// Gives the memtables their largest size until the next interval has ended. With small ones, a large delete causes
+    /// compactions that take as much CPU time as the delete itself.
+    pub fn expect_burst(&self) {
+        self.written
+            .fetch_max(WRITE_BUFFERS_BYTES_MAX * WRITTEN_DIVISOR, Relaxed);
+        self.resize();
+    }
+
     /// Called every few seconds.
     pub fn end_interval(&self, files_bytes: u64) {
         self.written_before.store(self.written.swap(0, Relaxed), Relaxed);
@@ -138,6 +146,17 @@ mod tests {
         assert_eq!(memory.write_buffers.get_buffer_size(), 256 * MIB / 3);
         memory.reserve(usize::MAX);
         assert_eq!(memory.write_buffers.get_buffer_size(), 128 * MIB / 3 * 2);
+    }
+
+    #[test]
+    fn an_expected_burst_gets_the_largest_memtables_within_the_limit() {
+        for (limit, expected) in [(1024 * MIB, 96 * MIB), (60 * MIB, 20 * MIB)] {
+            let memory = Memory::new(limit, 0);
+            memory.expect_burst();
+            assert_eq!(memory.write_buffers.get_buffer_size(), expected);
+            (0..2).for_each(|_| memory.end_interval(0));
+            assert_eq!(memory.write_buffers.get_buffer_size(), 32 * MIB / 3);
+        }
     }
 
     #[test]

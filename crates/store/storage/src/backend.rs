@@ -90,6 +90,11 @@ pub trait Backend: Send + Sync + 'static {
     /// less memory.
     fn reserve_memory(&self, _bytes: usize) {}
 
+    /// Reports that one large request is being written in many batches. An engine can use larger write buffers for a
+    /// while, within its memory limit.
+    #[doc(hidden)]
+    fn expect_burst(&self) {}
+
     /// Returns the maximum length of a key in bytes. A longer key may make the write fail like a disk error does, so
     /// callers must reject it before.
     fn key_bytes_max(&self) -> usize {

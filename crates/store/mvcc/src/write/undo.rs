@@ -180,6 +180,7 @@ fn undo(
     separated: &SeparatedKeys,
     options: Options,
 ) -> Result<()> {
+    backend.expect_burst();
     let snapshot = backend.snapshot()?;
     let record = snapshot.get(ColumnFamily::Meta, &record_key)?.unwrap_or_default();
     let (mut input, mut batch) = (Input(&record), Batch::new());

@@ -247,6 +247,7 @@ impl Writer {
         )?;
         batch.put(ColumnFamily::Meta, STORE_META_KEY, state.meta.encode_spilled());
         state.spilled += 1;
+        state.backend.engine().expect_burst();
         state.backend.commit(batch, self.overlay.rows())?;
         base.history_index.append(self.links.drain(..), base.compacted);
         self.overlay.clear();

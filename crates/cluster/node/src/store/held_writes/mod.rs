@@ -214,6 +214,10 @@ impl Backend for HoldingBackend {
         self.engine.reserve_memory(bytes);
     }
 
+    fn expect_burst(&self) {
+        self.engine.expect_burst();
+    }
+
     fn key_bytes_max(&self) -> usize {
         self.engine.key_bytes_max()
     }
