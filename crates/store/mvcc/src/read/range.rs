@@ -87,6 +87,16 @@ impl Reader<'_> {
         let complete = self.visit(keys.bounds(), plan.order, revision, |key, found| {
             counter.pass(key);
             if !sink.is_full() {
+                // Before it is read, or each of hundreds of concurrent ranges would hold a value that nobody pays for.
+                if let Some(memory) = self.memory
+                    && found.full_len() >= CHARGED_AHEAD_MIN
+                    && sink.takes_values()
+                    && plan.passes_filters(found.head())?
+                {
+                    let needed = charged.max(sink.collected_bytes() + found.full_len());
+                    memory.grow(needed - charged)?;
+                    charged = needed;
+                }
                 sink.push(key, found)?;
                 if let Some(memory) = self.memory
                     && sink.collected_bytes() >= charged + CHARGE_STEP
@@ -140,11 +150,16 @@ impl Reader<'_> {
 
 /// Memory is charged in steps of this size.
 const CHARGE_STEP: usize = 256 << 10;
+/// Values of this size are charged before they are read.
+const CHARGED_AHEAD_MIN: usize = 64 << 10;
 
 /// Receiver of the keys that a scan finds.
 trait RangeSink {
     /// Returns the memory that the collected keys and values take.
     fn collected_bytes(&self) -> usize;
+
+    /// Returns whether the value of the next key would be read.
+    fn takes_values(&self) -> bool;
 
     /// Returns whether no further key can change the response.
     fn is_full(&self) -> bool;
@@ -322,6 +337,10 @@ impl RangeSink for Selection<'_> {
         self.bytes
     }
 
+    fn takes_values(&self) -> bool {
+        !self.plan.request.keys_only || self.plan.sorts_by_value()
+    }
+
     fn is_full(&self) -> bool {
         self.plan.scan_limit.is_some_and(|max| self.entries.len() > max)
     }
@@ -386,6 +405,10 @@ impl Page<'_> {
 impl RangeSink for Page<'_> {
     fn collected_bytes(&self) -> usize {
         self.kvs.bytes()
+    }
+
+    fn takes_values(&self) -> bool {
+        !self.plan.request.keys_only && self.plan.limit != Some(self.len)
     }
 
     fn is_full(&self) -> bool {

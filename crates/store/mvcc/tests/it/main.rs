@@ -3,6 +3,7 @@
 
 mod browse;
 mod bulk_load;
+mod charges;
 mod compaction;
 mod engines;
 mod faults;
