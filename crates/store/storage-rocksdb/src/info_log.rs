@@ -117,6 +117,8 @@ fn classify(level: LogLevel, text: &str) -> Option<Kind> {
             Some(Kind::Stall)
         }
         LogLevel::Warn if text.contains("Corruption: ") || text.contains("IO error: ") => Some(Kind::Error),
+        // With `target_file_size_is_upper_bound`, every compacted file gets this line.
+        LogLevel::Warn if text.contains("Estimated tail size") => None,
         LogLevel::Warn => Some(Kind::Warning),
     }
 }

@@ -67,6 +67,10 @@ const RATE_REFILL_MICROSECONDS: i64 = 5_000;
 /// `defragment`.
 const NO_BOTTOMMOST_REWRITE: &str = "bottommost_file_compaction_delay=4294967295";
 
+/// Counts a file's index toward its size. Long keys that compress well would otherwise get an index that is many times
+/// larger than the file, and that must be read as a whole.
+const INDEX_COUNTS_TOWARD_SIZE: &str = "target_file_size_is_upper_bound=true";
+
 impl Settings {
     /// Creates the settings for a store whose files currently take `files_bytes`.
     pub fn new(options: Options, files_bytes: u64) -> Settings {
@@ -167,7 +171,7 @@ impl Settings {
             o.set_periodic_compaction_seconds(0);
             return o.get_options_from_string(NO_BOTTOMMOST_REWRITE);
         }
-        Ok(o)
+        o.get_options_from_string(INDEX_COUNTS_TOWARD_SIZE)
     }
 
     fn blocks(&self, family: ColumnFamily) -> BlockBasedOptions {
