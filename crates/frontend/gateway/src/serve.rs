@@ -60,6 +60,9 @@ pub async fn serve_with(
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
     let transport = Transport::new(options.clone());
+    transport
+        .memory
+        .share_with(node.watch_hub().excess_watcher_bytes());
     let (leaderless_sender, leaderless) = watch::channel(false);
     let counters: Vec<_> = (0..options.rpc_threads.max(1))
         .map(|_| Arc::new(Counters::new()))

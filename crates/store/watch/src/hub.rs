@@ -13,7 +13,7 @@ use crate::{Error, Options, QueueMemory, Stats, StreamOptions, WatchReceiver, Wa
 use mvcc::{LargeRevision, Read, RevisionChanges, Store};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -60,7 +60,17 @@ impl Hub {
     /// Rejects further watchers while the existing ones, with their keys, take this much memory.
     #[doc(hidden)]
     pub fn limit_watcher_bytes(&self, bytes: usize) {
-        self.shared.with_state(|state, _| state.watcher_bytes_max = bytes);
+        self.shared.with_state(|state, _| {
+            state.watcher_bytes_max = bytes;
+            state.watchers.share = Some(bytes / 4 * 3);
+        });
+    }
+
+    /// Returns a live counter of the watchers' memory beyond three quarters of that limit, which others must do without.
+    #[doc(hidden)]
+    pub fn excess_watcher_bytes(&self) -> Arc<AtomicUsize> {
+        self.shared
+            .with_state(|state, _| Arc::clone(&state.watchers.excess))
     }
 
     /// Delivers the changes of a commit, in revision order. The store must show these revisions already. Call this

@@ -10,14 +10,16 @@ use model::Rejection;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tonic::Status;
 
 /// Memory that all clients together may use. Cheap to ask rarely: connections take memory from it in steps.
 pub struct MemoryAccount {
     limit: usize,
+    /// See [`MemoryAccount::share_with`].
+    shared: OnceLock<Arc<AtomicUsize>>,
     ledger: Mutex<Ledger>,
     /// What remains of a further quarter of `limit`, from which connections borrow a little without the ledger.
     pool: AtomicUsize,
@@ -43,6 +45,8 @@ pub(super) enum Claim {
     Patient,
     /// Closes connections as `policy` allows, because the request fails otherwise.
     Urgent,
+    /// The same, for a connection that has many calls already. It cannot use the room that is kept for data.
+    FurtherCall,
     /// Never fails. For data that was charged a moment ago in another form.
     Transfer,
 }
@@ -80,11 +84,18 @@ impl MemoryAccount {
     pub fn new(limit: usize) -> Arc<MemoryAccount> {
         Arc::new(MemoryAccount {
             limit,
+            shared: OnceLock::new(),
             ledger: Mutex::default(),
             pool: AtomicUsize::new((limit / 4).max(POOL_BYTES_MIN)),
             turns: Turns::default(),
             saturation: Saturation::default(),
         })
+    }
+
+    /// Lowers the limit by as many bytes as `taken` has at any time, but at most by half. Only the first call counts.
+    #[doc(hidden)]
+    pub fn share_with(&self, taken: Arc<AtomicUsize>) {
+        self.shared.get_or_init(|| taken);
     }
 
     /// Opens the account of a connection from `client`; `None` for a Unix socket.
@@ -128,17 +139,22 @@ impl MemoryAccount {
     fn make_room(&self, ledger: &mut Ledger, id: u64, more: usize, claim: Claim, now: Instant) -> bool {
         let evicted: usize = ledger.evicted.values().sum();
         let held = ledger.reserved + evicted;
-        let free = self.limit.saturating_sub(ledger.reserved);
+        let mut limit = self.limit();
+        // Calls such as watches never end by themselves, and must leave room for the data that they wait for.
+        if held.saturating_add(more) > limit && !matches!(claim, Claim::Spare | Claim::FurtherCall) {
+            limit = limit.max(ledger.call_bytes().min(self.limit).saturating_add(limit / 4));
+        }
+        let free = limit.saturating_sub(ledger.reserved);
         match claim {
-            Claim::Spare => return held + more <= self.limit / 2,
-            Claim::Free => return held + more <= self.limit,
-            _ if more > self.limit.saturating_mul(2).saturating_sub(held) => return false,
+            Claim::Spare => return held + more <= limit / 2,
+            Claim::Free => return held + more <= limit,
+            _ if more > limit.saturating_mul(2).saturating_sub(held) => return false,
             // An evicted connection can keep its memory for seconds, while its write is being applied.
-            _ if held > self.limit + EVICTED_BYTES_MAX && evicted > EVICTED_BYTES_MAX => return false,
+            _ if held > limit + EVICTED_BYTES_MAX && evicted > EVICTED_BYTES_MAX => return false,
             _ if more <= free => return true,
             _ => {}
         }
-        let (missing, mut holdings) = (ledger.reserved + more - self.limit, ledger.holdings(id, now));
+        let (missing, mut holdings) = (ledger.reserved + more - limit, ledger.holdings(id, now));
         let victims = if claim == Claim::Patient {
             for holding in &mut holdings {
                 holding.stalled = holding.stalled.saturating_sub(GRACE);
@@ -146,12 +162,12 @@ impl MemoryAccount {
             policy::choose_stalled(holdings, id, missing)
         } else {
             self.saturation.reach(Limit::Memory);
-            policy::choose(&holdings, id, more, free, self.limit)
+            policy::choose(&holdings, id, more, free, limit)
         };
         victims
             .iter()
             .flatten()
-            .for_each(|victim| ledger.evict(*victim, now, self.limit));
+            .for_each(|victim| ledger.evict(*victim, now, limit));
         victims.is_some()
     }
 
@@ -228,11 +244,17 @@ impl MemoryAccount {
 
     /// Returns the limit in bytes.
     pub fn limit(&self) -> usize {
-        self.limit
+        let taken = self.shared.get().map_or(0, |taken| taken.load(Ordering::Relaxed));
+        self.limit - taken.min(self.limit / 2)
     }
 }
 
 impl Ledger {
+    fn call_bytes(&self) -> usize {
+        let calls = self.connections.values().map(|entry| entry.activity.many_calls());
+        calls.sum::<usize>() * CALL_BYTES
+    }
+
     fn holdings(&self, requester: u64, now: Instant) -> Vec<Holding> {
         let connections = self.connections.iter();
         connections
@@ -242,7 +264,6 @@ impl Ledger {
                 client: entry.client,
                 bytes: entry.reserved,
                 stalled: entry.activity.stalled(now),
-                idle_bytes: entry.activity.idle_calls(now, policy::STALLED_AFTER) * CALL_BYTES,
             })
             .collect()
     }

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// Calls that a connection can have open without a check for progress: with fewer, the clock need not be read.
-const UNCHECKED_CALLS: usize = 12;
+/// Calls that an ordinary client has open on a connection.
+const FEW_CALLS: usize = 12;
 
 /// Number of later charges after which an open one no longer keeps their entries.
 const RECENT_CHARGES_MAX: usize = 1024;
@@ -23,10 +23,6 @@ const SLOW_GRACE: Duration = Duration::from_secs(4);
 pub(super) struct Activity {
     charges: Mutex<OpenCharges>,
     open_calls: AtomicUsize,
-    /// Calls that still have to end until as many have ended as were open at `calls_progress`.
-    calls_to_end: AtomicUsize,
-    /// Last time at which all calls that were open once had been replaced by others.
-    calls_progress: Mutex<Option<Instant>>,
     /// Calls since [`Activity::take_calls`].
     calls: AtomicUsize,
     /// Number of responses that the client is waiting for while the member prepares them.
@@ -85,11 +81,9 @@ impl Activity {
     }
 
     /// Counts a new call.
-    pub fn begin_call(&self, now: impl FnOnce() -> Instant) {
+    pub fn begin_call(&self) {
         self.calls.fetch_add(1, Ordering::Relaxed);
-        if self.open_calls.fetch_add(1, Ordering::Relaxed) == UNCHECKED_CALLS {
-            self.renew_progress(now());
-        }
+        self.open_calls.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Returns the number of calls that have begun since the last time.
@@ -98,17 +92,8 @@ impl Activity {
     }
 
     /// Counts the end of a call.
-    pub fn end_call(&self, now: impl FnOnce() -> Instant) {
-        let open = self.open_calls.fetch_sub(1, Ordering::Relaxed);
-        if open > UNCHECKED_CALLS && self.calls_to_end.fetch_sub(1, Ordering::Relaxed) <= 1 {
-            self.renew_progress(now());
-        }
-    }
-
-    fn renew_progress(&self, now: Instant) {
-        let open = self.open_calls.load(Ordering::Relaxed);
-        self.calls_to_end.store(open.max(1), Ordering::Relaxed);
-        *self.calls_progress.lock() = Some(now);
+    pub fn end_call(&self) {
+        self.open_calls.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Notes that the client has received more data.
@@ -132,26 +117,18 @@ impl Activity {
     /// Returns how long the connection has held data without reading any.
     pub fn stalled(&self, now: Instant) -> Duration {
         let charges = self.charges.lock();
-        self.inactive(&charges, charges.oldest(), now)
-    }
-
-    /// Returns the number of open calls, if they are many and have neither been replaced nor received data for `time`.
-    pub(super) fn idle_calls(&self, now: Instant, time: Duration) -> usize {
-        let open = self.open_calls.load(Ordering::Relaxed);
-        if open <= UNCHECKED_CALLS {
-            return 0;
-        }
-        let since = *self.calls_progress.lock();
-        let is_idle = self.inactive(&self.charges.lock(), since, now) >= time;
-        if is_idle { open } else { 0 }
-    }
-
-    /// Returns the part of the time after `since` in which the connection was not active any more.
-    fn inactive(&self, charges: &OpenCharges, since: Option<Instant>, now: Instant) -> Duration {
-        let since = since.filter(|_| self.work.load(Ordering::Relaxed) == 0);
+        let since = charges
+            .oldest()
+            .filter(|_| self.work.load(Ordering::Relaxed) == 0);
         since.map_or(Duration::ZERO, |since| {
             now.saturating_duration_since(since.max(charges.active_until.unwrap_or(since)))
         })
+    }
+
+    /// Returns the number of open calls if they are many, and otherwise 0.
+    pub(super) fn many_calls(&self) -> usize {
+        let open = self.open_calls.load(Ordering::Relaxed);
+        if open > FEW_CALLS { open } else { 0 }
     }
 
     /// Tells the connection to close.
@@ -176,31 +153,6 @@ impl Activity {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    #[expect(clippy::disallowed_methods, reason = "a start for the times of the test")]
-    fn many_open_calls_count_as_idle_until_they_are_replaced() {
-        let start = Instant::now();
-        let at = |seconds| move || start + Duration::from_secs(seconds);
-        let activity = Activity::default();
-        for _ in 0..UNCHECKED_CALLS {
-            activity.begin_call(at(0));
-        }
-        let idle = |seconds| activity.idle_calls(at(9)(), Duration::from_secs(seconds));
-        assert_eq!(idle(1), 0);
-        for _ in 0..6 {
-            activity.begin_call(at(1));
-        }
-        assert_eq!((idle(8), idle(9)), (UNCHECKED_CALLS + 6, 0));
-        assert_eq!(activity.stalled(at(9)()), Duration::ZERO);
-        for _ in 0..30 {
-            activity.end_call(at(8));
-            activity.begin_call(at(8));
-        }
-        assert_eq!((idle(1), idle(2)), (UNCHECKED_CALLS + 6, 0));
-        activity.note_reading(at(9)());
-        assert_eq!(idle(1), 0);
-    }
 
     /// Fault: a client is disconnected while it reads one large response, or while the member prepares it.
     #[test]

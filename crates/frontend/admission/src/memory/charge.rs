@@ -55,6 +55,18 @@ impl Charge {
         self.restart_in(HANDLING_TIME);
     }
 
+    /// Holds the charge of a request while the member handles it. However long that takes, its client has not stalled.
+    #[doc(hidden)]
+    pub async fn hold_during<T>(self, handling: impl Future<Output = T>) -> T {
+        let mut handling = std::pin::pin!(handling);
+        loop {
+            match tokio::time::timeout(HANDLING_TIME / 4, &mut handling).await {
+                Ok(result) => return result,
+                Err(_) => self.note_complete(),
+            }
+        }
+    }
+
     /// Like [`ConnectionMemory::begin_work`].
     #[doc(hidden)]
     pub fn begin_work(&self) -> Work {

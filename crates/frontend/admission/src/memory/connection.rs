@@ -35,7 +35,7 @@ pub struct CallCharge(Arc<ConnectionMemory>);
 impl Drop for CallCharge {
     fn drop(&mut self) {
         self.0.give_back(CALL_BYTES);
-        self.0.activity.end_call(now);
+        self.0.activity.end_call();
     }
 }
 
@@ -121,8 +121,12 @@ impl ConnectionMemory {
 
     /// Charges the state of a call, and its messages of less than [`SMALL_BYTES`].
     pub fn start_call(self: &Arc<Self>) -> Result<CallCharge, Status> {
-        self.take(CALL_BYTES, Claim::Urgent)?;
-        self.activity.begin_call(now);
+        let claim = match self.activity.many_calls() {
+            0 => Claim::Urgent,
+            _ => Claim::FurtherCall,
+        };
+        self.take(CALL_BYTES, claim)?;
+        self.activity.begin_call();
         Ok(CallCharge(Arc::clone(self)))
     }
 
@@ -305,6 +309,33 @@ mod tests {
         assert!(response().is_ok());
         drop(rest);
         assert_eq!((connection.used(), account.reserved()), (0, 0));
+    }
+
+    /// Fault: a client with thousands of quiet watches is disconnected, or leaves no memory for anybody's responses.
+    #[test]
+    fn open_calls_keep_their_connection_and_leave_room_for_data() {
+        let account = MemoryAccount::new(16 * MIB);
+        let (watching, other) = (account.connect(None), account.connect(None));
+        let calls = Vec::from_iter(std::iter::from_fn(|| watching.start_call().ok()));
+        assert!((2048..2100).contains(&calls.len()), "{}", calls.len());
+        assert!(other.start_call().is_ok());
+        for connection in [&watching, &other] {
+            assert!(connection.claim(3 * MIB, Claim::Free).is_ok());
+            assert!(connection.charge(7 * MIB).is_err());
+        }
+        assert!(!watching.activity.is_evicted());
+    }
+
+    /// Fault: watchers, clients and the store each fill their share, and together exceed the machine's memory.
+    #[test]
+    fn watchers_beyond_their_share_take_up_to_half_of_the_limit() {
+        let (account, excess) = (MemoryAccount::new(16 * MIB), Arc::new(AtomicUsize::new(0)));
+        account.share_with(Arc::clone(&excess));
+        let connection = account.connect(None);
+        for (taken, left) in [(0, 16), (3, 13), (100, 8), (0, 16)] {
+            excess.store(taken * MIB, Ordering::Relaxed);
+            assert!(connection.charge(left * MIB).is_ok() && connection.charge((left + 1) * MIB).is_err());
+        }
     }
 
     #[test]

@@ -16,8 +16,6 @@ pub(super) struct Holding {
     pub bytes: usize,
     /// Time for which the connection has held data without reading any.
     pub stalled: Duration,
-    /// The part of `bytes` for open calls, if they are many and nothing happens on them.
-    pub idle_bytes: usize,
 }
 
 /// Chooses connections to close so that `needed` bytes become free for the connection `requester`. Returns `None` if the
@@ -25,7 +23,6 @@ pub(super) struct Holding {
 ///
 /// - The client that holds most gives way, including the requester with what it asks for.
 /// - Its connections are closed in the order of their oldest bytes, and only if they have stalled.
-/// - Idle calls never end by themselves. If they take more than half of `limit`, their connections are closed too.
 /// - A client that reads is never disconnected. If it holds more than half of `limit`, others can exceed that by an eighth.
 pub(super) fn choose(
     holdings: &[Holding],
@@ -46,15 +43,12 @@ pub(super) fn choose(
         let (largest, total) = totals
             .into_iter()
             .max_by_key(|(client, bytes)| (*bytes, *client))?;
-        let of_largest = || {
-            left.iter()
-                .enumerate()
-                .filter(|(_, holding)| holding.client == largest)
-        };
-        let is_hoarding = of_largest().map(|(_, holding)| holding.idle_bytes).sum::<usize>() > limit / 2;
-        let victim = of_largest()
+        let victim = left
+            .iter()
+            .enumerate()
+            .filter(|(_, holding)| holding.client == largest)
             .filter(|(_, holding)| holding.bytes > 0 && holding.id != requester)
-            .filter(|(_, holding)| holding.stalled >= STALLED_AFTER || is_hoarding && holding.idle_bytes > 0)
+            .filter(|(_, holding)| holding.stalled >= STALLED_AFTER)
             .max_by_key(|(_, holding)| (holding.stalled, holding.bytes));
         let Some(victim) = victim else {
             let wanted = needed + left.iter().map(|holding| holding.bytes).sum::<usize>();
@@ -97,7 +91,6 @@ mod tests {
             client: Some(IpAddr::from([10, 0, 0, host])),
             bytes,
             stalled: Duration::from_secs(stalled),
-            idle_bytes: 0,
         }
     }
 
@@ -145,18 +138,6 @@ mod tests {
         assert_eq!(choose(&greedy, 1, 10, 0, 100), None);
         let even = [holding(1, 2, 50, 0), holding(2, 1, 20, 0), holding(3, 3, 30, 0)];
         assert_eq!(choose(&even, 2, 10, 0, 100), None);
-    }
-
-    /// Fault: a client with a hundred quiet watches is disconnected, or one with thousands locks out all others.
-    #[test]
-    fn idle_calls_give_way_only_if_they_take_more_than_half() {
-        let idle = |id, bytes| Holding {
-            idle_bytes: bytes,
-            ..holding(id, 1, bytes, 0)
-        };
-        assert_eq!(choose(&[idle(1, 40), holding(2, 1, 60, 0)], 2, 10, 0, 100), None);
-        let hoarded = [idle(1, 10), idle(2, 80), holding(3, 1, 10, 0)];
-        assert_eq!(choose(&hoarded, 3, 10, 0, 100), Some(vec![2]));
     }
 
     #[test]

@@ -131,13 +131,17 @@ impl Services {
         }
     }
 
-    fn call_txn(&self, request: Request<RequestBody>) -> ResponseFuture {
-        let kv = Arc::clone(&self.kv);
-        Box::pin(async move {
+    fn call_txn(&self, mut request: Request<RequestBody>) -> ResponseFuture {
+        let (kv, charge) = (Arc::clone(&self.kv), request.body_mut().take_charge());
+        let handling = async move {
             let turn = LARGE_TXNS.turn(request.body().received_message());
             let _turn = turn.await;
             metered!(kv, request, handle_txn).await
-        })
+        };
+        match charge {
+            Some(charge) => Box::pin(charge.hold_during(handling)),
+            None => Box::pin(handling),
+        }
     }
 
     /// Passes the charge for the request to the handler, which ends it before the candidate waits.

@@ -7,7 +7,7 @@ use model::pb::etcdserverpb::WatchCreateRequest;
 use model::pb::etcdserverpb::watch_create_request::FilterType;
 use model::{EventKind, KeyRange, Revision};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// Request of a watcher. Shared with the code that serves it without the hub's lock.
 pub(crate) struct Watcher {
@@ -136,9 +136,19 @@ pub(crate) struct WatcherSlab {
     entries: Vec<Option<Entry>>,
     free: Vec<Id>,
     bytes: usize,
+    /// See [`crate::Hub::excess_watcher_bytes`].
+    pub(crate) excess: Arc<AtomicUsize>,
+    /// The bytes from which there is an excess.
+    pub(crate) share: Option<usize>,
 }
 
 impl WatcherSlab {
+    fn set_bytes(&mut self, bytes: usize) {
+        self.bytes = bytes;
+        let excess = self.share.map_or(0, |share| bytes.saturating_sub(share));
+        self.excess.store(excess, Ordering::Relaxed);
+    }
+
     pub fn len(&self) -> usize {
         self.entries.len() - self.free.len()
     }
@@ -154,7 +164,7 @@ impl WatcherSlab {
     }
 
     pub fn insert(&mut self, entry: Entry) -> Id {
-        self.bytes += watcher_bytes(&entry.watcher.range);
+        self.set_bytes(self.bytes + watcher_bytes(&entry.watcher.range));
         match self.free.pop() {
             Some(id) => {
                 self.entries[id as usize] = Some(entry);
@@ -169,7 +179,7 @@ impl WatcherSlab {
 
     pub fn remove(&mut self, id: Id) -> Option<Entry> {
         let entry = self.entries.get_mut(id as usize)?.take()?;
-        self.bytes -= watcher_bytes(&entry.watcher.range);
+        self.set_bytes(self.bytes - watcher_bytes(&entry.watcher.range));
         self.free.push(id);
         Some(entry)
     }

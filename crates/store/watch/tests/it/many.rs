@@ -298,6 +298,10 @@ fn watchers_are_limited_by_their_memory() {
         assert!(expected.contains(&created.len()), "{}", created.len());
         let rejection = world::drain(&mut responses).pop().unwrap();
         assert_eq!(rejection.cancel_reason, "etcdserver: too many requests");
+        let counter = world.hub.excess_watcher_bytes();
+        let excess = || counter.load(std::sync::atomic::Ordering::Relaxed);
+        assert!((128 << 10..=256 << 10).contains(&excess()), "{}", excess());
         created.into_iter().for_each(|id| sender.cancel(id));
+        assert_eq!(excess(), 0);
     }
 }
