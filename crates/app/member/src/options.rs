@@ -117,10 +117,13 @@ pub fn node_options(
     }
 }
 
-/// Returns the memory for watchers: the half that the store and the clients leave. That admits as many with ordinary keys
-/// as version 0.4. More memory for clients raises it, so that an operator has a way past the limit.
+/// Returns the memory for watchers: the half that the store and the clients leave, less what the member itself needs during
+/// a large delete. More memory for clients raises it, so that an operator has a way past the limit.
 pub(crate) fn watcher_bytes_max(config: &Config) -> usize {
-    (system_memory::available() / 2).max(config.client_memory_bytes.saturating_mul(2))
+    const OWN_BYTES: usize = 64 << 20;
+    let half = system_memory::available() / 2;
+    let left = half.saturating_sub(OWN_BYTES).max(half / 2);
+    left.max(config.client_memory_bytes.saturating_mul(2))
 }
 
 pub fn gateway_options(config: &Config) -> gateway::Options {
