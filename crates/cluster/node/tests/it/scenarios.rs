@@ -129,7 +129,9 @@ async fn leases_can_be_renewed_through_any_member_and_survive_a_leader_change() 
     let lease = grant(&follower, 2).await;
     put_with_lease(&follower, "a", "1", lease).await.unwrap();
     assert_eq!(within(follower.keep_alive(LeaseId(lease), &caller)).await, Ok(2));
-    // With one request to the leader.
+    // With one request to the leader. One that has not applied all entries yet would stop before the unknown lease.
+    let leader = cluster.leader().await;
+    within(leader.read_barrier()).await.unwrap();
     let leases = [lease, 404, lease].map(LeaseId);
     let renewed = within(follower.keep_alives(&leases, &caller)).await;
     assert_eq!(renewed, Ok(vec![2, 0, 2]));
