@@ -99,6 +99,9 @@ discovery: ""
 client-transport-security:
   cert-file: ""
   key-file: ""
+  # Certificate with which a replica adds itself to the cluster.
+  client-cert-file: ""
+  client-key-file: ""
   # If set, clients must present a certificate signed by one of these CAs.
   trusted-ca-file: ""
   # Require client certificates. With authentication enabled, requests without a token use the common name as the user name.

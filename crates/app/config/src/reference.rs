@@ -121,6 +121,9 @@ fn example(flag: &Flag) -> (String, &'static [(&'static str, &'static str)]) {
         "discovery-endpoints" => ("http://a:7", registry),
         name if name.starts_with("distributed-tracing-") => ("7", &[("enable-distributed-tracing", "true")]),
         "cert-file" | "key-file" => ("x", &[("cert-file", "c"), ("key-file", "k")]),
+        "client-cert-file" | "client-key-file" => {
+            ("x", &[("client-cert-file", "c"), ("client-key-file", "k")])
+        }
         "peer-cert-file" | "peer-key-file" => ("x", &[("peer-cert-file", "c"), ("peer-key-file", "k")]),
         "peer-client-cert-file" | "peer-client-key-file" => (
             "x",

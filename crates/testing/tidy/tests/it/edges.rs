@@ -242,6 +242,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "key-file",
             "quorate-client",
             "restore-prefix",
+            "seeded-bugs",
         ],
     ),
     // ctl: Go's formats of tables, numbers and command lines. wal: options for the log of a restored
