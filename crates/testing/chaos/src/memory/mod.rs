@@ -6,9 +6,10 @@
 mod cgroup;
 mod requests;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use cgroup::Cgroup;
 use e2e_tests::{Cluster, Setup};
+use etcd_client::{Client, LeaseKeepAliveStream, LeaseKeeper};
 use requests::{Action, Load};
 use std::convert::Infallible;
 use std::ops::Range;
@@ -94,6 +95,11 @@ async fn run(cluster: &mut Cluster, options: &MemoryOptions, seed: u64) -> anyho
     };
     drop(stop);
     println!("seed {seed}: peak of {peak} MiB without mapped files\n{load}");
+    if result.is_err() {
+        for member in &cluster.members {
+            println!("--- {}\n{}", member.endpoint(), member.log_tail());
+        }
+    }
     result?;
     cluster.members.iter_mut().for_each(e2e_tests::Member::kill);
     cluster.start_all();
@@ -136,25 +142,38 @@ async fn keep_lease(endpoint: &str) -> anyhow::Result<Infallible> {
     let (lease, mut stream) = (client.lease_grant(LEASE_SECONDS, None).await?.id(), None);
     let pause = Duration::from_secs(LEASE_SECONDS as u64) / 3;
     loop {
+        let mut last_error = None;
         let renewal = async {
             loop {
-                if stream.is_none() {
-                    stream = client.lease_keep_alive(lease).await.ok();
+                match renew(&mut client, lease, &mut stream).await {
+                    Ok(ttl) => return ttl,
+                    Err(error) => (stream, last_error) = (None, Some(error)),
                 }
-                if let Some((keeper, responses)) = &mut stream
-                    && keeper.keep_alive().await.is_ok()
-                    && let Ok(Some(response)) = responses.message().await
-                {
-                    return response.ttl();
-                }
-                stream = None;
                 sleep(Duration::from_millis(500)).await;
             }
         };
-        ensure!(
-            timeout(2 * pause, renewal).await.is_ok_and(|ttl| ttl > 0),
-            "a well-behaved client has lost its lease"
-        );
-        sleep(pause).await;
+        let reason = match timeout(2 * pause, renewal).await {
+            Ok(1..) => {
+                sleep(pause).await;
+                continue;
+            }
+            Ok(_) => "it has expired".to_owned(),
+            Err(_) => last_error.map_or("no response".to_owned(), |error| format!("{error:#}")),
+        };
+        bail!("a well-behaved client of {endpoint} has lost its lease: {reason}");
     }
+}
+
+/// Returns the TTL.
+async fn renew(
+    client: &mut Client,
+    lease: i64,
+    stream: &mut Option<(LeaseKeeper, LeaseKeepAliveStream)>,
+) -> anyhow::Result<i64> {
+    let (keeper, responses) = match stream {
+        Some(stream) => stream,
+        None => stream.insert(client.lease_keep_alive(lease).await?),
+    };
+    keeper.keep_alive().await?;
+    Ok(responses.message().await?.context("the stream has ended")?.ttl())
 }
