@@ -45,6 +45,8 @@ pub(super) enum Claim {
     Patient,
     /// Closes connections as `policy` allows, because the request fails otherwise.
     Urgent,
+    /// The same, for a new call. It may exceed the limit a little, so that it can wait for the memory of its response.
+    Call,
     /// The same, for a connection that has many calls already. It cannot use the room that is kept for data.
     FurtherCall,
     /// Never fails. For data that was charged a moment ago in another form.
@@ -152,6 +154,11 @@ impl MemoryAccount {
             // An evicted connection can keep its memory for seconds, while its write is being applied.
             _ if held > limit + EVICTED_BYTES_MAX && evicted > EVICTED_BYTES_MAX => return false,
             _ if more <= free => return true,
+            Claim::Call | Claim::FurtherCall
+                if held + more <= limit.saturating_add(limit / 8) && ledger.call_bytes() < limit / 2 =>
+            {
+                return true;
+            }
             _ => {}
         }
         let (missing, mut holdings) = (ledger.reserved + more - limit, ledger.holdings(id, now));

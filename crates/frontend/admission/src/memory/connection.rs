@@ -122,7 +122,7 @@ impl ConnectionMemory {
     /// Charges the state of a call, and its messages of less than [`SMALL_BYTES`].
     pub fn start_call(self: &Arc<Self>) -> Result<CallCharge, Status> {
         let claim = match self.activity.many_calls() {
-            0 => Claim::Urgent,
+            0 => Claim::Call,
             _ => Claim::FurtherCall,
         };
         self.take(CALL_BYTES, claim)?;
@@ -324,6 +324,16 @@ mod tests {
             assert!(connection.charge(7 * MIB).is_err());
         }
         assert!(!watching.activity.is_evicted());
+    }
+
+    /// Fault: a read is rejected instead of waiting, because the earlier responses of its connection fill the memory.
+    #[test]
+    fn calls_begin_while_responses_fill_the_memory() {
+        let account = MemoryAccount::new(16 * MIB);
+        let connection = account.connect(None);
+        let _responses = connection.charge(16 * MIB + FREE_BYTES).unwrap();
+        let calls = Vec::from_iter(std::iter::from_fn(|| connection.start_call().ok()));
+        assert_eq!(calls.len() * CALL_BYTES, 2 * MIB);
     }
 
     /// Fault: watchers, clients and the store each fill their share, and together exceed the machine's memory.
