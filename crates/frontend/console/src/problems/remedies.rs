@@ -59,8 +59,8 @@ pub(super) fn advice(kind: Kind) -> String {
             "monitoring.md#etcdhighnumberoffailedgrpcrequests",
         ),
         Kind::ClientsLimited => (
-            "Slow the client down, or raise its limit.",
-            "limits.md#limits-per-client",
+            "Slow the clients down, or raise the limit.",
+            "limits.md#when-a-member-reaches-a-limit",
         ),
         Kind::AuthFailures => (
             "A service may have an outdated password or an expired token. It loses its leases unless it logs in again.",
