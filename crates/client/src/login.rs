@@ -2,6 +2,7 @@
 //! of a client, and each login costs a member a password hash.
 
 use crate::Result;
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -12,7 +13,8 @@ const PATIENCE: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(crate) struct Logins {
     count: AtomicU64,
-    turn: tokio::sync::Mutex<()>,
+    /// Guards no data, so a panic leaves nothing half done. Users rely on `Client` being unwind safe.
+    turn: AssertUnwindSafe<tokio::sync::Mutex<()>>,
     doubted: std::sync::Mutex<Option<Instant>>,
 }
 
