@@ -1,6 +1,7 @@
 //! Checks that this version keeps the promises of earlier releases (docs/upgrades.md).
 //!
 //! - [`surface`]: flags, YAML keys, commands, routes, metrics and the items of `proto/`.
+//! - [`json`]: the output of the tools for scripts.
 //! - [`data`]: data directories, snapshots and backups.
 //! - [`meaning`]: the effect of the same settings, certificates and requests.
 //! - [`rolling`]: clusters whose members run two versions.
@@ -10,6 +11,7 @@
 
 mod build;
 pub mod data;
+pub mod json;
 pub mod meaning;
 pub mod rolling;
 pub mod surface;

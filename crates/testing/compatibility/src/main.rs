@@ -1,7 +1,7 @@
 //! Records a release, or compares two builds.
 
 use anyhow::{Context, Result, ensure};
-use compatibility::{Build, data, meaning, releases_dir, rolling, surface};
+use compatibility::{Build, data, json, meaning, releases_dir, rolling, surface};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -57,9 +57,13 @@ async fn record(name: &str, build: &Path, source: Option<&Path>) -> Result<()> {
     let dir = tempfile::tempdir_in(releases_dir())?;
     data::record(&build, dir.path()).await?;
     if let Some(source) = source {
-        let items = surface::record(&build, source).await?;
-        let lines: String = items.iter().map(|item| format!("{item}\n")).collect();
-        std::fs::write(dir.path().join(surface::FILE), lines)?;
+        for (file, items) in [
+            (surface::FILE, surface::record(&build, source).await?),
+            (json::FILE, json::record(&build).await?),
+        ] {
+            let lines: String = items.iter().map(|item| format!("{item}\n")).collect();
+            std::fs::write(dir.path().join(file), lines)?;
+        }
     }
     std::fs::rename(dir.path(), &target).with_context(|| format!("cannot create {}", target.display()))?;
     println!("recorded {}", target.display());

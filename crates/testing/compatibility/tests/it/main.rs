@@ -2,6 +2,7 @@
 
 mod data;
 mod entry_point;
+mod json;
 mod surface;
 
 use compatibility::Build;
