@@ -3,6 +3,7 @@
 use super::activity::Activity;
 use super::connection::{CALL_BYTES, ConnectionMemory};
 use super::policy::{self, Holding};
+use super::uploads::Uploads;
 use super::waiting::Turns;
 use crate::saturation::{Limit, Saturation};
 use api::status::rejected;
@@ -24,6 +25,7 @@ pub struct MemoryAccount {
     /// What remains of a further quarter of `limit`, from which connections borrow a little without the ledger.
     pool: AtomicUsize,
     pub(super) turns: Turns,
+    pub(super) uploads: Uploads,
     saturation: Saturation,
 }
 
@@ -90,6 +92,7 @@ impl MemoryAccount {
             ledger: Mutex::default(),
             pool: AtomicUsize::new((limit / 4).max(POOL_BYTES_MIN)),
             turns: Turns::default(),
+            uploads: Uploads::default(),
             saturation: Saturation::default(),
         })
     }

@@ -4,7 +4,8 @@
 //! Each connection charges its bytes to its own [`ConnectionMemory`], which takes memory from the server's
 //! [`MemoryAccount`] in steps. Small requests and responses therefore never touch memory shared between threads. When
 //! the account runs short, `policy` decides: the client that uses most loses the connection that has not read
-//! for longest, or the new request is rejected with `too many requests`. Reads and watches wait instead (`waiting`).
+//! for longest, or the new request is rejected with `too many requests`. Reads and watches wait instead (`waiting`),
+//! and so do some large requests (`uploads`).
 
 mod account;
 mod activity;
@@ -14,6 +15,7 @@ mod connection;
 mod meter;
 mod policy;
 mod queue_charge;
+mod uploads;
 mod waiting;
 
 pub use account::MemoryAccount;

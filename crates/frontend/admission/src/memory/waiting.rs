@@ -18,7 +18,7 @@ use std::time::Duration;
 use tonic::Status;
 
 /// Only the first in each line polls.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// After this time without any memory, a waiter closes connections as other requests do.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// After this time it fails, so that those behind it get their chance.

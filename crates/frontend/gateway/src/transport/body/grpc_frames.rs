@@ -50,6 +50,11 @@ impl GrpcFrameParser {
         }
     }
 
+    /// Returns how many bytes of the current message are still to come.
+    pub fn missing_len(&self) -> usize {
+        self.message_left
+    }
+
     /// Parses the next bytes of the body.
     pub fn feed(&mut self, mut chunk: &[u8], bytes_max: usize) -> Result<FrameStats, TooLarge> {
         let mut stats = FrameStats::default();

@@ -7,6 +7,7 @@ use crate::transport::refusal::malformed;
 use admission::memory::{Charge, ConnectionMemory, SMALL_BYTES, UNREAD_BYTES};
 use api::methods::Kind;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::HeaderMap;
 use http_body::{Body, Frame, SizeHint};
 use std::pin::Pin;
@@ -14,6 +15,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::time::Sleep;
 use tonic::Status;
+
+type Waiting = BoxFuture<'static, Result<(Charge, Frame<Bytes>), Status>>;
 
 /// The request messages of a call. Charges and decompresses them, and rejects messages that are too large or too slow.
 pub(crate) struct LimitedBody<B> {
@@ -36,6 +39,10 @@ pub(crate) struct LimitedBody<B> {
     decompressed: usize,
     /// Memory of the decompressor while it pauses.
     paused: usize,
+    /// Set while the request waits for memory. Yields the frame that did not fit.
+    waiting: Option<Waiting>,
+    /// Bytes that were charged after such a wait, before they had all arrived.
+    prepaid: usize,
 }
 
 impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
@@ -60,6 +67,8 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             decompressor: Decompressor::take(headers),
             decompressed: 0,
             paused: 0,
+            waiting: None,
+            prepaid: 0,
         }
     }
 
@@ -139,6 +148,9 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
         cx: &mut Context<'_>,
         count: impl FnOnce(FrameStats),
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if self.waiting.is_some() {
+            return self.poll_memory(cx).map(Some);
+        }
         let polled = Pin::new(&mut self.source).poll_frame(cx);
         if polled.is_pending() {
             self.is_unread = false;
@@ -149,23 +161,39 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             let text = format!("grpc: message not complete after {MESSAGE_TIMEOUT:?}");
             return Poll::Ready(Some(Err(Status::deadline_exceeded(text))));
         }
-        let frame = ready!(polled);
-        if let Some(Ok(frame)) = &frame
-            && let Some(data) = frame.data_ref()
-        {
-            self.is_unread = true;
-            let rejection = match self.frames.feed(data, self.bytes_max) {
-                Ok(stats) => {
-                    count(stats);
-                    self.charge_received(data.len()).err()
-                }
-                Err(error) => Some(malformed(Status::resource_exhausted(error.to_string()))),
-            };
-            if let Some(status) = rejection {
+        let frame = match ready!(polled) {
+            Some(Ok(frame)) => frame,
+            end => return Poll::Ready(end),
+        };
+        let Some(data) = frame.data_ref() else {
+            return Poll::Ready(Some(Ok(frame)));
+        };
+        self.is_unread = true;
+        match self.frames.feed(data, self.bytes_max) {
+            Ok(stats) => count(stats),
+            Err(error) => {
+                let status = malformed(Status::resource_exhausted(error.to_string()));
                 return Poll::Ready(Some(Err(status)));
             }
         }
-        Poll::Ready(frame)
+        match self.charge_received(data.len()) {
+            Err(_) if self.kind != Kind::BidiStream => {
+                self.prepaid = self.received + self.frames.missing_len();
+                let wait = Arc::clone(&self.memory).charge_upload(self.charge.take(), self.prepaid);
+                self.waiting = Some(Box::pin(async { Ok((wait.await?, frame)) }));
+                self.poll_memory(cx).map(Some)
+            }
+            charged => Poll::Ready(Some(charged.map(|()| frame))),
+        }
+    }
+
+    fn poll_memory(&mut self, cx: &mut Context<'_>) -> Poll<Result<Frame<Bytes>, Status>> {
+        let waiting = self.waiting.as_mut().expect("the request waits");
+        let result = ready!(waiting.as_mut().poll(cx));
+        self.waiting = None;
+        let (charge, frame) = result?;
+        self.charge = Some(charge);
+        Poll::Ready(Ok(frame))
     }
 
     /// Charges what has been received and not handled yet. The part of a message that a stream has handled is gone; the
@@ -176,9 +204,16 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             Kind::BidiStream => self.frames.partial_len(),
             _ => self.received + len,
         };
+        let has_progressed = bytes / UNREAD_BYTES > self.received / UNREAD_BYTES;
         self.received = bytes;
         let bytes = bytes.max(self.paused) + self.decompressed;
         match &self.charge {
+            Some(charge) if bytes < self.prepaid => {
+                if has_progressed {
+                    charge.note_progress();
+                }
+                Ok(())
+            }
             // An open charge counts as a lack of progress, whatever its size.
             Some(_) if bytes < SMALL_BYTES => {
                 self.charge = None;
@@ -215,13 +250,14 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> Body for LimitedBody<B> {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.source.is_end_stream() && self.decompressor.as_ref().is_none_or(|rest| rest.buffered() == 0)
+        let is_decompressed = self.decompressor.as_ref().is_none_or(|rest| rest.buffered() == 0);
+        self.source.is_end_stream() && self.waiting.is_none() && is_decompressed
     }
 
     fn size_hint(&self) -> SizeHint {
-        match self.decompressor {
-            Some(_) => SizeHint::default(),
-            None => self.source.size_hint(),
+        match (&self.decompressor, &self.waiting) {
+            (None, None) => self.source.size_hint(),
+            _ => SizeHint::default(),
         }
     }
 }
@@ -229,10 +265,13 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> Body for LimitedBody<B> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use admission::memory::MemoryAccount;
+    use admission::memory::{FREE_BYTES, MemoryAccount};
     use flate2::{Compression, write::GzEncoder};
+    use futures::FutureExt;
     use http_body_util::{BodyExt, StreamBody};
     use std::io::Write;
+    use std::time::Duration;
+    use tokio::time::timeout;
     use tonic::Code;
 
     const MIB: usize = 1 << 20;
@@ -260,6 +299,55 @@ mod tests {
         headers.insert("grpc-encoding", "gzip".parse().unwrap());
         let memory = MemoryAccount::new(memory_max).connect(None);
         LimitedBody::new(source, &mut headers, Kind::BidiStream, MIB, memory)
+    }
+
+    fn upload(
+        sent: &[u8],
+        memory: &Arc<ConnectionMemory>,
+    ) -> LimitedBody<impl Body<Data = Bytes, Error = Status> + Unpin + use<>> {
+        let source = body(sent, 16 << 10, 0).source;
+        LimitedBody::new(
+            source,
+            &mut HeaderMap::new(),
+            Kind::Unary,
+            2 * MIB,
+            Arc::clone(memory),
+        )
+    }
+
+    /// Fault: a put is rejected because responses to the same client fill the memory for a moment.
+    #[tokio::test(start_paused = true)]
+    async fn a_large_request_waits_for_busy_memory() {
+        let sent = framed(0, &Vec::from_iter((0..500_000u32).map(|n| (n % 251) as u8)));
+        for free in [0, 200_000, 490_000] {
+            let memory = MemoryAccount::new(16 * MIB).connect(None);
+            let responses = memory.charge(16 * MIB + FREE_BYTES - free).unwrap();
+            let mut request = upload(&sent, &memory);
+            let mut receiving = (&mut request).collect();
+            assert!(timeout(Duration::from_secs(2), &mut receiving).await.is_err());
+            drop(responses);
+            assert!(receiving.await.unwrap().to_bytes() == sent);
+            assert_eq!(memory.used(), sent.len());
+            drop(request);
+            assert_eq!(memory.used(), 0);
+        }
+    }
+
+    /// Fault: any number of requests wait with data in hand, they wait for ever, or their places are never freed.
+    #[tokio::test(start_paused = true)]
+    async fn few_requests_wait_and_not_for_long() {
+        let memory = MemoryAccount::new(16 * MIB).connect(None);
+        let _responses = memory.charge(16 * MIB + FREE_BYTES).unwrap();
+        let sent = framed(0, &[7; MIB]);
+        for _ in 0..2 {
+            let mut requests = Vec::from_iter((0..10).map(|_| upload(&sent, &memory).collect()));
+            requests.retain_mut(|request| request.now_or_never().is_none());
+            assert_eq!(requests.len(), 3);
+            for request in requests {
+                let error = request.await.unwrap_err();
+                assert_eq!(error.message(), "etcdserver: too many requests");
+            }
+        }
     }
 
     #[tokio::test]
