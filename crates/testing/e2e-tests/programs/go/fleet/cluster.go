@@ -27,6 +27,7 @@ import (
 // cluster is three members on loopback, with TLS for clients.
 type cluster struct {
 	dir       string
+	server    string
 	endpoints []string
 	peerURLs  []string
 	tls       *tls.Config
@@ -38,7 +39,7 @@ type cluster struct {
 }
 
 func newCluster() *cluster {
-	c := &cluster{dir: must(os.MkdirTemp("", "quorate-fleet-"))}
+	c := &cluster{dir: must(os.MkdirTemp("", "quorate-fleet-")), server: *server}
 	// An address of its own, so that neither another run nor an outgoing connection takes the port of a stopped member.
 	pid := os.Getpid()
 	host := net.IPv4(127, byte(128+pid>>16), byte(pid>>8), byte(pid))
@@ -65,7 +66,7 @@ func (c *cluster) start(member int) {
 	if c.relay != nil {
 		listenPeers = c.relay.memberURLs[member]
 	}
-	command := c.command(name, *server, slices.Concat([]string{
+	command := c.command(name, c.server, slices.Concat([]string{
 		"--name", name, "--data-dir", c.dir + "/" + name, "--log-level", "warn",
 		"--cert-file", c.dir + "/cert.pem", "--key-file", c.dir + "/key.pem",
 		"--listen-client-urls", clients, "--advertise-client-urls", clients,
@@ -74,6 +75,15 @@ func (c *cluster) start(member int) {
 	}, c.flags, strings.Fields(*serverFlags))...)
 	check(command.Start())
 	c.members[member] = command
+}
+
+// switchServer makes the next starts an upgrade or a rollback, if there is another server.
+func (c *cluster) switchServer() {
+	if c.server != *server {
+		c.server = *server
+	} else if *otherServer != "" {
+		c.server = *otherServer
+	}
 }
 
 // command prepares a process that logs to the cluster's directory and exits with this program.

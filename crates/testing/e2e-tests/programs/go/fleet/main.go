@@ -25,6 +25,7 @@ const patience = 90 * time.Second
 
 var (
 	server      = flag.String("server", "", "a server with etcd's flags")
+	otherServer = flag.String("other", "", "each rolling restart switches between the server and this one")
 	serverFlags = flag.String("flags", "", "further flags for the server")
 	size        = flag.Int("instances", 5000, "size of the fleet")
 	users       = flag.Int("users", 20, "number of users; 0 turns authentication off")
@@ -46,6 +47,7 @@ var phases = map[string]func(*fleet){
 	"kill-leader":   func(f *fleet) { f.interrupt(f.leader(), syscall.SIGKILL, *ttl) },
 	"kill-follower": func(f *fleet) { f.interrupt(f.follower(), syscall.SIGKILL, *ttl) },
 	"restart": func(f *fleet) {
+		f.switchServer()
 		for member := range f.members {
 			f.interrupt(member, syscall.SIGTERM, 0)
 		}

@@ -26,6 +26,7 @@ var scenarios = map[string]scenario{
 		},
 	},
 	"restart": {mustBeLossless: true, inject: func(c *cluster) {
+		c.switchServer()
 		for member := range c.members {
 			c.stop(member, syscall.SIGTERM)
 			c.start(member)
