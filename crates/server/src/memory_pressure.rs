@@ -3,6 +3,7 @@
 //! jemalloc keeps freed pages for half a second, which saves page faults. But a burst of large requests frees as much in
 //! that time as it holds, and the kernel counts both.
 
+use member::system_memory::anonymous_bytes;
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::time::Duration;
 
@@ -68,19 +69,6 @@ fn watch(threshold: usize) {
         std::thread::sleep(pause);
         age += pause;
     }
-}
-
-/// Returns the resident memory without mapped files, which the kernel can drop.
-fn anonymous_bytes() -> Option<usize> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let kib: usize = status
-        .split_once("RssAnon:")?
-        .1
-        .split_whitespace()
-        .next()?
-        .parse()
-        .ok()?;
-    Some(kib << 10)
 }
 
 /// Returns the previous time, or `None` if the arena is not in use yet.

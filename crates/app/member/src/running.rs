@@ -381,6 +381,8 @@ impl Running {
         let (node, registry) = (self.node.clone(), self.prepared.registry.clone());
         let mut more = gateway::MoreOptions::default();
         more.reserved_connections = self.prepared.fd_budget.probes();
+        more.memory_in_use = Some(crate::system_memory::anonymous_bytes);
+        more.memory_limit = crate::system_memory::available();
         more.listed_members = listed_members(config);
         more.leader_loss_all_clients = config.leader_loss_all_clients;
         let serving = gateway::serve_with(options, more, clients, node, registry, async {

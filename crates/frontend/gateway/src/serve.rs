@@ -63,6 +63,9 @@ pub async fn serve_with(
     transport
         .memory
         .share_with(node.watch_hub().excess_watcher_bytes());
+    if let Some(used) = more.memory_in_use {
+        transport.memory.keep_process_within(more.memory_limit, used);
+    }
     let (leaderless_sender, leaderless) = watch::channel(false);
     let counters: Vec<_> = (0..options.rpc_threads.max(1))
         .map(|_| Arc::new(Counters::new()))

@@ -25,6 +25,20 @@ pub fn available() -> usize {
     machine.into_iter().chain(group).min().unwrap_or(4 << 30)
 }
 
+/// Returns the resident memory without mapped files, which the kernel can drop.
+#[doc(hidden)]
+pub fn anonymous_bytes() -> Option<usize> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kib: usize = status
+        .split_once("RssAnon:")?
+        .1
+        .split_whitespace()
+        .next()?
+        .parse()
+        .ok()?;
+    Some(kib << 10)
+}
+
 /// Returns the bytes of `MemTotal` in `/proc/meminfo`.
 fn total(text: &str) -> Option<usize> {
     let line = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;

@@ -2,6 +2,7 @@
 
 use super::activity::Activity;
 use super::connection::{CALL_BYTES, ConnectionMemory};
+use super::headroom::Headroom;
 use super::policy::{self, Holding};
 use super::uploads::Uploads;
 use super::waiting::Turns;
@@ -21,6 +22,7 @@ pub struct MemoryAccount {
     limit: usize,
     /// See [`MemoryAccount::share_with`].
     shared: OnceLock<Arc<AtomicUsize>>,
+    headroom: OnceLock<Headroom>,
     ledger: Mutex<Ledger>,
     /// What remains of a further quarter of `limit`, from which connections borrow a little without the ledger.
     pool: AtomicUsize,
@@ -45,6 +47,8 @@ pub(super) enum Claim {
     Free,
     /// Also closes connections that have stopped reading or sending for seconds.
     Patient,
+    /// Like `Urgent`, but as patient with other connections, because the request can wait.
+    Upload,
     /// Closes connections as `policy` allows, because the request fails otherwise.
     Urgent,
     /// The same, for a new call. It may exceed the limit a little, so that it can wait for the memory of its response.
@@ -89,6 +93,7 @@ impl MemoryAccount {
         Arc::new(MemoryAccount {
             limit,
             shared: OnceLock::new(),
+            headroom: OnceLock::new(),
             ledger: Mutex::default(),
             pool: AtomicUsize::new((limit / 4).max(POOL_BYTES_MIN)),
             turns: Turns::default(),
@@ -101,6 +106,12 @@ impl MemoryAccount {
     #[doc(hidden)]
     pub fn share_with(&self, taken: Arc<AtomicUsize>) {
         self.shared.get_or_init(|| taken);
+    }
+
+    /// Gives clients less while the bytes that the process has `used` are close to `limit`. Only the first call counts.
+    #[doc(hidden)]
+    pub fn keep_process_within(&self, limit: usize, used: fn() -> Option<usize>) {
+        self.headroom.get_or_init(|| Headroom::new(limit, used));
     }
 
     /// Opens the account of a connection from `client`; `None` for a Unix socket.
@@ -145,6 +156,12 @@ impl MemoryAccount {
         let evicted: usize = ledger.evicted.values().sum();
         let held = ledger.reserved + evicted;
         let mut limit = self.limit();
+        if let Some(headroom) = self.headroom.get()
+            && !matches!(claim, Claim::Call | Claim::FurtherCall)
+        {
+            let own = ledger.connections.get(&id).map_or(0, |entry| entry.reserved);
+            limit = headroom.lower(limit, held, own, now);
+        }
         // Calls such as watches never end by themselves, and must leave room for the data that they wait for.
         if held.saturating_add(more) > limit && !matches!(claim, Claim::Spare | Claim::FurtherCall) {
             limit = limit.max(ledger.call_bytes().min(self.limit).saturating_add(limit / 4));
@@ -153,7 +170,7 @@ impl MemoryAccount {
         match claim {
             Claim::Spare => return held + more <= limit / 2,
             Claim::Free => return held + more <= limit,
-            _ if more > limit.saturating_mul(2).saturating_sub(held) => return false,
+            _ if more > limit.max(self.limit()).saturating_mul(2).saturating_sub(held) => return false,
             // An evicted connection can keep its memory for seconds, while its write is being applied.
             _ if held > limit + EVICTED_BYTES_MAX && evicted > EVICTED_BYTES_MAX => return false,
             _ if more <= free => return true,
@@ -165,10 +182,12 @@ impl MemoryAccount {
             _ => {}
         }
         let (missing, mut holdings) = (ledger.reserved + more - limit, ledger.holdings(id, now));
-        let victims = if claim == Claim::Patient {
+        if matches!(claim, Claim::Patient | Claim::Upload) {
             for holding in &mut holdings {
                 holding.stalled = holding.stalled.saturating_sub(GRACE);
             }
+        }
+        let victims = if claim == Claim::Patient {
             policy::choose_stalled(holdings, id, missing)
         } else {
             self.saturation.reach(Limit::Memory);

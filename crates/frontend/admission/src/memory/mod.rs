@@ -12,6 +12,7 @@ mod activity;
 mod backlog;
 mod charge;
 mod connection;
+mod headroom;
 mod meter;
 mod policy;
 mod queue_charge;

@@ -177,7 +177,7 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             }
         }
         match self.charge_received(data.len()) {
-            Err(_) if self.kind != Kind::BidiStream => {
+            Err(_) if self.can_wait() => {
                 self.prepaid = self.received + self.frames.missing_len();
                 let wait = Arc::clone(&self.memory).charge_upload(self.charge.take(), self.prepaid);
                 self.waiting = Some(Box::pin(async { Ok((wait.await?, frame)) }));
@@ -185,6 +185,11 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             }
             charged => Poll::Ready(Some(charged.map(|()| frame))),
         }
+    }
+
+    /// Returns whether the size of the request is known, so that it can wait for that much memory.
+    fn can_wait(&self) -> bool {
+        self.kind != Kind::BidiStream
     }
 
     fn poll_memory(&mut self, cx: &mut Context<'_>) -> Poll<Result<Frame<Bytes>, Status>> {
@@ -218,6 +223,9 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
             Some(_) if bytes < SMALL_BYTES => {
                 self.charge = None;
                 Ok(())
+            }
+            _ if len > 0 && bytes >= SMALL_BYTES && self.can_wait() => {
+                self.memory.try_charge_upload(&mut self.charge, bytes)
             }
             Some(charge) => charge.resize(bytes),
             None if bytes >= SMALL_BYTES => {
