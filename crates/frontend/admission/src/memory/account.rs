@@ -38,6 +38,11 @@ const EVICTED_BYTES_MAX: usize = 8 << 20;
 /// A request that can wait gives stalled connections this much more time than other requests do.
 pub(super) const GRACE: Duration = Duration::from_secs(2);
 
+/// Returns the limit for new calls. A small account gets room for as many as the smallest default one: about a thousand.
+fn with_calls(limit: usize) -> usize {
+    limit.saturating_add((8 << 20).clamp(limit / 8, limit / 2))
+}
+
 /// How much a reservation may take from others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Claim {
@@ -55,6 +60,9 @@ pub(super) enum Claim {
     Call,
     /// The same, for a connection that has many calls already. It cannot use the room that is kept for data.
     FurtherCall,
+    /// For the window of a stream, which its client rarely fills. It may exceed the limit further than calls before it is
+    /// `Urgent`, because a failure ends the stream, and with it leases and watches.
+    Window,
     /// Never fails. For data that was charged a moment ago in another form.
     Transfer,
 }
@@ -155,6 +163,9 @@ impl MemoryAccount {
     fn make_room(&self, ledger: &mut Ledger, id: u64, more: usize, claim: Claim, now: Instant) -> bool {
         let evicted: usize = ledger.evicted.values().sum();
         let held = ledger.reserved + evicted;
+        if claim == Claim::Window && held + more <= with_calls(self.limit).saturating_add(self.limit / 4) {
+            return true;
+        }
         let mut limit = self.limit();
         if let Some(headroom) = self.headroom.get()
             && !matches!(claim, Claim::Call | Claim::FurtherCall)
@@ -175,7 +186,7 @@ impl MemoryAccount {
             _ if held > limit + EVICTED_BYTES_MAX && evicted > EVICTED_BYTES_MAX => return false,
             _ if more <= free => return true,
             Claim::Call | Claim::FurtherCall
-                if held + more <= limit.saturating_add(limit / 8) && ledger.call_bytes() < limit / 2 =>
+                if held + more <= with_calls(limit) && ledger.call_bytes() < limit / 2 =>
             {
                 return true;
             }

@@ -79,6 +79,12 @@ impl ConnectionMemory {
         self.claim(bytes, Claim::Urgent)
     }
 
+    /// Charges [`UNREAD_BYTES`] for a stream whose handler has just taken a small message.
+    #[doc(hidden)]
+    pub fn charge_window(self: &Arc<Self>) -> Result<Charge, Status> {
+        self.claim(UNREAD_BYTES, Claim::Window)
+    }
+
     pub(super) fn claim(self: &Arc<Self>, bytes: usize, claim: Claim) -> Result<Charge, Status> {
         self.take(bytes, claim)?;
         Ok(Charge::new(Arc::clone(self), self.begin(), bytes))
@@ -333,7 +339,7 @@ mod tests {
         let connection = account.connect(None);
         let _responses = connection.charge(16 * MIB + FREE_BYTES).unwrap();
         let calls = Vec::from_iter(std::iter::from_fn(|| connection.start_call().ok()));
-        assert_eq!(calls.len() * CALL_BYTES, 2 * MIB);
+        assert_eq!(calls.len(), 1024);
     }
 
     /// Fault: watchers, clients and the store each fill their share, and together exceed the machine's memory.

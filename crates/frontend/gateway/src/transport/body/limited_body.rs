@@ -228,6 +228,10 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
                 self.memory.try_charge_upload(&mut self.charge, bytes)
             }
             Some(charge) => charge.resize(bytes),
+            None if self.kind == Kind::BidiStream && bytes == UNREAD_BYTES && self.is_unread => {
+                self.charge = Some(self.memory.charge_window()?);
+                Ok(())
+            }
             None if bytes >= SMALL_BYTES => {
                 self.charge = Some(self.memory.charge(bytes)?);
                 Ok(())
@@ -338,6 +342,19 @@ mod tests {
             assert_eq!(memory.used(), sent.len());
             drop(request);
             assert_eq!(memory.used(), 0);
+        }
+    }
+
+    /// Fault: a renewal ends its stream, because a burst of large reads has filled the memory.
+    #[tokio::test]
+    async fn small_messages_of_a_stream_arrive_while_the_memory_is_full() {
+        let renewals = framed(0, b"lease").repeat(3);
+        for (held, is_served) in [(16, true), (25, true), (29, false)] {
+            let memory = MemoryAccount::new(16 * MIB).connect(None);
+            let _responses = memory.transfer(held * MIB + FREE_BYTES);
+            let source = body(&renewals, 10, 0).source;
+            let stream = LimitedBody::new(source, &mut HeaderMap::new(), Kind::BidiStream, MIB, memory);
+            assert_eq!(stream.collect().await.is_ok(), is_served, "{held} MiB");
         }
     }
 
