@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tonic::Status;
 
 /// Memory that all clients together may use. Cheap to ask rarely: connections take memory from it in steps.
@@ -35,8 +35,6 @@ const POOL_BYTES_MIN: usize = 16 << 20;
 
 /// Memory that others may take from evicted connections before these have freed it.
 const EVICTED_BYTES_MAX: usize = 8 << 20;
-/// A request that can wait gives stalled connections this much more time than other requests do.
-pub(super) const GRACE: Duration = Duration::from_secs(2);
 
 /// Returns the limit for new calls. A small account gets room for as many as the smallest default one: about a thousand.
 fn with_calls(limit: usize) -> usize {
@@ -50,10 +48,8 @@ pub(super) enum Claim {
     Spare,
     /// Takes only free memory.
     Free,
-    /// Also closes connections that have stopped reading or sending for seconds.
+    /// Also closes connections that have stopped reading or sending.
     Patient,
-    /// Like `Urgent`, but as patient with other connections, because the request can wait.
-    Upload,
     /// Closes connections as `policy` allows, because the request fails otherwise.
     Urgent,
     /// The same, for a new call. It may exceed the limit a little, so that it can wait for the memory of its response.
@@ -192,12 +188,7 @@ impl MemoryAccount {
             }
             _ => {}
         }
-        let (missing, mut holdings) = (ledger.reserved + more - limit, ledger.holdings(id, now));
-        if matches!(claim, Claim::Patient | Claim::Upload) {
-            for holding in &mut holdings {
-                holding.stalled = holding.stalled.saturating_sub(GRACE);
-            }
-        }
+        let (missing, holdings) = (ledger.reserved + more - limit, ledger.holdings(id, now));
         let victims = if claim == Claim::Patient {
             policy::choose_stalled(holdings, id, missing)
         } else {

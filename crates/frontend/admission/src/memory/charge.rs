@@ -33,14 +33,10 @@ impl Charge {
 
     /// Changes the number of bytes. If there is no memory for more, fails and keeps the old number.
     pub fn resize(&self, bytes: usize) -> Result<(), Status> {
-        self.advance(bytes, Claim::Urgent)
-    }
-
-    pub(super) fn advance(&self, bytes: usize, claim: Claim) -> Result<(), Status> {
         if bytes / PROGRESS_BYTES > self.bytes() / PROGRESS_BYTES {
             self.note_progress();
         }
-        self.resize_by_claim(bytes, claim)
+        self.resize_by_claim(bytes, Claim::Urgent)
     }
 
     pub(super) fn bytes(&self) -> usize {

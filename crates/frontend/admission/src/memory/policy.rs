@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// A connection that has held the same bytes for less time counts as active.
-pub(super) const STALLED_AFTER: Duration = Duration::from_secs(1);
+/// A connection that has held the same bytes for less time counts as active. A busy client can take seconds to get round
+/// to one of its connections, and loses more by a disconnect than another client does by a rejection.
+pub(super) const STALLED_AFTER: Duration = Duration::from_secs(3);
 
 /// Memory of one connection, as the account sees it.
 #[derive(Clone, Copy, Debug)]
@@ -102,6 +103,14 @@ mod tests {
             holding(3, 2, 0, 0),
         ];
         assert_eq!(choose(&holdings, 3, 20, 0, 100), Some(vec![2]));
+    }
+
+    /// Fault: a client that fetches thousands of large values at once is disconnected between two reads.
+    #[test]
+    fn a_client_that_pauses_for_two_seconds_stays() {
+        let holdings = [holding(1, 1, 100, 2), holding(2, 1, 0, 0)];
+        assert_eq!(choose(&holdings, 2, 20, 0, 100), None);
+        assert_eq!(choose_stalled(holdings.to_vec(), 2, 20), None);
     }
 
     #[test]

@@ -4,9 +4,10 @@
 //! more, none would finish. So a read that runs out of memory gives all of it back, and is repeated when it has its turn.
 //! Only that one read waits with memory in hand.
 
-use super::account::{Claim, GRACE};
+use super::account::Claim;
 use super::charge::Charge;
 use super::connection::{ConnectionMemory, SMALL_BYTES};
+use super::policy::STALLED_AFTER;
 use crate::saturation::Limit;
 use api::status::rejected;
 use model::Rejection;
@@ -102,7 +103,7 @@ impl ConnectionMemory {
         match charge.resize_by_claim(bytes, claim) {
             Ok(()) => ControlFlow::Break(Ok(())),
             // A client that does not read its own responses must not hold up the line.
-            Err(_) if *waited > WAIT_MAX || self.stalled() > 2 * GRACE => {
+            Err(_) if *waited > WAIT_MAX || self.stalled() > STALLED_AFTER + Duration::from_secs(1) => {
                 ControlFlow::Break(Err(Rejection::TooManyRequests))
             }
             Err(_) => ControlFlow::Continue(()),

@@ -59,7 +59,7 @@ async fn unread_responses_do_not_lock_out_others(target: Target) {
         }
         held.push(wire);
     }
-    // Connections without progress for a second give way to a client that reads 10 MB.
+    // Connections without progress give way to a client that reads 10 MB.
     let reader = Mutex::new((
         RawHttp2Client::open(attack.port(), WIDE).await.unwrap(),
         (1..).step_by(2),

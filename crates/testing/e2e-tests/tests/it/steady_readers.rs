@@ -90,7 +90,7 @@ async fn slow_readers_outlast_stalled_ones(target: Target) {
             stalled.push(wire);
         }
         eventually(Duration::from_secs(60), async || {
-            // A write cannot wait for memory, so it closes connections sooner than a watch does.
+            // Connections are only closed when somebody needs their memory.
             let _ = attack
                 .client()
                 .await

@@ -224,9 +224,6 @@ impl<B: Body<Data = Bytes, Error = Status> + Unpin> LimitedBody<B> {
                 self.charge = None;
                 Ok(())
             }
-            _ if len > 0 && bytes >= SMALL_BYTES && self.can_wait() => {
-                self.memory.try_charge_upload(&mut self.charge, bytes)
-            }
             Some(charge) => charge.resize(bytes),
             None if self.kind == Kind::BidiStream && bytes == UNREAD_BYTES && self.is_unread => {
                 self.charge = Some(self.memory.charge_window()?);
