@@ -59,7 +59,9 @@ impl Limit {
             Limit::Streams => {
                 "a client has reached the limit of concurrent streams; raise max-concurrent-streams"
             }
-            Limit::Memory => "the memory for clients is used up; raise client-memory-bytes",
+            Limit::Memory => {
+                "the memory for clients is used up; raise client-memory-bytes, or give the member more memory"
+            }
             Limit::Watchers => {
                 "watcher limit reached; raise client-memory-bytes, for up to 2,000,000 watchers"
             }

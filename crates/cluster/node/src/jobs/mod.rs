@@ -80,7 +80,7 @@ pub(crate) fn all(node: &Arc<NodeInner>) -> Vec<ScheduledJob> {
     let leases = lease_expiry::LeaseExpiry::new(node.clone());
     let compaction = compaction::Compaction::new(shared.clone());
     let verification = Verification::new(shared.clone(), !node.single_threaded);
-    let retention = log_retention::LogRetention(shared.clone());
+    let retention = log_retention::LogRetention::new(shared.clone());
     let mut jobs = vec![
         ScheduledJob::new("leases", &wakeups.leases, leases).with_fallback(),
         ScheduledJob::new("watch", &wakeups.watch, watch::WatchCatchUp::new(shared.clone())).with_fallback(),

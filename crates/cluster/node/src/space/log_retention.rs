@@ -34,8 +34,17 @@ impl DiskSpace {
 #[derive(Clone, Copy)]
 pub(crate) struct Usage {
     pub(crate) store_bytes: u64,
+    /// See [`peak_bytes`].
+    pub(crate) peak_bytes: u64,
     pub(crate) quota_bytes: Option<u64>,
     pub(crate) retained_bytes: u64,
+}
+
+/// Returns the size that the store had before its recent compactions, but at most half as much again as it has now.
+///
+/// A limit that followed every compaction would delete segments, which the log must then fill with zeros again.
+pub(crate) fn peak_bytes(earlier_peak: u64, store_bytes: u64) -> u64 {
+    earlier_peak.clamp(store_bytes, store_bytes.saturating_add(store_bytes / 2))
 }
 
 pub(crate) fn limit(catch_up_entries: u64, usage: Usage, disk: DiskSpace) -> RetentionLimit {
@@ -49,7 +58,7 @@ pub(crate) fn limit(catch_up_entries: u64, usage: Usage, disk: DiskSpace) -> Ret
         .unwrap_or(u64::MAX)
         .saturating_sub(usage.store_bytes);
     RetentionLimit {
-        bytes: (usage.store_bytes / STORE_DIVISOR).min(unused_quota),
+        bytes: (usage.peak_bytes / STORE_DIVISOR).min(unused_quota),
         entries: if catch_up_entries > DEFAULT_CATCH_UP_ENTRIES {
             catch_up_entries
         } else {
@@ -69,6 +78,7 @@ mod tests {
     const GIB: u64 = 1 << 30;
     const USAGE: Usage = Usage {
         store_bytes: 9 * GIB,
+        peak_bytes: 9 * GIB,
         quota_bytes: None,
         retained_bytes: 2 * GIB,
     };
@@ -89,6 +99,20 @@ mod tests {
         assert_eq!(room(100, 900, true), 0);
         assert_eq!(room(1, 2, false), 2);
         assert_eq!(room(0, 2, false), 1);
+    }
+
+    /// Fault: each compaction deletes retained segments, and puts write a tenth more bytes to replace them.
+    #[test]
+    fn log_outlasts_a_compaction_but_shrinks_after_a_large_delete() {
+        let mut usage = USAGE;
+        let mut wanted = |gib, quota_bytes| {
+            usage.store_bytes = gib * GIB;
+            usage.peak_bytes = peak_bytes(usage.peak_bytes, usage.store_bytes);
+            limit(5_000, Usage { quota_bytes, ..usage }, DiskSpace::default()).bytes / GIB
+        };
+        assert_eq!([9, 6, 9, 12, 9].map(|gib| wanted(gib, None)), [3, 3, 3, 4, 4]);
+        assert_eq!(wanted(9, Some(10 * GIB)), 1);
+        assert_eq!([2, 0].map(|gib| wanted(gib, None)), [1, 0]);
     }
 
     #[test]
