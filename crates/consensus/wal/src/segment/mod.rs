@@ -244,8 +244,8 @@ impl Index {
             .count()
     }
 
-    /// Drops the retained segments beyond their limit, and returns their numbers.
-    pub(crate) fn trim_retained(&mut self) -> Vec<u64> {
+    /// Drops the retained segments beyond their limit, and returns them.
+    pub(crate) fn trim_retained(&mut self) -> Vec<retained::RetainedSegment> {
         let entries = self.first..self.end();
         self.retained.trim(entries)
     }

@@ -115,26 +115,26 @@ impl Retained {
         });
     }
 
-    /// Drops all segments, and returns their numbers.
-    pub(crate) fn clear(&mut self) -> Vec<u64> {
+    /// Drops all segments, and returns them.
+    pub(crate) fn clear(&mut self) -> Vec<RetainedSegment> {
         self.bytes = 0;
-        self.segments.drain(..).map(|segment| segment.sequence).collect()
+        self.segments.drain(..).collect()
     }
 
     pub(crate) fn exceeds_room(&self) -> bool {
         self.bytes > self.limit.room_bytes
     }
 
-    /// Drops the oldest segments beyond the limit, and returns their numbers. `log` has the entries of the log itself.
+    /// Drops the oldest segments beyond the limit, and returns them. `log` has the entries of the log itself.
     #[seeded_bug(RetentionBug::RoomIgnored, self.exceeds_room() => false)]
-    pub(crate) fn trim(&mut self, log: Range<u64>) -> Vec<u64> {
+    pub(crate) fn trim(&mut self, log: Range<u64>) -> Vec<RetainedSegment> {
         let mut dropped = Vec::new();
         while (self.exceeds_room()
             || (self.bytes > self.limit.bytes && self.entries_after_oldest(&log) >= self.limit.entries))
             && let Some(oldest) = self.segments.pop_front()
         {
             self.bytes -= oldest.bytes;
-            dropped.push(oldest.sequence);
+            dropped.push(oldest);
         }
         dropped
     }

@@ -16,8 +16,7 @@ impl Wal {
     pub fn trim_retained(&mut self) -> Result<()> {
         self.fail_stop(|wal| {
             let dropped = wal.index.write().trim_retained();
-            wal.segment_pool
-                .dispose(dropped.into_iter().map(Disposal::Remove).collect())
+            wal.segment_pool.dispose(reuse_up_to(0, &dropped).collect())
         })
     }
 
@@ -47,7 +46,7 @@ impl Wal {
             return Ok(Vec::new());
         };
         let mut dropped = Vec::new();
-        for ((segment, entries), bytes) in releasable.into_iter().zip(sizes) {
+        for ((segment, entries), bytes) in releasable.into_iter().zip(sizes.iter().copied()) {
             if index.continues(&segment) {
                 index.retained.push(&segment, bytes, entries);
             } else {
@@ -55,22 +54,33 @@ impl Wal {
             }
         }
         dropped.extend(index.trim_retained());
-        dropped.retain(|sequence| *sequence < oldest.sequence);
+        dropped.retain(|segment| segment.sequence < oldest.sequence);
 
-        // The pool gets one file for each released segment, so it grows no larger than without retention.
-        let mut dropped = dropped.into_iter();
-        let mut disposals = Vec::new();
-        for segment in released {
+        let (mut disposals, mut retained_bytes) = (Vec::new(), 0);
+        for (segment, bytes) in released.into_iter().zip(sizes) {
             if index.retained.contains(segment.sequence) {
+                retained_bytes += bytes;
                 disposals.push(Disposal::Retain(segment));
-                disposals.extend(dropped.next().map(Disposal::Reuse));
             } else {
                 disposals.push(Disposal::Recycle(segment));
             }
         }
-        disposals.extend(dropped.map(Disposal::Remove));
+        disposals.extend(reuse_up_to(retained_bytes, &dropped));
         Ok(disposals)
     }
+}
+
+/// Gives the pool as many `bytes` as it would have got without retention. Segments differ in size, so with one file for
+/// each, the log would have to fill the difference with zeros.
+fn reuse_up_to(mut bytes: u64, dropped: &[RetainedSegment]) -> impl Iterator<Item = Disposal> {
+    dropped.iter().map(move |segment| {
+        let is_wanted = bytes > 0;
+        bytes = bytes.saturating_sub(segment.bytes);
+        match is_wanted {
+            true => Disposal::Reuse(segment.sequence),
+            false => Disposal::Remove(segment.sequence),
+        }
+    })
 }
 
 /// Returns the retained segments that lead up to the log without a gap, and takes them out of `names`.
@@ -97,4 +107,25 @@ pub(super) fn find_retained(dir: &dyn Dir, index: &Index, names: &mut Vec<String
     names.retain(|name| others.contains(name));
     let first_index = index.first();
     Retained::found(segments, Boundary { first_index, seed })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fault: a long segment pushes out four short ones, of which three are deleted.
+    #[test]
+    fn dropped_files_are_reused_until_they_make_up_for_the_retained_ones() {
+        let dropped = [0, 1, 2, 3, 4].map(|sequence| RetainedSegment {
+            sequence,
+            bytes: 4,
+            open: Weak::new(),
+            entries: None,
+        });
+        let reused = |bytes| {
+            let disposals = reuse_up_to(bytes, &dropped);
+            disposals.filter(|it| matches!(it, Disposal::Reuse(_))).count()
+        };
+        assert_eq!([0, 4, 6, 16, 64].map(reused), [0, 1, 2, 4, 5]);
+    }
 }
