@@ -18,6 +18,10 @@ const SLOW_FROM: Duration = Duration::from_millis(500);
 /// Further time for a slow client. TCP reports its progress in large steps, and not at all while it repeats lost packets.
 const SLOW_GRACE: Duration = Duration::from_secs(4);
 
+/// How often the task of a connection shows that it runs, while others could need its memory. The time by which it is late
+/// is not held against the client: the member's thread was busy or paused, and has sent nothing that could be read.
+const TURN_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Shared by a connection and the account, which can evict the connection.
 #[derive(Default)]
 pub(super) struct Activity {
@@ -28,7 +32,8 @@ pub(super) struct Activity {
     /// Number of responses that the client is waiting for while the member prepares them.
     work: AtomicUsize,
     is_evicted: AtomicBool,
-    evicted: Notify,
+    /// For the eviction, and for the start of turns.
+    changed: Notify,
 }
 
 /// Start times of the open charges, in the order in which they began.
@@ -42,12 +47,49 @@ struct OpenCharges {
     older: BTreeMap<u64, Instant>,
     /// Time before which no charge ages, because the client was reading or waiting for the member.
     active_until: Option<Instant>,
+    /// Number of tasks that wait in [`Activity::evicted`].
+    tasks: usize,
+    /// When one of them should have its next turn.
+    next_turn: Option<Instant>,
+}
+
+/// A task that takes turns for as long as this lives.
+struct Task<'a>(&'a Activity);
+
+impl<'a> Task<'a> {
+    fn new(activity: &'a Activity) -> Task<'a> {
+        activity.charges.lock().tasks += 1;
+        Task(activity)
+    }
+
+    fn note_turn(&self, now: Instant) {
+        let mut charges = self.0.charges.lock();
+        if let (Some(due), Some(since)) = (charges.next_turn.take(), charges.idle_since()) {
+            let excused = since.min(due) + now.saturating_duration_since(due);
+            charges.active_until = charges.active_until.max(Some(excused));
+            charges.next_turn = Some(now + TURN_INTERVAL);
+        }
+    }
+}
+
+impl Drop for Task<'_> {
+    fn drop(&mut self) {
+        let mut charges = self.0.charges.lock();
+        charges.tasks -= 1;
+        if charges.tasks == 0 {
+            charges.next_turn = None;
+        }
+    }
 }
 
 impl OpenCharges {
     fn oldest(&self) -> Option<Instant> {
         let older = self.older.values().next().copied();
         older.or_else(|| *self.started.front()?)
+    }
+
+    fn idle_since(&self) -> Option<Instant> {
+        self.oldest().and_then(|since| self.active_until.max(Some(since)))
     }
 }
 
@@ -117,12 +159,21 @@ impl Activity {
     /// Returns how long the connection has held data without reading any.
     pub fn stalled(&self, now: Instant) -> Duration {
         let charges = self.charges.lock();
+        let until = charges.next_turn.map_or(now, |due| due.min(now));
         let since = charges
-            .oldest()
+            .idle_since()
             .filter(|_| self.work.load(Ordering::Relaxed) == 0);
-        since.map_or(Duration::ZERO, |since| {
-            now.saturating_duration_since(since.max(charges.active_until.unwrap_or(since)))
-        })
+        since.map_or(Duration::ZERO, |since| until.saturating_duration_since(since))
+    }
+
+    /// Makes the connection's task take turns until no charge is open.
+    pub(super) fn start_turns(&self, now: Instant) {
+        let mut charges = self.charges.lock();
+        if charges.tasks > 0 && charges.next_turn.is_none() {
+            charges.next_turn = Some(now + TURN_INTERVAL);
+            drop(charges);
+            self.changed.notify_waiters();
+        }
     }
 
     /// Returns the number of open calls if they are many, and otherwise 0.
@@ -134,18 +185,27 @@ impl Activity {
     /// Tells the connection to close.
     pub fn evict(&self) {
         self.is_evicted.store(true, Ordering::Release);
-        self.evicted.notify_waiters();
+        self.changed.notify_waiters();
     }
 
     pub fn is_evicted(&self) -> bool {
         self.is_evicted.load(Ordering::Acquire)
     }
 
-    /// Resolves once the connection must close.
-    pub async fn evicted(&self) {
-        let notified = self.evicted.notified();
-        if !self.is_evicted() {
-            notified.await;
+    /// Resolves once the connection must close. Must run on the thread that serves the connection.
+    pub async fn evicted(&self, now: fn() -> Instant) {
+        let task = Task::new(self);
+        loop {
+            let changed = self.changed.notified();
+            if self.is_evicted() {
+                return;
+            }
+            let takes_turns = self.charges.lock().next_turn.is_some();
+            if !takes_turns {
+                changed.await;
+            } else if tokio::time::timeout(TURN_INTERVAL, changed).await.is_err() {
+                task.note_turn(now());
+            }
         }
     }
 }
@@ -171,6 +231,30 @@ mod tests {
         assert_eq!(activity.stalled(at(50)), Duration::ZERO);
         activity.end_work(at(50));
         assert_eq!(activity.stalled(at(53)), Duration::from_secs(3));
+    }
+
+    /// Fault: a member whose thread pauses for seconds disconnects the clients that were waiting for it.
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "a start for the times of the test")]
+    fn a_pause_of_the_member_is_not_held_against_the_client() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let activity = Activity::default();
+        let stalled = |seconds| activity.stalled(at(seconds)).as_secs();
+        let (task, charge) = (Task::new(&activity), activity.begin(at(0)));
+        activity.start_turns(at(0));
+        assert_eq!(stalled(10), 1, "the task is overdue");
+        for (second, expected) in [(10, 1), (11, 2), (12, 3), (20, 4)] {
+            task.note_turn(at(second));
+            assert_eq!(stalled(second), expected);
+        }
+        activity.end(charge);
+        task.note_turn(at(21));
+        assert_eq!(activity.charges.lock().next_turn, None);
+        activity.begin(at(30));
+        activity.start_turns(at(30));
+        drop(task);
+        assert_eq!(stalled(40), 10, "nobody is left to take turns");
     }
 
     #[test]

@@ -143,7 +143,7 @@ impl ConnectionMemory {
 
     /// Resolves when the connection must be closed because others need its memory.
     pub async fn evicted(&self) {
-        self.activity.evicted().await;
+        self.activity.evicted(now).await;
     }
 
     /// Returns the address of the client; `None` for a Unix socket.
@@ -195,7 +195,12 @@ impl ConnectionMemory {
 
     /// Registers a charge that starts to age after `delay`.
     pub(super) fn begin_in(&self, delay: Duration) -> u64 {
-        self.activity.begin(now() + delay)
+        let now = now();
+        let number = self.activity.begin(now + delay);
+        if self.used() > FREE_BYTES {
+            self.activity.start_turns(now);
+        }
+        number
     }
 
     /// Returns how long the connection has held data without reading any.
@@ -238,7 +243,9 @@ impl ConnectionMemory {
         let missing = self.used().saturating_sub(self.reserved.load(Ordering::Relaxed));
         if missing > 0 {
             let more = missing.next_multiple_of(step(*free));
-            self.account.reserve(self.id, more, claim, now())?;
+            let now = now();
+            self.account.reserve(self.id, more, claim, now)?;
+            self.activity.start_turns(now);
             self.reserved.fetch_add(more, Ordering::Relaxed);
         }
         Ok(())
