@@ -318,11 +318,11 @@ impl DirectCalls for KvCalls {
         for result in results.drain(..) {
             match result {
                 CallResult::Applied(call, result) => {
-                    self.respond(call, result.map_err(single_proposal_status), responses)
+                    self.respond(call, result.map_err(single_proposal_status), || None, responses)
                 }
                 CallResult::Confirmed(read, Ok(permit)) => self.readable.push((read, permit)),
                 CallResult::Confirmed(read, Err(error)) => {
-                    self.respond(read.call, Err(single_proposal_status(error)), responses);
+                    self.respond_to_read(read, Err(single_proposal_status(error)), responses);
                 }
             }
         }
@@ -330,7 +330,7 @@ impl DirectCalls for KvCalls {
         if let Some((read, permit)) = self.waiting.poll(cx, &self.connection.client.memory) {
             match permit {
                 Ok(permit) => self.readable.push((read, permit)),
-                Err(status) => self.respond(read.call, Err(status), responses),
+                Err(status) => self.respond_to_read(read, Err(status), responses),
             }
         }
         self.respond_to_reads(responses);

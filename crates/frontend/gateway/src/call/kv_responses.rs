@@ -16,7 +16,7 @@ use bytes::BufMut;
 use http2::StreamId;
 use model::Response;
 use model::pb::etcdserverpb as pb;
-use node::{KeyRead, ReadPermit};
+use node::{Caller, KeyRead, ReadPermit, RequestStats};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 use std::mem;
@@ -29,11 +29,24 @@ const KVS: u32 = 2;
 const READS_PER_POLL: usize = 128;
 
 impl KvCalls {
-    /// Writes the response to a call, and records its end.
+    /// Writes the response to a read, and records its end.
+    pub(super) fn respond_to_read(
+        &self,
+        read: OpenRead,
+        result: Result<pb::RangeResponse, Status>,
+        responses: &mut Responses<'_>,
+    ) {
+        let keys = result.as_ref().map_or(0, |response| response.kvs.len());
+        let stats = || Some(self.read_stats(&read.request, &read.caller, keys));
+        self.respond(read.call, result.map(Response::Range), stats, responses);
+    }
+
+    /// Writes the response to a call, and records its end. A read has no stats until a report needs them.
     pub(super) fn respond(
         &self,
         mut call: OpenCall,
         result: Result<Response, Status>,
+        read_stats: impl FnOnce() -> Option<RequestStats>,
         responses: &mut Responses<'_>,
     ) {
         let shared = &self.connection.rpc_thread.shared;
@@ -87,8 +100,9 @@ impl KvCalls {
                 response_bytes,
             );
         }
+        let stats = || stats.or_else(read_stats);
         call.metrics
-            .end_with(code, Some(&self.connection.client.memory), || stats);
+            .end_with(code, Some(&self.connection.client.memory), stats);
         call.metrics.set_response_bytes(|| response_bytes);
     }
 
@@ -103,11 +117,7 @@ impl KvCalls {
         for (read, permit) in reads.extract_if(.., |(read, _)| !reads_newest_version(&read.request)) {
             let response = node.range_now(&permit, &read.request, &read.caller);
             self.count_read(&read, response.as_ref().map_or(0, Message::encoded_len));
-            self.respond(
-                read.call,
-                response.map(Response::Range).map_err(status),
-                responses,
-            );
+            self.respond_to_read(read, response.map_err(status), responses);
         }
         if !reads.is_empty() {
             self.respond_with_newest_versions(&mut reads, responses);
@@ -131,7 +141,7 @@ impl KvCalls {
         let keys: Vec<_> = keys.collect();
         let header = shared.header();
         // No code stands for a response that waits for memory.
-        let mut ends = vec![(Some(Code::Unknown), 0); keys.len()];
+        let mut ends = vec![(Some(Code::Unknown), 0, 0); keys.len()];
         shared.node.get_now(&keys, &mut |position, version| {
             let call = &reads[position].0.call;
             let len = version
@@ -148,12 +158,13 @@ impl KvCalls {
                 self.send_version(call.stream, header, version.kv, responses)
             });
             let response_bytes = sent.as_ref().map_or(0, |sent| *sent);
-            ends[position] = match (sent, len) {
+            let (code, bytes) = match (sent, len) {
                 (Err(_), Some(len)) => (None, len),
                 (sent, _) => (Some(end(call.stream, sent, None, responses)), response_bytes),
             };
+            ends[position] = (code, bytes, usize::from(len.is_some()));
         });
-        for ((read, permit), (code, response_bytes)) in reads.drain(..).zip(ends) {
+        for ((read, permit), (code, response_bytes, found)) in reads.drain(..).zip(ends) {
             let Some(code) = code else {
                 self.waiting.push(read, permit, response_bytes);
                 continue;
@@ -165,11 +176,18 @@ impl KvCalls {
                 caller,
             } = read;
             call.metrics.charge(response_bytes as u64);
-            let stats = || Some(self.pending.read_stats(&request, &caller));
+            let stats = || Some(self.read_stats(&request, &caller, found));
             call.metrics
                 .end_with(code, Some(&self.connection.client.memory), stats);
             call.metrics.set_response_bytes(|| response_bytes);
         }
+    }
+
+    fn read_stats(&self, request: &pb::RangeRequest, caller: &Caller, keys: usize) -> RequestStats {
+        let mut stats = self.pending.read_stats(request, caller);
+        stats.request_bytes = request.encoded_len();
+        stats.response_keys = keys;
+        stats
     }
 
     #[inline]

@@ -286,6 +286,40 @@ async fn slow_requests_are_kept_with_their_stages() {
     server.stop().await;
 }
 
+/// Fault: gets of one key have a path of their own, which reports no sizes, or not even the key.
+#[tokio::test]
+async fn slow_gets_are_kept_with_their_key_and_sizes() {
+    let server = Server::with(Options {
+        slow_call: Duration::ZERO,
+        ..Options::default()
+    })
+    .await;
+    store(&server, &[("a", "1"), ("b", "2")]).await;
+    let mut console = server.console().await;
+    for (key, keys_only, request_bytes, keys) in [("a", false, 3, 1), ("b", true, 5, 1), ("c", false, 3, 0)] {
+        let mut get = crate::support::range(key, "");
+        get.keys_only = keys_only;
+        server.kv().await.range(get).await.unwrap();
+        let report = within(async {
+            loop {
+                let list = console.slow_requests(SlowRequestsRequest::default()).await;
+                let mut requests = list.unwrap().into_inner().requests.into_iter();
+                let found = requests.find(|found| found.method.ends_with("/Range") && found.key == key);
+                if let Some(found) = found {
+                    return found;
+                }
+            }
+        })
+        .await;
+        assert_eq!(
+            (report.request_bytes, report.response_keys),
+            (request_bytes, keys),
+            "{key}"
+        );
+    }
+    server.stop().await;
+}
+
 #[tokio::test]
 async fn the_overview_has_the_state_of_this_member() {
     let server = Server::start().await;
