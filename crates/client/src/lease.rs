@@ -93,6 +93,12 @@ impl KeepAlive {
         sent + duration(ttl)
     }
 
+    /// Returns why [`next`](Self::next) has returned `None`.
+    #[doc(hidden)]
+    pub fn lapse(&self) -> Lapse {
+        self.lapse.borrow().clone()
+    }
+
     pub(crate) fn lapses(&self) -> watch::Receiver<Lapse> {
         self.lapse.subscribe()
     }

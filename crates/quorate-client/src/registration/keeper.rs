@@ -7,7 +7,7 @@ use crate::keys::{put, swap};
 use crate::retry::{jitter, pause, random};
 use crate::{Client, Error, KeyValue, Result};
 use bytes::Bytes;
-use client::{ClientBug, KeepAlive};
+use client::{ClientBug, KeepAlive, Lapse};
 use model::pb::etcdserverpb::{LeaseGrantRequest, PutRequest};
 use model::{KeyRange, Rejection};
 use seeded_bugs::seeded_bug;
@@ -92,10 +92,8 @@ impl Keeper {
         let mut renewals = Ok(renewals);
         loop {
             let error = match renewals {
-                Ok(mut renewals) => tokio::select! {
-                    () = async { while let Ok(Some(_)) = renewals.next().await {} } => {
-                        Error::Unavailable("the lease was not renewed in time".to_owned())
-                    }
+                Ok(renewals) => tokio::select! {
+                    error = keep_lease(renewals) => error,
                     Err(error) = self.keep_key() => error,
                 },
                 Err(error) => Error::from(error),
@@ -195,5 +193,15 @@ impl Keeper {
             false => tracing::warn!(%key, "{state}"),
         }
         self.state.send_replace(state);
+    }
+}
+
+/// Renews a lease for as long as that works, and returns why it has stopped working.
+async fn keep_lease(mut renewals: KeepAlive) -> Error {
+    while let Ok(Some(_)) = renewals.next().await {}
+    match renewals.lapse() {
+        Lapse::Failed(error) => Error::from(error),
+        Lapse::Gone => Error::Other(client::Error::SessionExpired),
+        _ => Error::Unavailable("the lease was not renewed in time".to_owned()),
     }
 }

@@ -254,3 +254,33 @@ async fn one_login_serves_all_registrations(store: Store) {
         "{denied:?}"
     );
 }
+
+/// Fault: the registration says that the cluster is unavailable.
+#[tokio::test]
+async fn a_registration_reports_a_changed_password() {
+    let (cluster, _) = Store::Quorate.start().await;
+    let mut root = cluster.client().await;
+    root.role_add("root").await.unwrap();
+    root.user_add("root", "old", None).await.unwrap();
+    root.user_grant_role("root", "root").await.unwrap();
+    root.auth_enable().await.unwrap();
+    let client = Client::connect_with(Options {
+        endpoints: cluster.endpoints(),
+        credentials: Some(("root".into(), "old".into())),
+        ..Options::default()
+    });
+    let client = client.await.unwrap().with_ttl(Duration::from_secs(6));
+    let registration = client.register("web/1", "").await.unwrap();
+    let mut updates = registration.updates();
+
+    let login = etcd_client::ConnectOptions::new().with_user("root", "old");
+    let root = etcd_client::Client::connect(cluster.endpoints(), Some(login));
+    let mut root = root.await.unwrap();
+    root.user_change_password("root", "new").await.unwrap();
+    let error = loop {
+        if let RegistrationState::Retrying(error) = soon(updates.next()).await.unwrap() {
+            break error;
+        }
+    };
+    assert!(matches!(error, Error::Unauthenticated(_)), "{error}");
+}
