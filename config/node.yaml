@@ -241,8 +241,8 @@ wal-dir: ""
 # Number of entries to apply between Raft log truncations.
 snapshot-count: 10000
 # Log entries to keep for slow or absent members. A member that is further behind gets a snapshot. While the disk has
-# room, a voter keeps older entries too, up to a third of the data size. A value above 5000 is honoured beyond that size,
-# and a value below 5000 turns the extra log off.
+# room, a voter keeps older entries too, up to a third of the data's size before compaction. A value above 5000 is honoured
+# beyond that size, and a value below 5000 turns the extra log off.
 snapshot-catchup-entries: 5000
 
 # --- Continuous backup ------------------------------------------------------------------------------------------------
