@@ -7,6 +7,9 @@ use std::path::Path;
 use tempfile::TempDir;
 use test_process::{ReservedPort, Signal, reserve_port_on_all_addresses};
 
+/// The whole view of a member that ends by itself right after it was healthy.
+const ENDED: &str = "ends after it was healthy";
+
 /// Compares the effects of an input, and the verdict of `quorate check`. Returns a description of the difference.
 pub fn compare(input: &Input, (etcd, etcd_minor): (&Path, u32), quorate: &Path) -> Result<(), String> {
     // The same ports for both, because the IDs of the members depend on them.
@@ -18,12 +21,15 @@ pub fn compare(input: &Input, (etcd, etcd_minor): (&Path, u32), quorate: &Path) 
     let (theirs, their_log) = start.observe(etcd, ports, |pid| {
         verdict = Some(start.check(quorate, vec![format!("--pid={pid}")], &[]));
     });
+    // etcd serves clients before it opens the metrics port, so even a start that fails there can be healthy for a moment.
+    let theirs = theirs.filter(|view| *view != [ENDED]);
     // A failed start of etcd may have left files.
     let start = Start::new(input, ports);
     let (passes, report) =
         verdict.unwrap_or_else(|| start.check(quorate, start.args.clone(), &start.variables));
     let (ours, our_log) = start.observe(quorate, ports, |_| ());
     let is_right = match input.expect {
+        _ if ours.as_ref().is_some_and(|view| *view == [ENDED]) => false,
         Expect::WorksIn(minors) if !minors.contains(&etcd_minor) => ours.is_some(),
         Expect::Works | Expect::WorksIn(_) => ours.is_some() && ours == theirs,
         Expect::Invalid => ours.is_none() && theirs.is_none(),
@@ -117,7 +123,11 @@ impl Start {
         let view = member
             .wait_for(|| view::is_healthy(ports).then_some(()))
             .map(|()| {
-                let mut view = view::of_clients(ports, self.dir.path());
+                let Some(mut view) = view::of_clients(ports, self.dir.path()) else {
+                    // Panics with the log if the member keeps running without metrics.
+                    member.wait_for(|| None::<()>);
+                    return vec![ENDED.to_owned()];
+                };
                 meanwhile(member.id());
                 // Unlike a kill, this lets the member write its whole log.
                 member.signal(Signal::TERM).expect("a running member");

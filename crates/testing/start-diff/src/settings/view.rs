@@ -50,8 +50,8 @@ fn call(ports: Ports, host: &str, path: &str, body: Option<Value>) -> Option<Str
     Some(body)
 }
 
-/// Asks a running member.
-pub fn of_clients(ports: Ports, dir: &Path) -> View {
+/// Asks a running member. Returns `None` if it does not even serve its metrics.
+pub fn of_clients(ports: Ports, dir: &Path) -> Option<View> {
     let post = |path: &str, body| call(ports, "localhost", &format!("/v3/{path}"), Some(body));
     let mut view = View::new();
     if let Some(list) = post("cluster/member/list", json!({})) {
@@ -67,7 +67,7 @@ pub fn of_clients(ports: Ports, dir: &Path) -> View {
         let large = post("kv/put", json!({"key": "YQ==", "value": "A".repeat(4000)}));
         view.push(format!("takes 3 kB: {}", large.is_some()));
     }
-    let metrics = call(ports, "localhost", "/metrics", None).expect("metrics");
+    let metrics = call(ports, "localhost", "/metrics", None)?;
     let quota = (metrics.lines()).find_map(|line| line.strip_prefix("etcd_server_quota_backend_bytes "));
     view.push(format!(
         "quota {}",
@@ -96,7 +96,7 @@ pub fn of_clients(ports: Ports, dir: &Path) -> View {
         "socket: {}",
         UnixStream::connect(dir.join("socket:1")).is_ok()
     ));
-    view
+    Some(view)
 }
 
 /// Describes the directories and logs that a member has left.
