@@ -158,6 +158,19 @@ impl AuthHistory {
             .any(|state| call.applied.contains(&state.index))
     }
 
+    /// Returns whether a change during a call has left its user without the permission. If it has also revoked the token,
+    /// either is a true reason for a rejection.
+    fn lost_permission(&self, call: &PendingCall, request: &Request, kv_model: &KvModel) -> bool {
+        let mut during = (self.states.iter()).filter(|state| call.applied.contains(&state.index));
+        during.any(|State { auth, .. }| {
+            let caller = AuthInfo {
+                name: &call.user.name,
+                revision: auth.revision,
+            };
+            auth.authorize(caller, request, &kv_model.leases) == Err(Rejection::PermissionDenied)
+        })
+    }
+
     /// Checks the response to a request about users, roles or alarms: the log must contain it with the same outcome.
     pub fn check_change(
         &mut self,
@@ -307,6 +320,8 @@ impl AuthHistory {
             [] => {
                 let mut states = since..self.states.len();
                 states.any(|at| self.authorize(at, user, request, kv_model) == Err(rejection))
+                    || (rejection == Rejection::PermissionDenied
+                        && self.lost_permission(call, request, kv_model))
             }
             values => values
                 .iter()
@@ -346,5 +361,40 @@ mod tests {
             assert_eq!(checker.end(&call, &response, 0).is_ok(), is_accepted, "{call:?}");
         }
         assert_eq!(checker.auth.overtaken_changes, 1);
+    }
+
+    #[test]
+    fn a_user_who_is_deleted_during_a_call_may_be_denied() {
+        let add = |name: &str| {
+            Request::AuthUserAdd(pb::AuthUserAddRequest {
+                name: name.to_owned(),
+                ..Default::default()
+            })
+        };
+        let make_root = |user: &str| {
+            Request::AuthUserGrantRole(pb::AuthUserGrantRoleRequest {
+                user: user.to_owned(),
+                role: "root".to_owned(),
+            })
+        };
+        let enable = Request::AuthEnable(pb::AuthEnableRequest {});
+        let mut checker = Checker::default();
+        for change in [add("root"), make_root("root"), add("u"), make_root("u"), enable] {
+            checker.auth.change(1, &change, 1).unwrap();
+        }
+        checker.auth.newest_seen = checker.auth.states.len() - 1;
+        let user = User {
+            name: "u".into(),
+            revision: checker.auth.current().revision,
+        };
+        let mut call = checker.begin(Call::Delete(Default::default()), user, 0);
+        checker.auth.change(5, &add("other"), 1).unwrap();
+        let delete = Request::AuthUserDelete(pb::AuthUserDeleteRequest { name: "u".to_owned() });
+        checker.auth.change(6, &delete, 1).unwrap();
+        let response = Err(Rejection::PermissionDenied.into());
+        for (applied, is_accepted) in [(4..6, false), (4..7, true)] {
+            call.applied = applied;
+            assert_eq!(checker.end(&call, &response, 0).is_ok(), is_accepted, "{call:?}");
+        }
     }
 }

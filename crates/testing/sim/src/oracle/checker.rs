@@ -160,8 +160,10 @@ impl Checker {
             return Ok(());
         }
         let outcome = self.kv_model.apply(&command.request);
-        if let (Request::LeaseRevoke(revoke), Ok(_)) = (&command.request, &outcome) {
-            self.leases.ended(revoke.id, now)?;
+        match (&command.request, &outcome) {
+            (Request::LeaseGrant(grant), Ok(_)) => self.leases.created(grant.id, now),
+            (Request::LeaseRevoke(revoke), Ok(_)) => self.leases.ended(revoke.id, now)?,
+            _ => {}
         }
         if self.kv_model.revision == before {
             return Ok(());
@@ -429,8 +431,10 @@ impl Checker {
                 _ => {}
             }
         }
+        // A client that has given up on a grant revokes the lease, and the revocation can reach the log first.
         if let (Call::Revoke(id), Rejection::LeaseNotFound) = (&pending.call, rejection)
             && self.kv_model.leases.contains_key(&id.0)
+            && !self.leases.is_newer_than(id.0, pending.began)
         {
             return Err("revocation did not find the lease, which exists".to_owned());
         }
@@ -520,4 +524,27 @@ fn txn_values(txn: &pb::TxnRequest) -> Vec<Bytes> {
         _ => Vec::new(),
     };
     ops.flat_map(of).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::LeaseId;
+
+    #[test]
+    fn a_revocation_may_miss_only_a_lease_that_is_granted_during_the_call() {
+        let mut checker = Checker::default();
+        let grant = Command {
+            id: 1,
+            username: String::new(),
+            auth_revision: 0,
+            request: Request::LeaseGrant(pb::LeaseGrantRequest { ttl: 6, id: 7 }),
+        };
+        checker.command(&grant, 20).unwrap();
+        for (began, is_accepted) in [(19, true), (20, false), (21, false)] {
+            let call = checker.begin(Call::Revoke(LeaseId(7)), User::root(), began);
+            let outcome = checker.end(&call, &Err(Rejection::LeaseNotFound.into()), 30);
+            assert_eq!(outcome.is_ok(), is_accepted, "{call:?}");
+        }
+    }
 }

@@ -23,6 +23,8 @@ struct LeaseRecord {
     renewed: Nanos,
     /// A client has sent a revocation.
     revoking: bool,
+    /// Time at which the log created the lease.
+    created: Option<Nanos>,
     /// Time at which the log ended the lease.
     ended: Option<Nanos>,
     /// Time at which a client first learnt that the lease had ended.
@@ -74,6 +76,16 @@ impl LeaseChecker {
             return Err(format!("keep-alive did not find lease {id:x}, which exists"));
         }
         Ok(())
+    }
+
+    /// Records that the log created a lease at `now`.
+    pub(super) fn created(&mut self, id: i64, now: Nanos) {
+        self.leases.entry(id).or_default().created = Some(now);
+    }
+
+    /// Returns whether the log has created a lease later than `time`.
+    pub(super) fn is_newer_than(&self, id: i64, time: Nanos) -> bool {
+        (self.leases.get(&id)).is_some_and(|lease| lease.created > Some(time))
     }
 
     /// Records that the log ended a lease at `now`.
