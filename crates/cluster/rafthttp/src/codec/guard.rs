@@ -70,7 +70,7 @@ fn check_append(message: &Message, etcd: Version) -> Result<(), Reason> {
     let mut index = message.index;
     for entry in &message.entries {
         let entry = decode(entry)?;
-        index += 1;
+        index = index.checked_add(1).ok_or("index out of range")?;
         if entry.index != index {
             return Err("gap between entries");
         }

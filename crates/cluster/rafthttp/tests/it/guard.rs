@@ -125,6 +125,13 @@ fn messages_that_stop_an_etcd_are_rejected() {
     let truncated = rafthttp::message::Message::decode(truncated.into()).unwrap();
     for (what, message) in [
         ("gap between entries", append(&two)),
+        (
+            "index that wraps around",
+            message(
+                &[(1, 3), (2, 2), (3, 1), (4, 5), (6, u64::MAX)],
+                &[entry(0, 5, 0, b"")],
+            ),
+        ),
         ("empty proposal", message(&[(1, 2), (2, 2), (3, 1)], &[])),
         ("read without a context", message(&[(1, 15), (2, 2), (3, 1)], &[])),
         ("heartbeat response with a short context", truncated),
