@@ -18,7 +18,19 @@ use std::time::Duration;
 use world::{World, seconds};
 
 /// Seeds that have found a fault.
-const FAILED_SEEDS: &[u64] = &[27, 67, 86, 120, 135, 155, 190, 332, 1814, 1_798_266_308];
+const FAILED_SEEDS: &[u64] = &[
+    27,
+    67,
+    86,
+    120,
+    135,
+    155,
+    190,
+    332,
+    1814,
+    1_798_266_308,
+    1_799_038_103,
+];
 
 #[test]
 fn the_rules_hold_with_any_faults() {

@@ -125,9 +125,18 @@ impl World {
     }
 
     /// Checks that a cluster has no objects left that it should have deleted.
-    fn check_rest(&self, at: usize, current: Timeline) -> Checked {
+    fn check_rest(&self, at: usize, restored: Timeline) -> Checked {
         let (options, objects) = (&self.clusters[at].options, &self.store.objects);
         let can_expire = options.snapshot_interval < options.retention && !self.checks.has_wrong_clock;
+        // An idle cluster can upload to one timeline while a restore takes another with the same state. Without a founding
+        // ID, it may only delete in the first.
+        let snapshots = objects.iter().filter(|(item, _)| {
+            matches!(item.kind, Kind::Snapshot(_)) && self.checks.owners[&item.timeline] == at
+        });
+        let current = match snapshots.max_by_key(|(_, stored)| stored.at) {
+            Some((newest, _)) if can_expire && self.clusters[at].founding.is_none() => newest.timeline,
+            _ => restored,
+        };
         let oldest = self
             .now
             .saturating_sub(options.retention + options.snapshot_interval * 2 + seconds(120));
