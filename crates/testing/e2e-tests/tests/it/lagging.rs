@@ -51,6 +51,13 @@ async fn snapshot_after_every_entry_keeps_cluster_healthy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn returning_follower_catches_up_from_the_log_on_disk() {
     let mut cluster = Setup::default().start(3).await;
+    // A member decides at its start, and then once a second, whether it has followers to keep the log for. At the first
+    // start it knows none yet, and the writes below can take less than a second.
+    for member in &mut cluster.members {
+        member.stop().await;
+    }
+    cluster.start_all();
+    cluster.wait_ready().await;
     let leader = cluster.leader().await;
     let absent = (leader + 1) % 3;
     cluster.members[absent].stop().await;
