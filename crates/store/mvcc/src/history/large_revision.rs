@@ -10,6 +10,7 @@ use bytes::Bytes;
 use model::{EventKind, KeyRange, Rejection, Revision, RevisionKey};
 use parking_lot::Mutex;
 use prost::encoding::encoded_len_varint;
+use std::collections::HashMap;
 use std::ops::{Bound, ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -74,6 +75,8 @@ struct Parts {
     spans: Vec<KeySpan>,
     /// Only then can a key have several changes.
     has_puts: bool,
+    /// In the compacted revision, the position of the last delete of each key that the same revision had put.
+    last_deletes: HashMap<Vec<u8>, i64>,
 }
 
 /// An event of a [`LargeRevision`]. Its previous version is read only to encode it.
@@ -172,6 +175,13 @@ impl LargeRevision {
                         continue;
                     }
                 }
+                if parts
+                    .last_deletes
+                    .get(key)
+                    .is_some_and(|last| record.row.sub < *last)
+                {
+                    continue;
+                }
                 let previous = match record.replaced.filter(|_| with_previous && !self.is_oldest) {
                     _ if fields.is_creation(record.row.kind) => None,
                     Some(replaced) if replaced.at.main == self.revision => self.version_before(view, key)?,
@@ -213,13 +223,16 @@ impl LargeRevision {
         }
         let (mut parts, mut rows) = (Parts::default(), self.scan(view, 0..i64::MAX)?);
         while let Some((row_key, row)) = rows.next()? {
-            let (part, row) = (
-                (log_revision(row_key)?.sub / PART_CHANGES) as usize,
-                LogRow::parse(row)?.row,
-            );
+            let part = (log_revision(row_key)?.sub / PART_CHANGES) as usize;
+            let LogRow { replaced, row, .. } = LogRow::parse(row)?;
+            let key = Fields::parse(row.kv)?.key;
             parts.spans.resize_with(part + 1, KeySpan::default);
-            parts.spans[part].add(Fields::parse(row.kv)?.key);
+            parts.spans[part].add(key);
             parts.has_puts |= row.is_live();
+            let replaces_own_put = replaced.is_some_and(|replaced| replaced.at.main == self.revision);
+            if self.is_oldest && replaces_own_put && !row.is_live() {
+                parts.last_deletes.insert(key.to_vec(), row.sub);
+            }
         }
         Ok(known.insert(Arc::new(parts)).clone())
     }

@@ -18,6 +18,12 @@ fn large_requests_are_atomic() {
     assert!(large > 100, "{large}");
 }
 
+/// Fault: a key that the compacted revision deletes, puts and deletes again has two delete events.
+#[test]
+fn only_the_last_delete_in_the_compacted_revision_has_an_event() {
+    assert!(play::<MemoryBackend>(1_799_053_983) > 0);
+}
+
 #[test]
 fn large_requests_on_rocksdb_are_atomic() {
     assert!((0..4).map(play::<RocksDb>).sum::<usize>() > 4);
