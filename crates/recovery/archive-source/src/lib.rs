@@ -2,6 +2,7 @@
 //! `archive` do not know each other. A member and the simulator both connect them with this one.
 
 mod marks;
+mod redaction;
 
 pub use marks::DestinationMarks;
 
@@ -23,7 +24,7 @@ pub fn backup_source(source: &SnapshotSource) -> backup::Source<'_> {
     }
 }
 
-/// Returns the receiver through which a node adds its applied log to `archive`.
+/// Returns the receiver through which a node adds its applied log to `archive`, without the secrets of logins.
 pub fn log_archive(archive: Arc<Archive>) -> Arc<dyn node::LogArchive> {
     Arc::new(AppliedLog(archive))
 }
@@ -32,9 +33,12 @@ struct AppliedLog(Arc<Archive>);
 
 impl node::LogArchive for AppliedLog {
     fn append(&self, entries: &[AppliedEntry], revision: Revision, time_of_day: Duration) {
-        let entries = entries
-            .iter()
-            .map(|entry| (entry.index.0, entry.term.0, entry.command.as_deref()));
+        let redact = |entry: &AppliedEntry| redaction::redact(entry.command.as_ref()?);
+        let logins = Vec::from_iter(entries.iter().map(redact));
+        let entries = entries.iter().zip(&logins).map(|(entry, login)| {
+            let command = login.as_deref().or(entry.command.as_deref());
+            (entry.index.0, entry.term.0, command)
+        });
         self.0.append(entries, revision.0, time_of_day.as_millis() as u64);
     }
 

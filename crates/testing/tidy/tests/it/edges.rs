@@ -44,7 +44,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("storage-example", &["storage"]),
     ("mvcc", &["failpoint", "model", "storage", "seeded-bugs"]),
     ("lease", &["model", "seeded-bugs"]),
-    ("auth", &["model", "seeded-bugs", "support", "x509"]),
+    ("auth", &["lineage", "model", "seeded-bugs", "support", "x509"]),
     ("membership", &["model", "seeded-bugs"]),
     ("founding", &["startup"]),
     ("raft-engine", &["failpoint", "wal", "seeded-bugs", "support"]),
@@ -83,7 +83,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ),
     (
         "archive-source",
-        &["archive", "backup", "model", "node", "startup"],
+        &["archive", "backup", "model", "node", "seeded-bugs", "startup"],
     ),
     // Released paths of the items of startup.
     ("data-dir", &["startup"]),
