@@ -24,6 +24,8 @@ seeded_bugs::declare! {
         SnapshotKeepsAccounts,
         /// After a restart, a JWT for an old password works again.
         StampIgnored,
+        /// After a restore, a JWT with a high auth revision survives a password change.
+        RevisionTrusted,
     }
 }
 

@@ -3,11 +3,12 @@
 //! The claims are etcd's: `username`, `revision`, `exp`. The signature algorithm is the configured one, never the one
 //! named in the token.
 
-use crate::{AuthSnapshot, Error, Identity, keys};
+use crate::{AccountBug, AuthSnapshot, Error, Identity, keys};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use model::Rejection;
 use ring::hmac;
+use seeded_bugs::seeded_bug;
 use serde_json::{Value, json};
 use std::fmt;
 use std::time::Duration;
@@ -144,6 +145,9 @@ impl Jwt {
     }
 
     /// Like [`Jwt::identify`], but returns the current revision for a token that no change has revoked.
+    ///
+    /// A restore reuses auth revisions, so a high one proves nothing. It only decides about a token without a stamp.
+    #[seeded_bug(AccountBug::RevisionTrusted, stamp.filter(..) => _.filter(|_| identity.revision < auth.revision))]
     pub(crate) fn identify_in(
         &self,
         auth: &AuthSnapshot,
@@ -151,15 +155,13 @@ impl Jwt {
         unix_seconds: u64,
     ) -> Option<Identity> {
         let (mut identity, stamp) = self.claims(token, unix_seconds)?;
-        if identity.revision == auth.revision || identity.revision == 0 {
-            return Some(identity);
+        if let Some(stamp) = stamp.filter(|_| identity.revision != 0) {
+            let is_valid = auth.accepts_stamp(identity.principal(), &stamp);
+            identity.revision = auth.revision;
+            return is_valid.then_some(identity);
         }
-        identity.revision = match stamp {
-            Some(stamp) if auth.accepts_stamp(identity.principal(), &stamp) => auth.revision,
-            Some(_) => identity.revision,
-            None => auth.refresh(identity.principal()).revision,
-        };
-        (identity.revision >= auth.revision).then_some(identity)
+        identity.revision = auth.refresh(identity.principal()).revision;
+        (identity.revision == 0 || identity.revision >= auth.revision).then_some(identity)
     }
 
     /// Also returns the password stamp, which the tokens of etcd and of earlier releases lack.

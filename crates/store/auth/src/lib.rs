@@ -31,6 +31,8 @@ pub use error::Error;
 pub use grants::GrantBug;
 pub use password_cache::{Fingerprint, PasswordCache, PasswordCacheBug};
 pub use rows::Row;
+pub use simple::eviction::{EvictionBug, Evictions};
+pub use simple::saved::{Moment, SavedTokens, SavingBug, UnusableTokens};
 pub use simple::sharing::{Round, SharingBug, TokenSharing};
 pub use snapshot::{AuthSnapshot, Credentials, Principal};
 pub use status_tokens::STATUS_TOKEN_PREFIX;

@@ -1,13 +1,16 @@
-//! Simple tokens: random strings kept in memory.
+//! Simple tokens: random strings, of which members keep a hash.
 
+pub(crate) mod eviction;
+pub(crate) mod saved;
 pub(crate) mod sharing;
 
 use crate::Identity;
+use eviction::{Evictions, IDLE_TOKENS_MAX};
 use model::{LogIndex, Rejection};
 use parking_lot::{Mutex, RwLock};
 use ring::digest::{SHA256, digest};
 use sharing::{Announcement, Knowledge};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -15,9 +18,6 @@ use std::time::Duration;
 
 /// Length of the random prefix before the dot.
 pub(crate) const PREFIX_LEN: usize = 16;
-/// Tokens that no stream holds take some 20 MB at this number. A client that logs in for each request can get there in
-/// seconds.
-const IDLE_TOKENS_MAX: usize = 100_000;
 /// A prefix, a dot and a log index are shorter.
 const TOKEN_LEN_MAX: usize = 64;
 
@@ -35,6 +35,10 @@ struct Table {
     /// By the log index in their text. Boxed, because ascending keys leave the nodes of the tree half empty.
     tokens: BTreeMap<u64, Box<Token>>,
     knowledge: Knowledge,
+    /// The number of tokens that were ever added.
+    insertions: u64,
+    /// Those that have not been reported.
+    evictions: Option<Evictions>,
 }
 
 struct Token {
@@ -46,6 +50,8 @@ struct Token {
     /// Expiry time in milliseconds of the caller's clock; [`UNSET`] until the first call with a clock, because apply
     /// has none.
     deadline: AtomicU64,
+    /// The deadline at the first sweep, and [`UNSET`] until then.
+    first_deadline: AtomicU64,
     announcement: Announcement,
     /// It may have expired or been revoked without this member's knowledge, and is not accepted until others were asked.
     is_doubted: bool,
@@ -60,6 +66,7 @@ impl Token {
             digest,
             prefix: OnceLock::new(),
             deadline: AtomicU64::new(deadline),
+            first_deadline: AtomicU64::new(UNSET),
             announcement: Announcement::default(),
             is_doubted: false,
         })
@@ -98,31 +105,8 @@ impl Table {
         if self.tokens.len() >= IDLE_TOKENS_MAX + held.len() {
             self.evict(held);
         }
+        self.insertions += 1;
         self.tokens.insert(index, token);
-    }
-
-    /// Removes a quarter of the tokens that no stream holds: the least recently used ones of the users that have most.
-    fn evict(&mut self, held: &HashMap<String, usize>) {
-        let held: HashSet<u64> = held
-            .keys()
-            .filter_map(|token| Some(self.find(token)?.0))
-            .collect();
-        let mut users: HashMap<&str, Vec<(u64, u64)>> = HashMap::new();
-        for (index, token) in self.tokens.iter().filter(|(index, _)| !held.contains(*index)) {
-            users
-                .entry(&token.user)
-                .or_default()
-                .push((token.deadline.load(Ordering::Relaxed), *index));
-        }
-        let mut ranked: Vec<(usize, u64)> = Vec::new();
-        for mut own in users.into_values() {
-            own.sort_unstable();
-            ranked.extend(own.into_iter().rev().map(|(_, index)| index).enumerate());
-        }
-        ranked.sort_unstable();
-        for (_, index) in &ranked[ranked.len() / 4 * 3..] {
-            self.tokens.remove(index);
-        }
     }
 }
 
@@ -209,12 +193,22 @@ impl SimpleTokens {
                     token
                         .deadline
                         .compare_exchange(UNSET, deadline, Ordering::Relaxed, Ordering::Relaxed);
+                if token.first_deadline.load(Ordering::Relaxed) == UNSET {
+                    let first = token.deadline.load(Ordering::Relaxed);
+                    token.first_deadline.store(first, Ordering::Relaxed);
+                }
             }
             table.tokens.values().any(|token| token.is_due(now))
         };
         if any_expired {
             self.table.write().tokens.retain(|_, token| !token.is_due(now));
         }
+    }
+
+    pub(crate) fn take_evictions(&self) -> Option<Evictions> {
+        // Most calls need no write lock, which would hold up requests.
+        self.table.read().evictions.as_ref()?;
+        self.table.write().evictions.take()
     }
 
     /// `revision` is the auth revision after the change that revokes the tokens.

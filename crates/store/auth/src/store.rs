@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// Users, roles and whether authentication is enabled: the same on every member at the same applied index.
 ///
-/// Tokens are not part of the replicated state. Members keep them in memory, and tell each other which are in use.
+/// Tokens are not part of the replicated state. Each member keeps its own, and tells the others which are in use.
 /// This type only creates and invalidates them.
 #[derive(Debug)]
 pub struct AuthStore {

@@ -3,7 +3,7 @@
 use crate::jwt::Jwt;
 use crate::simple::{self, PREFIX_LEN, SimpleTokens};
 use crate::status_tokens::{Lifetime, StatusTokens};
-use crate::{AuthSnapshot, Error, PasswordCache, Principal};
+use crate::{AuthSnapshot, Error, Evictions, PasswordCache, Principal};
 use model::{LogIndex, Rejection};
 use std::sync::Arc;
 use std::time::Duration;
@@ -200,6 +200,17 @@ impl Tokens {
         }
     }
 
+    /// Returns whether a JWT names a later auth revision than `auth`. It is then either from before a restore, or for a
+    /// password that this member has yet to learn of.
+    #[doc(hidden)]
+    pub fn is_ahead_of(&self, auth: &AuthSnapshot, token: &str, unix_seconds: u64) -> bool {
+        let Kind::Jwt(jwt) = &self.kind else {
+            return false;
+        };
+        let identity = jwt.identify(token, unix_seconds);
+        identity.is_ok_and(|identity| identity.revision > auth.revision)
+    }
+
     /// Like [`Tokens::sign`], but ties the JWT to the password that the user has in `auth`.
     #[doc(hidden)]
     pub fn sign_in(
@@ -250,6 +261,12 @@ impl Tokens {
         if let Kind::Simple(tokens) = &self.kind {
             tokens.remove_expired(now);
         }
+    }
+
+    /// Returns the simple tokens that were evicted since the last call.
+    #[doc(hidden)]
+    pub fn take_evictions(&self) -> Option<Evictions> {
+        self.simple()?.take_evictions()
     }
 
     /// Creates a simple token; returns an empty string for other types.

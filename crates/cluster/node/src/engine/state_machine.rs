@@ -105,7 +105,11 @@ impl NodeStateMachine {
         };
         // After a clean stop this entry would not be applied again, so it must have no effect outside the store.
         let is_replayed = index.0 <= self.recovered.0 && term.0 <= self.recovered.1;
-        if is_replayed && let Request::Authenticate(login) = &mut command.request {
+        // A member that shares its tokens judges such a login by the ones that it has saved.
+        if is_replayed
+            && self.node.token_exchange.is_none()
+            && let Request::Authenticate(login) = &mut command.request
+        {
             login.simple_token.clear();
         }
         // Readers load permissions and keys separately, and one of the two is published first. Committing a permission

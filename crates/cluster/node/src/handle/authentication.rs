@@ -150,6 +150,10 @@ impl Handle {
             }
         }
         let Some(exchange) = &self.node.token_exchange else {
+            if let Some(result) = self.identify_if_sure(token) {
+                return result;
+            }
+            Box::pin(self.node.read_barrier()).await?;
             return self.identify_applied(token);
         };
         let asking = async {
@@ -170,13 +174,22 @@ impl Handle {
     /// Returns `None` instead of rejecting a token about which the other members have yet to be asked.
     fn identify_if_sure(&self, token: &str) -> Option<Result<Caller>> {
         let result = self.identify_applied(token);
-        let Some(exchange) = self.node.token_exchange.as_ref().filter(|_| result.is_err()) else {
+        if result.is_ok() {
             return Some(result);
+        }
+        let is_unsure = match &self.node.token_exchange {
+            Some(exchange) => {
+                self.leader().is_some() && exchange.sharing.is_unsure(token, self.node.clock.now())
+            }
+            None => {
+                let time_of_day = self.node.clock.time_of_day().as_secs();
+                self.tokens().is_ahead_of(&self.auth(), token, time_of_day)
+            }
         };
-        if self.leader().is_some() && exchange.sharing.is_unsure(token, self.node.clock.now()) {
+        if is_unsure {
             return None;
         }
-        // A round may have ended since the first look.
+        // This member may have learned of the token since the first look.
         Some(self.identify_applied(token))
     }
 

@@ -37,6 +37,14 @@ impl Job for Flush {
         let node = &self.node;
         let has_replaced = node.store.remove_replaced(now);
         node.options.tokens.remove_expired(now);
+        if let Some(evicted) = node.options.tokens.take_evictions() {
+            tracing::warn!(
+                user = ?evicted.user,
+                evicted = evicted.tokens,
+                reused = evicted.reused,
+                "too many auth tokens; evicted those of the users that have most. Clients should log in once and keep their token"
+            );
+        }
         let next_check = match has_replaced || node.state.auth().is_enabled() {
             true => now + INTERVAL,
             false => NEVER,

@@ -2,6 +2,7 @@
 
 use super::Stop;
 use crate::error::fault;
+use crate::logins::token_file;
 use crate::state::inner::NodeInner;
 use model::{MemberId, Rejection};
 use std::sync::Arc;
@@ -35,6 +36,7 @@ impl NodeInner {
         let jobs_stopped = self.clock.now();
         // Streams may have been opened since the background work was stopped.
         self.hub.close();
+        token_file::save_at_stop(self).await;
 
         let is_applied = has_engine_stopped && !self.notifiers.backlog.is_left();
         let node = self.clone();

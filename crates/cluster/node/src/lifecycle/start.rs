@@ -5,6 +5,7 @@ use crate::engine::observer::RaftObserver;
 use crate::engine::state_machine::{NodeStateMachine, raises_revision};
 use crate::error::{error_chain, fault};
 use crate::integrity::snapshots::VerifyingTransport;
+use crate::logins::token_file;
 use crate::metrics::collector::NodeCollector;
 use crate::state::inner::NodeInner;
 use crate::state::shared::Shared;
@@ -53,6 +54,7 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     }
     log.rewind_to(&machine)?;
     if options.force_new_cluster {
+        token_file::discard(&options.data_dir).map_err(fault("saved auth tokens"))?;
         log = log.force_new_cluster(&options, &data_dir, &machine)?;
         log.rewind_to(&machine)?;
     }
@@ -61,6 +63,7 @@ pub(crate) fn assemble(options: Options) -> Result<(Arc<Shared>, raft_engine::En
     let store = ActiveStore::new(backend, held);
     let node = Shared::new(options, (log.member, log.cluster), state, store).map_err(fault("metrics"))?;
     node.load_lease_times(machine.applied().index.0);
+    token_file::load(&node, machine.applied().index, &log.recovered.entries);
     let node = Arc::new(node);
     node.integrity.log_reader.get_or_init(|| log.wal.reader());
     let last = log

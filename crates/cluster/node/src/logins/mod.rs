@@ -3,3 +3,4 @@
 pub(crate) mod overtaken_writes;
 pub(crate) mod state;
 pub(crate) mod token_exchange;
+pub(crate) mod token_file;

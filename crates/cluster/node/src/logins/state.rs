@@ -1,9 +1,10 @@
 //! What the tasks of this module share with the apply thread and with requests.
 
 use crate::Options;
-use auth::TokenSharing;
+use auth::{SavedTokens, TokenSharing};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// Entries that wait for their second proposal, because the apply thread must not propose. Each has a waiting caller.
@@ -15,6 +16,9 @@ pub(crate) struct OvertakenWrites {
 
 pub(crate) struct TokenExchange {
     pub(crate) sharing: TokenSharing,
+    pub(super) saved: SavedTokens,
+    /// Locked while the file of `saved` is written. Has whether the last write failed.
+    pub(super) writing: Arc<tokio::sync::Mutex<bool>>,
     /// Starts the next round early.
     pub(crate) wanted: Notify,
     /// Tells waiting clients that a page has arrived, or that a round has ended.
@@ -26,8 +30,11 @@ impl TokenExchange {
         if !options.peers.can_share_tokens() {
             return None;
         }
+        let sharing = TokenSharing::new(&options.tokens, options.environment.random() as u64)?;
         Some(TokenExchange {
-            sharing: TokenSharing::new(&options.tokens, options.environment.random() as u64)?,
+            saved: SavedTokens::new(&sharing),
+            writing: Arc::default(),
+            sharing,
             wanted: Notify::new(),
             progress: Notify::new(),
         })

@@ -1,6 +1,7 @@
 //! Runs the rounds of [`auth::TokenSharing`] over the network.
 
 use super::state::TokenExchange;
+use super::token_file;
 use crate::Result;
 use crate::state::inner::NodeInner;
 use crate::state::shared::Shared;
@@ -31,6 +32,10 @@ pub(crate) async fn respond(node: &NodeInner, request: TokensRequest) -> Result<
     let caught_up = timeout(node.token_timeout(), node.wait_applied(request.applied_index)).await;
     caught_up.unwrap_or(Err(model::Rejection::Timeout))?;
     let applied = node.applied_index.get();
+    // The other member has caught up, and so has this one. It would take a list without the saved tokens as complete.
+    if exchange.saved.can_recover_at(applied) {
+        token_file::recover(node, exchange);
+    }
     let auth_revision = node.state.auth().revision();
     Ok(exchange
         .sharing
@@ -52,6 +57,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
                 continue;
             }
             run_round(&node, exchange).await;
+            token_file::save_if_due(&node, exchange);
             sleep(PAUSE_MIN).await;
             let _ = timeout(exchange.sharing.interval(), exchange.wanted.notified()).await;
         }
@@ -76,6 +82,7 @@ async fn run_round(node: &Arc<NodeInner>, exchange: &TokenExchange) {
     if !is_sole_voter && (node.leader().is_none() || node.read_barrier().await.is_err()) {
         return;
     }
+    token_file::recover(node, exchange);
     let mut round = exchange.sharing.begin(started, node.applied_index.get());
     if is_sole_voter {
         round.note_unsupported();

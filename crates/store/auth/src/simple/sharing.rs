@@ -8,7 +8,8 @@
 //! * The log does not say how old a login is, and a snapshot does not show every revocation. A member that was out of touch
 //!   therefore *doubts* the tokens concerned, and drops them unless another member lists them.
 
-use super::{PREFIX_LEN, SimpleTokens, Token, UNSET, index_of, millis};
+use super::eviction::{EvictionBug, IDLE_TOKENS_MAX};
+use super::{PREFIX_LEN, SimpleTokens, Table, Token, UNSET, index_of, millis};
 use crate::Tokens;
 use bytes::Bytes;
 use model::pb::quorate::tokens as pb;
@@ -24,6 +25,8 @@ const PAGE_BYTES: usize = 256 << 10;
 /// An upper bound for an encoded token without its user's name.
 const TOKEN_BYTES: usize = 64;
 const REVOCATIONS_MAX: usize = 1024;
+/// After this many new tokens, any use of an older one is announced, well before the others would evict it.
+const INSERTIONS_PER_ANNOUNCEMENT: u64 = IDLE_TOKENS_MAX as u64 / 8;
 
 seeded_bugs::declare! {
     /// Bugs that the model of logins in a cluster must find.
@@ -50,6 +53,7 @@ seeded_bugs::declare! {
 pub(super) struct Announcement {
     deadline: u64,
     sequence: u64,
+    insertions: u64,
 }
 
 /// The state of sharing that must change atomically with the tokens.
@@ -57,7 +61,9 @@ pub(super) struct Announcement {
 pub(super) struct Knowledge {
     is_shared: bool,
     in_touch_until: Duration,
-    snapshots: u64,
+    /// The start of the last round, and an index that covers everything that was committed by then.
+    pub(super) caught_up: Option<(Duration, u64)>,
+    pub(super) snapshots: u64,
     /// The number of responses given.
     sequence: u64,
     cursors: HashMap<MemberId, pb::Cursor>,
@@ -99,8 +105,9 @@ impl SimpleTokens {
 
 /// One member's side of the protocol.
 #[doc(hidden)]
+#[derive(Clone)]
 pub struct TokenSharing {
-    tokens: Arc<SimpleTokens>,
+    pub(super) tokens: Arc<SimpleTokens>,
     run: u64,
 }
 
@@ -198,7 +205,9 @@ impl TokenSharing {
             if *deadline == UNSET {
                 *deadline = self.tokens.deadline(now);
             }
-            token.announcement.update(*deadline, now, sequence);
+            token
+                .announcement
+                .update(*deadline, now, sequence, table.insertions);
             if *deadline > now && since.is_none_or(|since| token.announcement.sequence > since.sequence) {
                 bytes += TOKEN_BYTES + token.user.len();
                 response.tokens.push(pb::Token {
@@ -215,6 +224,7 @@ impl TokenSharing {
     /// Begins a round. `applied` must cover everything that was committed at the time `started`.
     pub fn begin(&self, started: Duration, applied: LogIndex) -> Round {
         let mut table = self.tokens.table.write();
+        table.knowledge.caught_up = Some((started, applied.0));
         // A frozen member can draw the round out, and new logins must not wait for that.
         if started < table.knowledge.in_touch_until {
             table.knowledge.in_touch_until = started + IN_TOUCH_FOR.min(self.tokens.ttl);
@@ -242,32 +252,9 @@ impl TokenSharing {
     }
 
     /// Takes in a page, once its `applied_index` is applied here. Returns where the next one begins, if it is needed.
-    #[seeded_bug(SharingBug::ReportCountsAsUse, listed.remaining_ms => u64::MAX)]
-    #[seeded_bug(SharingBug::LateReportAccepted, revoked_at > Some(&page.auth_revision) => false)]
     pub fn receive(&self, round: &mut Round, member: MemberId, page: &pb::TokensResponse) -> Option<u64> {
         let table = &mut *self.tokens.table.write();
-        if page.auth_revision < table.knowledge.revocations_since {
-            return None;
-        }
-        let held = self.tokens.held.lock();
-        let started = millis(round.started);
-        for listed in &page.tokens {
-            let revoked_at = table.knowledge.revocations.get(&listed.user);
-            if revoked_at > Some(&page.auth_revision) {
-                continue;
-            }
-            let digest = listed.digest[..].try_into().ok()?;
-            let deadline = started
-                .saturating_add(listed.remaining_ms)
-                .min(self.tokens.deadline(started));
-            match table.tokens.get_mut(&listed.index) {
-                Some(token) if !token.is_doubted => {
-                    let own = token.deadline.get_mut();
-                    *own = deadline.max(*own);
-                }
-                _ => table.insert(listed.index, Token::new(&listed.user, digest, deadline), &held),
-            }
-        }
+        merge(&self.tokens, table, page, millis(round.started))?;
         let (cursor, unsure_from) = round.pages.entry(member).or_insert((page.cursor, u64::MAX));
         *unsure_from = page.unsure_from_index.min(*unsure_from);
         if page.next_index != 0 {
@@ -301,14 +288,54 @@ impl TokenSharing {
     }
 }
 
+/// Adds the tokens of a page that have not been revoked since, and raises their deadlines. The remaining times count from
+/// `started`. Returns `None` if the page cannot be used.
+#[seeded_bug(SharingBug::ReportCountsAsUse, listed.remaining_ms => u64::MAX)]
+#[seeded_bug(SharingBug::LateReportAccepted, revoked_at > Some(&page.auth_revision) => false)]
+pub(super) fn merge(
+    tokens: &SimpleTokens,
+    table: &mut Table,
+    page: &pb::TokensResponse,
+    started: u64,
+) -> Option<()> {
+    if page.auth_revision < table.knowledge.revocations_since {
+        return None;
+    }
+    let held = tokens.held.lock();
+    for listed in &page.tokens {
+        let revoked_at = table.knowledge.revocations.get(&listed.user);
+        if revoked_at > Some(&page.auth_revision) {
+            continue;
+        }
+        let digest = listed.digest[..].try_into().ok()?;
+        let deadline = started
+            .saturating_add(listed.remaining_ms)
+            .min(tokens.deadline(started));
+        match table.tokens.get_mut(&listed.index) {
+            Some(token) if !token.is_doubted => {
+                let own = token.deadline.get_mut();
+                *own = deadline.max(*own);
+            }
+            _ => table.insert(listed.index, Token::new(&listed.user, digest, deadline), &held),
+        }
+    }
+    Some(())
+}
+
 impl Announcement {
     /// Announces a deadline once it has gained a quarter of the time that the others think is left. A busy token is thus
     /// listed five times per TTL, and any gain is listed before the others let the token expire.
     #[seeded_bug(SharingBug::UseNotAnnounced, if self.sequence != 0 { return; })]
-    fn update(&mut self, deadline: u64, now: u64, sequence: u64) {
+    #[seeded_bug(EvictionBug::UseAnnouncedLate, insertions - self.insertions => 0)]
+    fn update(&mut self, deadline: u64, now: u64, sequence: u64, insertions: u64) {
         let left = self.deadline.saturating_sub(now + millis(IN_TOUCH_FOR));
-        if deadline.saturating_sub(self.deadline) > left / 4 {
-            *self = Announcement { deadline, sequence };
+        let gain = deadline.saturating_sub(self.deadline);
+        if gain > left / 4 || gain > 0 && insertions - self.insertions > INSERTIONS_PER_ANNOUNCEMENT {
+            *self = Announcement {
+                deadline,
+                sequence,
+                insertions,
+            };
         }
     }
 }

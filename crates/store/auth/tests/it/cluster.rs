@@ -1,33 +1,32 @@
-//! A model of logins in a cluster whose members restart, are partitioned, and catch up from the log or from snapshots.
+//! A model of logins in a cluster whose members restart, are partitioned, and catch up from the log or from snapshots. The
+//! whole cluster can also crash, or be restored.
 //!
-//! The oracle knows only when each token was last accepted, and what the administrator has done.
+//! The oracle knows only when each token was accepted, what the administrator has done, and when the cluster crashed.
 
-use auth::{AccountBug, AuthStore, Principal, SharingBug, TokenSharing, Tokens};
-use bytes::Bytes;
+use crate::cluster_member::{Disk, Entry, Member, TTL, run_round};
+use auth::{AccountBug, Principal, SavingBug, SharingBug};
 use model::pb::etcdserverpb as pb;
 use model::{LogIndex, MemberId, Request, Response};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 use support::SplitMix64;
 
-const TTL: u64 = 40;
 /// Seconds by which the members may disagree about a deadline.
 const SLACK: u64 = 6;
+/// A crash of all members may forget the uses of this many seconds.
+const UNSAVED: u64 = 4;
 const USERS: [&str; 3] = ["a", "b", "c"];
-
-struct Member {
-    store: AuthStore,
-    sharing: Option<TokenSharing>,
-    rows: BTreeMap<Bytes, Bytes>,
-    applied: usize,
-}
 
 struct Login {
     user: &'static str,
+    password: String,
     token: String,
-    revision: u64,
+    /// The auth revision of the streams that the client opened at its login. A restore ends them.
+    revision: Option<u64>,
+    issued: u64,
     used: u64,
+    /// The times of the login and of the later uses that the cluster must remember.
+    remembered: Vec<u64>,
     /// The client stops using its token at this time.
     busy_until: u64,
     is_revoked: bool,
@@ -38,38 +37,13 @@ struct World {
     kind: String,
     random: SplitMix64,
     now: u64,
-    log: Vec<Request>,
+    founding: u128,
+    log: Vec<Entry>,
     members: Vec<Member>,
     away: Option<usize>,
     logins: Vec<Login>,
-}
-
-impl Member {
-    fn start(kind: &str, rows: BTreeMap<Bytes, Bytes>, applied: usize, run: u64) -> Member {
-        let tokens = Arc::new(Tokens::open(kind, Duration::from_secs(TTL)).unwrap());
-        Member {
-            sharing: TokenSharing::new(&tokens, run),
-            store: AuthStore::load(rows.clone(), tokens).unwrap(),
-            rows,
-            applied,
-        }
-    }
-
-    fn apply(&mut self, request: &Request, now: Duration) -> Response {
-        self.applied += 1;
-        let (index, mut rows) = (LogIndex(self.applied as u64), Vec::new());
-        let response = self.store.apply(request, index, &mut rows).unwrap().unwrap();
-        for row in rows {
-            match row.value {
-                Some(value) => self.rows.insert(row.key, value),
-                None => self.rows.remove(&row.key),
-            };
-        }
-        if let (Request::Authenticate(_), Some(sharing)) = (request, &self.sharing) {
-            sharing.note_login(index, now);
-        }
-        response
-    }
+    passwords: BTreeMap<&'static str, String>,
+    backup: Option<(Disk, BTreeMap<&'static str, String>)>,
 }
 
 impl World {
@@ -87,25 +61,32 @@ impl World {
     }
 
     fn commit(&mut self, request: Request) -> Response {
-        let now = self.time();
+        let (now, term) = (self.time(), self.founding as u64);
+        let entry = Entry { term, request };
         let mut responses = Vec::from_iter(
             self.present()
                 .into_iter()
-                .map(|at| self.members[at].apply(&request, now)),
+                .map(|at| self.members[at].apply(&entry, now)),
         );
-        self.log.push(request);
+        self.log.push(entry);
         responses.remove(0)
     }
 
     /// Valid base64, and different each time like a salted hash.
     fn hash(&self) -> String {
-        format!("{:08}", self.log.len())
+        format!("{:02}{:06}", self.founding, self.log.len())
     }
 
-    fn add_user(&mut self, name: &str) {
+    fn new_password(&mut self, user: &'static str) -> String {
+        self.passwords.insert(user, self.hash());
+        self.hash()
+    }
+
+    fn add_user(&mut self, name: &'static str) {
+        let hashed_password = self.new_password(name);
         self.commit(Request::AuthUserAdd(pb::AuthUserAddRequest {
             name: name.into(),
-            hashed_password: self.hash(),
+            hashed_password,
             ..Default::default()
         }));
     }
@@ -126,8 +107,11 @@ impl World {
         self.logins.push(Login {
             user,
             token: signed.map_or(response.token, Result::unwrap),
-            revision: store.snapshot().revision(),
+            password: self.passwords[user].clone(),
+            revision: Some(store.snapshot().revision()),
+            issued: self.now,
             used: self.now,
+            remembered: vec![self.now],
             busy_until: self.now + self.random.below(3) * 2 * TTL,
             is_revoked: false,
             is_deleted: false,
@@ -138,13 +122,16 @@ impl World {
         let user = USERS[self.random.below(3) as usize];
         let action = self.random.below(12);
         match action {
-            0 | 1 => drop(self.commit(Request::AuthUserChangePassword(
-                pb::AuthUserChangePasswordRequest {
-                    name: user.into(),
-                    hashed_password: self.hash(),
-                    ..Default::default()
-                },
-            ))),
+            0 | 1 => {
+                let hashed_password = self.new_password(user);
+                self.commit(Request::AuthUserChangePassword(
+                    pb::AuthUserChangePasswordRequest {
+                        name: user.into(),
+                        hashed_password,
+                        ..Default::default()
+                    },
+                ));
+            }
             2 => {
                 self.commit(Request::AuthUserDelete(pb::AuthUserDeleteRequest {
                     name: user.into(),
@@ -171,58 +158,110 @@ impl World {
     }
 
     /// The administrator can act while the last response is on its way.
-    fn run_round(&mut self, at: usize, is_overtaken: bool) -> Option<()> {
-        let applied = LogIndex(self.log.len() as u64);
-        let mut round = self.members[at].sharing.as_ref()?.begin(self.time(), applied);
-        let mut pages = Vec::new();
-        for other in self.present().into_iter().filter(|other| *other != at) {
-            let (id, source) = (MemberId(other as u64), &self.members[other]);
-            let request = self.members[at].sharing.as_ref()?.request(&round, id, 0);
-            let revision = source.store.snapshot().revision();
-            pages.push((
-                id,
-                source
-                    .sharing
-                    .as_ref()?
-                    .respond(&request, applied, revision, self.time()),
-            ));
-        }
+    fn run_round(&mut self, at: usize, is_overtaken: bool) {
+        let (present, now) = (self.present(), self.time());
+        let Some(responses) = run_round(&self.members, at, &present, now) else {
+            return;
+        };
         if is_overtaken {
             self.administer();
         }
-        let sharing = self.members[at].sharing.as_ref()?;
-        for (id, page) in pages {
-            assert_eq!(sharing.receive(&mut round, id, &page), None);
-        }
-        sharing.finish(&round);
-        Some(())
+        responses.deliver(&self.members[at]);
+    }
+
+    fn start(&mut self, at: usize, disk: Disk) {
+        let (run, now) = (self.random.below(1 << 40), self.time());
+        self.members[at] = Member::start(&self.kind, disk, self.founding, &self.log, run, now);
     }
 
     fn restart(&mut self, at: usize) {
-        let old = &self.members[at];
-        self.members[at] = Member::start(
-            &self.kind,
-            old.rows.clone(),
-            old.applied,
-            self.random.below(1 << 40),
-        );
+        let (now, member) = (self.time(), &mut self.members[at]);
+        let disk = if self.random.one_in(2) {
+            member.stop(now)
+        } else {
+            member.crash()
+        };
+        self.start(at, disk);
     }
 
     fn come_back(&mut self, at: usize) {
         if self.random.one_in(2) {
             self.restart(at);
         }
-        let (rows, now) = (self.members[self.present()[0]].rows.clone(), self.time());
+        let (state, now) = (self.members[self.present()[0]].state.clone(), self.time());
         let member = &mut self.members[at];
         if self.random.one_in(2) {
-            let newer = AuthStore::load(rows.clone(), member.store.tokens().clone());
-            member.store.restore(newer.unwrap());
-            (member.rows, member.applied) = (rows, self.log.len());
+            member.install(state);
         }
-        for request in &self.log[member.applied..] {
-            member.apply(request, now);
+        for entry in &self.log[member.state.applied..] {
+            member.apply(entry, now);
         }
         self.away = None;
+    }
+
+    fn last_changes(&mut self) {
+        for _ in 0..self.random.below(6) {
+            match self.random.below(3) {
+                0 => self.log_in(),
+                _ => self.administer(),
+            }
+        }
+    }
+
+    /// Stops all members at once, before they can save or share the latest changes.
+    fn outage(&mut self) {
+        // Members without tokens leave their disks alone, so a crash may forget the logins of its very second.
+        let is_quiet = self.logins.iter().all(|login| login.issued + TTL / 4 < self.now);
+        self.last_changes();
+        let (now, crashes) = (self.time(), self.random.percent(75));
+        let flushes = self.random.one_in(2);
+        let truncates = flushes && self.random.one_in(3);
+        let disks = Vec::from_iter(self.members.iter_mut().map(|member| {
+            if flushes {
+                member.flush(truncates);
+            }
+            if crashes { member.crash() } else { member.stop(now) }
+        }));
+        for login in self.logins.iter_mut().filter(|_| crashes) {
+            let is_saved = |time: &u64| *time == login.issued && !is_quiet || time + UNSAVED <= self.now;
+            login.remembered.retain(|time| is_saved(time) && !truncates);
+        }
+        self.now += self
+            .random
+            .pick(&[0, 1, TTL / 4, TTL / 4, TTL - 5, TTL + SLACK + 1]);
+        for (at, disk) in disks.into_iter().enumerate() {
+            self.start(at, disk);
+        }
+    }
+
+    /// Leaves each member's saved tokens in place, although a real restore removes them with the rest of its directory.
+    fn restore(&mut self) {
+        if self.backup.is_none() || self.random.one_in(3) {
+            self.back_up();
+        }
+        let (backup, passwords) = self.backup.take().unwrap();
+        self.last_changes();
+        self.log.truncate(backup.store.applied);
+        (self.founding, self.passwords, self.away) = (self.founding + 1, passwords, None);
+        for at in 0..3 {
+            let tokens = self.members[at].crash().tokens;
+            self.start(
+                at,
+                Disk {
+                    tokens,
+                    ..backup.clone()
+                },
+            );
+        }
+        for login in &mut self.logins {
+            login.is_revoked = self.kind == "simple" || login.password != self.passwords[login.user];
+            login.revision = None;
+        }
+    }
+
+    fn back_up(&mut self) {
+        let at = self.any_member();
+        self.backup = Some((self.members[at].snapshot(), self.passwords.clone()));
     }
 
     fn use_token(&mut self, number: usize, at: usize) -> Result<(), &'static str> {
@@ -232,33 +271,38 @@ impl World {
         let identity = store.tokens().identify_in(auth, &login.token, now, 0);
         let works = identity
             .is_ok_and(|found| found.user == login.user && auth.require_user(found.principal()).is_ok());
-        let idle = if self.kind == "simple" {
-            self.now - login.used
+        let (idle, is_remembered) = if self.kind == "simple" {
+            let is_recent = |time: &u64| self.now - time < TTL / 2;
+            (
+                self.now - login.used,
+                login.remembered.last().is_some_and(is_recent),
+            )
         } else {
-            0
+            (0, true)
         };
         if works {
             login.used = self.now;
+            login.remembered.push(self.now);
         }
-        let earlier = Principal {
+        let earlier = login.revision.map(|revision| Principal {
             user: login.user,
-            revision: login.revision,
-        };
+            revision,
+        });
         // A snapshot does not show that authentication was off for a while.
         let has_old_password = login.is_revoked && self.kind != "simple";
         let rules = [
             (works && login.is_revoked, "a revoked token works"),
             (works && idle > TTL + SLACK, "an expired token works"),
             (
-                !works && !login.is_revoked && idle < TTL / 2,
+                !works && !login.is_revoked && is_remembered,
                 "a token in use is rejected",
             ),
             (
-                login.is_deleted && auth.has_same_user(earlier),
+                login.is_deleted && earlier.is_some_and(|it| auth.has_same_user(it)),
                 "a stream outlives its user",
             ),
             (
-                has_old_password && auth.has_same_credentials(earlier),
+                has_old_password && earlier.is_some_and(|it| auth.has_same_credentials(it)),
                 "a request outlives its password",
             ),
         ];
@@ -271,13 +315,20 @@ impl World {
     fn pass_a_second(&mut self) -> Result<(), &'static str> {
         self.now += 1;
         let member = self.any_member();
+        // Without logins and changes, only the use of tokens makes the members save them.
+        let is_calm = self.now % 200 >= 130;
         match (self.random.below(60), self.away) {
+            (0..27, _) if is_calm => {}
             (0..15, _) => self.log_in(),
             (15..18, _) => self.administer(),
-            (18..21, _) => drop(self.run_round(member, true)),
+            (18..21, _) => self.run_round(member, true),
             (21, Some(away)) => self.come_back(away),
             (22 | 23, None) => self.away = Some(member),
             (24..27, None) => self.restart(member),
+            (27, _) => self.outage(),
+            (28, _) => self.members[member].flush(true),
+            (29, _) => self.back_up(),
+            (30, _) if self.random.one_in(2) => self.restore(),
             _ => {}
         }
         self.exchange();
@@ -301,6 +352,8 @@ impl World {
         for at in self.present() {
             self.run_round(at, false);
         }
+        let now = self.time();
+        self.members.iter_mut().for_each(|member| member.save_if_due(now));
     }
 }
 
@@ -313,10 +366,15 @@ fn world(seed: u64) -> World {
         _ => "simple".to_owned(),
     };
     let mut world = World {
-        members: Vec::from_iter((0..3).map(|run| Member::start(&kind, BTreeMap::new(), 0, run))),
+        members: Vec::from_iter(
+            (0..3).map(|run| Member::start(&kind, Disk::default(), 1, &[], run, Duration::ZERO)),
+        ),
         kind,
         random: SplitMix64(seed),
         now: 0,
+        founding: 1,
+        passwords: BTreeMap::new(),
+        backup: None,
         log: Vec::new(),
         away: None,
         logins: Vec::new(),
@@ -331,13 +389,13 @@ fn world(seed: u64) -> World {
         role,
     }));
     world.commit(Request::AuthEnable(Default::default()));
+    world.exchange();
     world
 }
 
 /// An idle token is used once, at a restarted member that the others have not asked yet.
 fn single_use_after_a_restart() -> Result<(), &'static str> {
     let mut world = world(0);
-    world.exchange();
     world.log_in();
     for second in 0..TTL + SLACK {
         world.now = second;
@@ -355,7 +413,7 @@ fn violation() -> Option<String> {
     if let Err(rule) = single_use_after_a_restart() {
         return Some(rule.to_owned());
     }
-    support::seeds(0..40).find_map(|seed| {
+    support::seeds(0..160).find_map(|seed| {
         let mut world = world(seed);
         let rule = (0..400).try_for_each(|_| world.pass_a_second()).err()?;
         Some(format!("seed {seed}, second {}: {rule}", world.now))
@@ -372,15 +430,15 @@ fn is_detected() -> bool {
 }
 
 seeded_bugs::test_detection!(the_model_finds_bugs_in_sharing, SharingBug, is_detected);
+seeded_bugs::test_detection!(the_model_finds_bugs_in_saving, SavingBug, is_detected);
 seeded_bugs::test_detection!(the_model_finds_bugs_in_accounts, AccountBug, is_detected);
 
 #[test]
 fn a_restarted_member_gets_many_tokens_in_pages() {
     let mut world = world(0);
-    world.exchange();
     (0..10_000).for_each(|_| world.log_in());
     world.restart(0);
-    let [new, source] = [0, 1].map(|at| world.members[at].sharing.as_ref().unwrap());
+    let [new, source] = [0, 1].map(|at| world.members[at].sharing());
     let (applied, id) = (LogIndex(world.log.len() as u64), MemberId(1));
     let mut round = new.begin(world.time(), applied);
     let pages = std::iter::successors(Some(0), |from| {
@@ -392,4 +450,37 @@ fn a_restarted_member_gets_many_tokens_in_pages() {
         (0..10_000).try_for_each(|number| world.use_token(number, 0)),
         Ok(())
     );
+}
+
+/// Fault: a member believes a part of a damaged file, or a file whose age it cannot tell.
+#[test]
+fn only_a_whole_file_from_the_past_is_believed() {
+    let survives = |change: &dyn Fn(&mut Vec<u8>), restarted_at: u64| {
+        let mut world = world(0);
+        world.now = 100;
+        world.exchange();
+        world.log_in();
+        let now = world.time();
+        let disks = Vec::from_iter(world.members.iter_mut().map(|member| member.stop(now)));
+        world.now = restarted_at;
+        for (at, mut disk) in disks.into_iter().enumerate() {
+            let file = disk.tokens.as_mut().unwrap();
+            let secret = world.logins[0].token.split_once('.').unwrap().0.as_bytes();
+            assert!(!file.windows(secret.len()).any(|part| part == secret));
+            change(file);
+            world.start(at, disk);
+        }
+        world.exchange();
+        let store = &world.members[0].store;
+        store
+            .tokens()
+            .identify(&world.logins[0].token, world.time(), 0, 1)
+            .is_ok()
+    };
+    assert!(survives(&|_| (), 101));
+    assert!(!survives(&|_| (), 99));
+    for at in (0..200).step_by(7) {
+        assert!(!survives(&|file| file[at] ^= 1, 101));
+        assert!(!survives(&|file| file.truncate(at), 101));
+    }
 }

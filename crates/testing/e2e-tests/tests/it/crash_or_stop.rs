@@ -62,6 +62,9 @@ async fn observations(seed: u64, crashes: bool) -> String {
     for _ in 0..40 {
         request(&mut client, &mut random).await;
     }
+    // A member saves its tokens for the first time just after authentication is enabled.
+    let tokens = cluster.members[0].data_dir().join("member/tokens");
+    eventually(Duration::from_secs(60), async || Ok(std::fs::metadata(&tokens)?)).await;
     // Otherwise the size may differ by a 32nd of the quota, because a replay outruns its compactions.
     let is_defragmented = random.one_in(2) && client.defragment().await.is_ok();
     let mut earlier = log_in(&cluster, 0, "first").await.unwrap();

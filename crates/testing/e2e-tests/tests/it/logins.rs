@@ -1,8 +1,10 @@
 //! Tokens of clients that never log in a second time, as jetcd and Node's etcd3 don't for their streams.
 
+use crate::restore::ok;
 use e2e_tests::{Cluster, Member, Setup};
 use prerequisites::needs;
 use serde_json::{Value, json};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -60,6 +62,10 @@ async fn start(flag: &str) -> Cluster {
 async fn restart(member: &mut Member, meanwhile: impl Future) {
     member.stop().await;
     meanwhile.await;
+    restart_stopped(member).await;
+}
+
+async fn restart_stopped(member: &mut Member) {
     member.start();
     let port = member.client_port;
     e2e_tests::eventually(Duration::from_secs(60), || async move {
@@ -82,8 +88,7 @@ async fn a_rolling_restart_keeps_tokens_unless_their_password_changes() {
     ] {
         let mut cluster = start(&format!("--auth-token={kind}")).await;
         let [kept, revoked] = ["root", "ada"].map(|user| log_in(&cluster.members[0], user));
-        let change = json!({ "name": "ada", "password": "another" });
-        assert!(call(&cluster.members[0], "auth/user/changepw", &kept, change)["header"].is_object());
+        change_password(&cluster.members[0], &kept, "ada", "another");
         for member in &mut cluster.members {
             restart(member, async {}).await;
             assert!(accepts(member, &kept) && !accepts(member, &revoked), "{kind}");
@@ -113,4 +118,104 @@ async fn only_a_token_in_use_outlives_its_ttl_on_the_other_members() {
             [true, false]
         );
     }
+}
+
+fn change_password(member: &Member, root: &str, user: &str, password: &str) {
+    let change = json!({ "name": user, "password": password });
+    assert!(call(member, "auth/user/changepw", root, change)["header"].is_object());
+}
+
+async fn wait_until_ready(cluster: &Cluster) {
+    for member in &cluster.members {
+        e2e_tests::eventually(Duration::from_secs(60), async || {
+            anyhow::ensure!(e2e_tests::get(member.client_port, "/readyz").await?.0 == 200);
+            Ok(())
+        })
+        .await;
+    }
+}
+
+async fn wait_until_saved(cluster: &Cluster) {
+    for member in &cluster.members {
+        let file = member.data_dir().join("member/tokens");
+        e2e_tests::eventually(Duration::from_secs(60), async || Ok(std::fs::metadata(&file)?)).await;
+    }
+}
+
+/// Returns whether a file under `directory` contains the secret part of a token.
+fn reveals(directory: &Path, token: &str) -> bool {
+    let (secret, _) = token.split_once('.').unwrap();
+    let grep = Command::new("grep")
+        .args(["-rqF", secret])
+        .arg(directory)
+        .status();
+    match grep.unwrap().code() {
+        Some(code @ (0 | 1)) => code == 0,
+        other => panic!("grep failed with {other:?}"),
+    }
+}
+
+/// The second token is issued, and the third revoked, too late for the members to save that.
+#[needs("curl")]
+#[tokio::test]
+async fn tokens_survive_a_crash_of_all_members_unless_they_are_revoked() {
+    let mut cluster = start("--auth-token=simple").await;
+    let [old, revoked] = ["root", "ada"].map(|user| log_in(&cluster.members[0], user));
+    for crashes in [false, true] {
+        wait_until_saved(&cluster).await;
+        if crashes {
+            change_password(&cluster.members[0], &old, "ada", "secret");
+        }
+        let new = log_in(&cluster.members[1], "root");
+        for member in &mut cluster.members {
+            if crashes {
+                member.kill();
+            } else {
+                member.stop().await;
+            }
+        }
+        cluster.start_all();
+        wait_until_ready(&cluster).await;
+        for member in &cluster.members {
+            let accepted = [&old, &new, &revoked].map(|token| accepts(member, token));
+            assert_eq!(accepted, [true, true, !crashes]);
+            assert!(!reveals(&member.data_dir().join("member/tokens"), &old));
+        }
+    }
+}
+
+#[needs("curl")]
+#[tokio::test]
+async fn a_forced_recovery_drops_all_tokens() {
+    let mut cluster = start("--auth-token=simple").await;
+    let token = log_in(&cluster.members[0], "ada");
+    wait_until_saved(&cluster).await;
+    for member in &mut cluster.members {
+        member.stop().await;
+    }
+    let survivor = &mut cluster.members[0];
+    survivor.replace_flag("force-new-cluster", &["--force-new-cluster".to_owned()]);
+    restart_stopped(survivor).await;
+    assert!(!accepts(survivor, &token) && accepts(survivor, &log_in(survivor, "ada")));
+}
+
+#[needs("curl")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_has_no_token_and_restores_past_its_logins() {
+    let destination = tempfile::TempDir::new().unwrap();
+    let from = destination.path().to_str().unwrap();
+    let cluster = start(&format!("--backup-destination={from}")).await;
+    ok(&["backup", "snapshot", "--from", from, "--wait=2m"]);
+    let member = &cluster.members[0];
+    let token = log_in(member, "root");
+    // In base64, the value is "written after the login".
+    let put = json!({ "key": "YQ==", "value": "d3JpdHRlbiBhZnRlciB0aGUgbG9naW4=" });
+    assert!(call(member, "kv/put", &token, put)["header"].is_object());
+    e2e_tests::eventually(Duration::from_secs(60), async || {
+        anyhow::ensure!(reveals(destination.path(), "written after the login."));
+        Ok(())
+    })
+    .await;
+    assert!(!reveals(destination.path(), &token));
+    ok(&["backup", "verify", "--from", from]);
 }
