@@ -22,6 +22,8 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("seeded-bugs", &["seeded-bugs-macro"]),
     ("seeded-bugs-macro", &[]),
     ("lineage", &["seeded-bugs"]),
+    ("fair-table", &["seeded-bugs"]),
+    ("quoting", &[]),
     ("wal", &["failpoint", "seeded-bugs", "support"]),
     ("storage", &["support"]),
     ("storage-rocksdb", &["storage", "support"]),
@@ -122,13 +124,17 @@ const INTERNAL: &[(&str, &[&str])] = &[
         ],
     ),
     ("watch", &["model", "mvcc", "seeded-bugs"]),
-    ("attribution", &["lease", "model", "mvcc", "seeded-bugs"]),
-    ("timeline", &["model"]),
+    (
+        "attribution",
+        &["fair-table", "lease", "model", "mvcc", "seeded-bugs"],
+    ),
+    ("timeline", &["fair-table", "model"]),
     // lease: the keys of locks.
-    ("console", &["lease", "model", "mvcc"]),
+    ("console", &["quoting", "lease", "model", "mvcc"]),
     (
         "node",
         &[
+            "fair-table",
             "apply",
             "attribution",
             "auth",
@@ -180,11 +186,13 @@ const INTERNAL: &[(&str, &[&str])] = &[
     ("http2", &[]),
     // mvcc: reads are charged while they collect keys.
     ("admission", &["api", "model", "mvcc"]),
-    ("audit", &["admission", "api", "model", "seeded-bugs"]),
+    ("audit", &["quoting", "admission", "api", "model", "seeded-bugs"]),
     // apply: validation of requests. auth, mvcc, watch: types that node returns.
     (
         "gateway",
         &[
+            "fair-table",
+            "quoting",
             "key-file",
             "lineage",
             "restore-prefix",
@@ -232,6 +240,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
     (
         "ctl",
         &[
+            "quoting",
             "client",
             "discovery",
             "model",
@@ -301,7 +310,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "seeded-bugs",
         ],
     ),
-    ("logging", &["support"]),
+    ("logging", &["quoting", "support"]),
     (
         "config",
         &[
