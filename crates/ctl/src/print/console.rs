@@ -7,6 +7,7 @@ use client::pb::mvccpb::event::EventType;
 use client::pb::quorate::console::v1::*;
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, SerializeOptions};
+use quoting::escape;
 use similar::TextDiff;
 use std::fmt::Write;
 use std::time::Duration;
@@ -29,8 +30,7 @@ pub fn json(name: &str, message: &impl Message) -> Result<Vec<u8>> {
     message
         .serialize_with_options(&mut serializer, &options)
         .map_err(Failure::error)?;
-    json.push(b'\n');
-    Ok(json)
+    Ok(json_line(&String::from_utf8_lossy(&json)))
 }
 
 /// Adds one result of [`json`] to another, as a field.
@@ -40,7 +40,11 @@ pub(crate) fn with_field(object: &[u8], name: &str, value: &[u8]) -> Result<Vec<
         name.to_owned(),
         serde_json::from_slice(value).map_err(Failure::error)?,
     );
-    Ok(format!("{}\n", serde_json::Value::Object(object)).into_bytes())
+    Ok(json_line(&serde_json::Value::Object(object).to_string()))
+}
+
+fn json_line(json: &str) -> Vec<u8> {
+    format!("{}\n", quoting::escape_json(json)).into_bytes()
 }
 
 /// Returns text that cannot control the terminal. Keys and values are written by other users.
@@ -93,18 +97,6 @@ pub fn event(event: &ClusterEvent, members: &[MemberOverview]) -> String {
         padded(&member, width.unwrap_or(0)),
         escape(&event.description)
     )
-}
-
-fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        // Bidirectional overrides and isolates would reorder the rest of the line.
-        match c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
-            true => out.extend(c.escape_default()),
-            false => out.push(c),
-        }
-    }
-    out
 }
 
 /// Returns a line per node, with the number and size of its keys.

@@ -7,11 +7,23 @@ use std::io::Write;
 /// Bytes that are recorded of a key or value.
 const BYTES_MAX: usize = 16 << 10;
 
-/// Appends `"name":"text",`.
+/// Appends `"name":"text",`. A long text is cut like a [key](bytes).
 pub(super) fn text(out: &mut Vec<u8>, name: &str, text: &str) {
+    if text.len() > BYTES_MAX {
+        return bytes(out, name, text.as_bytes());
+    }
+    whole_text(out, name, text);
+}
+
+fn whole_text(out: &mut Vec<u8>, name: &str, text: &str) {
     field_name(out, name);
-    // Writing to a vector cannot fail.
-    let _ = serde_json::to_writer(&mut *out, text);
+    if text.bytes().all(|byte| byte < 0x7f) {
+        // Writing to a vector cannot fail.
+        let _ = serde_json::to_writer(&mut *out, text);
+    } else {
+        let json = serde_json::Value::from(text).to_string();
+        out.extend_from_slice(quoting::escape_json(&json).as_bytes());
+    }
     out.push(b',');
 }
 
@@ -34,8 +46,8 @@ pub(super) fn bytes(out: &mut Vec<u8>, name: &str, bytes: &[u8]) {
         Err(_) => None,
     };
     match valid {
-        Some(valid) => text(out, name, valid),
-        None => text(out, &format!("{name}_base64"), &BASE64_STANDARD.encode(kept)),
+        Some(valid) => whole_text(out, name, valid),
+        None => whole_text(out, &format!("{name}_base64"), &BASE64_STANDARD.encode(kept)),
     }
     if kept.len() < bytes.len() {
         number(out, &format!("{name}_bytes"), bytes.len());
@@ -60,6 +72,17 @@ pub(super) fn end(out: &mut Vec<u8>, end: u8) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_are_bounded_and_cannot_control_a_terminal() {
+        let mut out = b"{".to_vec();
+        text(&mut out, "user", &"\u{9b}\u{202e}".repeat(100_000));
+        end(&mut out, b'}');
+        assert!(out.is_ascii() && out.len() < 50_000);
+        let record: serde_json::Value = serde_json::from_slice(&out).unwrap();
+        assert!(record["user"].as_str().unwrap().starts_with("\u{9b}\u{202e}"));
+        assert_eq!(record["user_bytes"], 500_000);
+    }
     use serde_json::Value;
 
     fn encoded(value: &[u8]) -> Value {

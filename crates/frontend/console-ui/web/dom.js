@@ -7,6 +7,9 @@ const SVG = 'http://www.w3.org/2000/svg';
 // Set as properties, because their attributes are only initial values.
 const PROPERTIES = new Set(['value', 'checked', 'selected', 'indeterminate']);
 
+// Characters that reorder the text around them, or control a terminal into which the text is pasted.
+const CONTROLS = /[\u0080-\u009f\u202a-\u202e\u2066-\u2069]/g;
+
 let root;
 let view;
 let current = [];
@@ -21,12 +24,20 @@ export function h(tag, props, ...children) {
   return { tag, props: props ?? {}, key: props?.key, children: normalize(children), node: null };
 }
 
+/**
+ * Returns a text as the page shows it.
+ * @param {string} text
+ */
+export function visible(text) {
+  return text.replace(CONTROLS, (control) => `\\u{${control.charCodeAt(0).toString(16)}}`);
+}
+
 function normalize(children) {
   return children.flat(Infinity).map((child) => {
     if (child?.tag) return child;
     // An empty text keeps the positions of the siblings, so that they keep their elements.
     const text = child === null || child === undefined || typeof child === 'boolean' ? '' : String(child);
-    return { tag: '#text', text, node: null };
+    return { tag: '#text', text: visible(text), node: null };
   });
 }
 

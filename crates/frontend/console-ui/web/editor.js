@@ -1,6 +1,6 @@
 // The text field for a value, with colours and a check of JSON.
 
-import { h, redraw } from './dom.js';
+import { h, redraw, visible } from './dom.js';
 import { jsonError } from './jsoncheck.js';
 import { withLineFeeds, withOriginalEndings } from './lineends.js';
 import { coloured } from './value.js';
@@ -34,7 +34,8 @@ export function textEditor(original, format) {
   function change(next) {
     text = next;
     error = format === 'JSON' ? jsonError(text) : null;
-    const hasColours = (format === 'JSON' || format === 'YAML') && text.length <= COLOURED_MAX;
+    // Escapes would shift the colours against the text of the field.
+    const hasColours = (format === 'JSON' || format === 'YAML') && text.length <= COLOURED_MAX && visible(text) === text;
     colours = hasColours && h('pre', { class: 'mono', 'aria-hidden': 'true' }, coloured(text, format), '\n');
     redraw();
   }

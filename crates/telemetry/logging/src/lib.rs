@@ -24,6 +24,9 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 /// Longest wait of [`flush`] for an output that is stuck.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Fields can quote a client, and one line must not fill the queue. This leaves room for a backtrace.
+const FIELD_BYTES_MAX: usize = 16 << 10;
+
 /// The queues of the installed subscriber.
 static QUEUES: OnceLock<Vec<Arc<Queue>>> = OnceLock::new();
 
@@ -253,7 +256,8 @@ impl Visit for Fields {
 }
 
 fn quote(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
+    let json = serde_json::Value::from(quoting::shorten(text, FIELD_BYTES_MAX)).to_string();
+    quoting::escape_json(&json).into_owned()
 }
 
 fn level(level: &Level) -> &'static str {
@@ -317,6 +321,13 @@ fn format_utc(time: Timestamp) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn fields_are_bounded_and_cannot_control_a_terminal() {
+        assert_eq!(quote("é\u{9b}\u{202e}"), r#""é\u009b\u202e""#);
+        let long = quote(&format!("{}: the cause", "x".repeat(1 << 20)));
+        assert!(long.len() < 17_000 && long.ends_with("x: the cause\""));
+    }
 
     #[test]
     fn lines_are_json_objects_in_etcds_format() {
