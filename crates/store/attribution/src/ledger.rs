@@ -4,14 +4,14 @@ use crate::authors::{Authors, SavedAuthor};
 use crate::bugs::LedgerBug;
 use crate::claims::{Claim, Claims, lock_name};
 use crate::leased_version::LeasedVersion;
-use crate::names::KEY_BYTES_MAX;
+use crate::names::{KEY_BYTES_MAX, Party};
 use crate::owners::{Entry, LeaseClient, Owners};
+use fair_table::FairQueue;
 use model::pb::quorate::attribution::v1 as pb;
 use model::pb::quorate::attribution::v1::leased_key_event::Kind;
 use model::{Command, KeyRange, LeaseId, Request, Revision};
 use mvcc::{KeyChange, RevisionChanges};
 use seeded_bugs::seeded_bug;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,9 +61,9 @@ pub struct Ledger {
     authors: Authors,
     owners: Owners,
     claims: Claims,
-    events: VecDeque<Event>,
-    /// Revisions since the last commit in which a lease has ended, in order.
-    revocations: Vec<i64>,
+    events: FairQueue<Party, Event>,
+    /// Revisions since the last commit in which a lease has ended, in order, with the user of that lease.
+    revocations: Vec<(i64, Option<Party>)>,
 }
 
 impl Ledger {
@@ -74,7 +74,7 @@ impl Ledger {
             authors: Authors::new(limits.users, limits.runs),
             owners: Owners::new(limits.owner_bytes),
             claims: Claims::new(limits.claim_bytes),
-            events: VecDeque::new(),
+            events: FairQueue::new(limits.events),
             revocations: Vec::new(),
         }
     }
@@ -97,8 +97,10 @@ impl Ledger {
                 );
             }
             Request::LeaseRevoke(revoke) => {
+                let owner = self.owners.user_of(LeaseId(revoke.id));
                 self.owners.remove(LeaseId(revoke.id));
-                self.revocations.extend(revision.map(|revision| revision.0));
+                self.revocations
+                    .extend(revision.map(|revision| (revision.0, owner)));
                 // Leaders revoke expired leases in the name of root.
                 user = None;
             }
@@ -189,7 +191,7 @@ impl Ledger {
 
     /// Returns the latest arrivals and departures of the wanted keys, newest first, without users and times.
     pub fn events(&self, max: usize, wants: impl Fn(&[u8]) -> bool) -> Vec<pb::LeasedKeyEvent> {
-        let events = self.events.iter().rev().filter_map(|event| {
+        let events = self.events.iter().rev().filter_map(|(_, event)| {
             let (key, value) = event.key_and_value.split_at(event.key_len);
             wants(key).then(|| pb::LeasedKeyEvent {
                 kind: event.kind as i32,
@@ -216,7 +218,7 @@ impl Ledger {
             }
             let kind = match change.kind {
                 model::EventKind::Put => Kind::Detached,
-                _ if self.revocations.binary_search(&revision).is_ok() => Kind::LeaseEnded,
+                _ if self.revocation(revision).is_some() => Kind::LeaseEnded,
                 _ => Kind::Deleted,
             };
             if new.is_none() {
@@ -232,21 +234,34 @@ impl Ledger {
         }
     }
 
+    fn revocation(&self, revision: i64) -> Option<&(i64, Option<Party>)> {
+        let position = self
+            .revocations
+            .binary_search_by_key(&revision, |(revision, _)| *revision);
+        self.revocations.get(position.ok()?)
+    }
+
     fn add_event(&mut self, kind: Kind, revision: i64, kv: &LeasedVersion<'_>, is_claim: bool) {
         // A busy lock would push out all other events. A service instance can be named like a claim, but has a value.
         if kv.key.len() > KEY_BYTES_MAX || (is_claim && kv.value.is_empty()) {
             return;
         }
-        if self.events.len() >= self.limits.events {
-            self.events.pop_front();
-        }
-        self.events.push_back(Event {
-            kind,
-            lease: kv.lease,
-            revision,
-            key_len: kv.key.len(),
-            key_and_value: [kv.key, &kv.value[..kv.value.len().min(VALUE_BYTES_MAX)]].concat(),
-        });
+        let user = match self.revocation(revision) {
+            Some((_, user)) => *user,
+            None => self.owners.user_of(LeaseId(kv.lease)),
+        };
+        // Without a user, the parent of the key tells services apart.
+        let parent = || Party::new(&kv.key[..kv.key.iter().rposition(|byte| *byte == b'/').unwrap_or(0)]);
+        self.events.push(
+            user.unwrap_or_else(parent),
+            Event {
+                kind,
+                lease: kv.lease,
+                revision,
+                key_len: kv.key.len(),
+                key_and_value: [kv.key, &kv.value[..kv.value.len().min(VALUE_BYTES_MAX)]].concat(),
+            },
+        );
     }
 }
 

@@ -4,16 +4,17 @@
 //! nothing while nobody asks, and survives an election.
 
 use crate::bugs::LedgerBug;
-use crate::names::shorten;
+use crate::names::{Party, shorten};
+use fair_table::Shares;
 use model::LeaseId;
 use model::pb::quorate::attribution::v1 as pb;
 use seeded_bugs::seeded_bug;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Memory of an entry and its client apart from the names, in a tree that is half full.
-const ENTRY_BYTES: usize = 192;
+/// Memory of an entry and its client apart from the names, in trees that are half full.
+const ENTRY_BYTES: usize = 224;
 
 /// The sender of a grant, a renewal or a watch.
 pub struct LeaseClient {
@@ -62,6 +63,15 @@ impl LeaseClient {
         }
     }
 
+    fn party(&self) -> Party {
+        let name = if self.user.is_empty() {
+            &self.address
+        } else {
+            &self.user
+        };
+        Party::new(name.as_bytes())
+    }
+
     fn bytes(&self) -> usize {
         ENTRY_BYTES + self.user.len() + self.certificate.len() + self.address.len() + self.library.len()
     }
@@ -74,9 +84,13 @@ pub(crate) struct Entry {
     pub(crate) renewed: bool,
 }
 
-/// When it is full, new leases stay unknown until others end. Eviction would only cycle through the leases.
+/// When it is full, a party with many leases makes room for those with few. Otherwise new leases stay unknown until others
+/// end, because eviction would only cycle through the leases.
 pub(crate) struct Owners {
     entries: BTreeMap<LeaseId, Entry>,
+    by_party: BTreeSet<(Party, LeaseId)>,
+    shares: Shares<Party>,
+    has_users: bool,
     free_bytes: usize,
 }
 
@@ -84,6 +98,9 @@ impl Owners {
     pub(crate) fn new(bytes_max: usize) -> Owners {
         Owners {
             entries: BTreeMap::new(),
+            by_party: BTreeSet::new(),
+            shares: Shares::new(bytes_max),
+            has_users: false,
             free_bytes: bytes_max,
         }
     }
@@ -99,17 +116,45 @@ impl Owners {
             Some(_) => self.remove(id),
             None => {}
         }
-        if let Some(free_bytes) = self.free_bytes.checked_sub(entry.client.bytes())
-            && exists()
-        {
-            self.free_bytes = free_bytes;
+        self.has_users |= !entry.client.user.is_empty();
+        let (party, bytes) = (entry.client.party(), entry.client.bytes());
+        while bytes > self.free_bytes {
+            match self.lease_to_forget(party) {
+                Some(other) => self.remove(other),
+                None => return,
+            }
+        }
+        if exists() {
+            self.free_bytes -= bytes;
+            self.shares.add(&party, bytes);
+            self.by_party.insert((party, id));
             self.entries.insert(id, entry);
         }
     }
 
+    fn lease_to_forget(&self, newcomer: Party) -> Option<LeaseId> {
+        let dominant = self
+            .shares
+            .dominant()
+            .filter(|_| !self.shares.exceeds_share(&newcomer))?;
+        let (_, id) = self.by_party.range((*dominant, LeaseId(i64::MIN))..).next()?;
+        Some(*id)
+    }
+
     pub(crate) fn remove(&mut self, id: LeaseId) {
-        if let Some(entry) = self.entries.remove(&id) {
-            self.free_bytes += entry.client.bytes();
+        if let Some(Entry { client, .. }) = self.entries.remove(&id) {
+            let party = client.party();
+            self.free_bytes += client.bytes();
+            self.shares.remove(&party, client.bytes());
+            self.by_party.remove(&(party, id));
+        }
+    }
+
+    /// Returns the user of a lease, unless users are not in use. Unknown leases share one, because a flood makes its own unknown.
+    pub(crate) fn user_of(&self, id: LeaseId) -> Option<Party> {
+        match self.entries.get(&id) {
+            Some(Entry { client, .. }) => (!client.user.is_empty()).then(|| client.party()),
+            None => self.has_users.then(|| Party::new(b"")),
         }
     }
 

@@ -31,8 +31,12 @@ struct State {
     streak: usize,
     /// New waiters until the canceled ones are removed. No limit of their clients counts them any more.
     until_sweep: usize,
-    waiting: Turns<Option<IpAddr>, Turns<String, VecDeque<oneshot::Sender<Permit>>>>,
+    waiting: ByAddress<ByAddress<ByAddress<ByUser>>>,
 }
+
+/// For sites, subnets and single addresses. With IPv6, one client can have any number of addresses.
+type ByAddress<Q> = Turns<Option<IpAddr>, Q>;
+type ByUser = Turns<String, VecDeque<oneshot::Sender<Permit>>>;
 
 /// Permission to run one check. Dropping it admits the next one.
 pub(crate) struct Permit {
@@ -83,7 +87,11 @@ impl PasswordQueue {
                 left => left - 1,
             };
             let (sender, receiver) = oneshot::channel();
-            let users = state.waiting.source(address);
+            let [subnet, site] = match address {
+                Some(ip) if ip.to_canonical().is_ipv6() => fair_table::networks(ip).map(Some),
+                _ => [address; 2],
+            };
+            let users = state.waiting.source(site).source(subnet).source(address);
             users.source(user.to_owned()).push_back(sender);
             receiver
         };
@@ -257,6 +265,20 @@ mod tests {
             drop(admitted(check).unwrap());
         }
         assert!(admitted(&mut flood[1]).is_some());
+    }
+
+    #[test]
+    fn many_ipv6_addresses_of_one_site_share_a_turn() {
+        let (queue, mut running) = busy();
+        let address = |number| format!("2001:db8:0:{number}::{number}").parse().ok();
+        let mut flood: Vec<Check> = (0..200)
+            .map(|number| wait(&queue, address(number), "root"))
+            .collect();
+        let mut other = wait(&queue, OTHER, "root");
+        running.pop();
+        for check in [&mut flood[0], &mut other] {
+            drop(admitted(check).unwrap());
+        }
     }
 
     #[test]

@@ -302,10 +302,22 @@ impl Ledger {
     fn remove(&mut self, id: u64) -> Option<Entry> {
         let entry = self.connections.remove(&id)?;
         self.reserved -= entry.reserved;
-        if self.closed_calls.len() < CLOSED_CLIENTS_MAX {
-            *self.closed_calls.entry(entry.client).or_default() += entry.activity.take_calls();
-        }
+        self.count_closed_calls(entry.client, entry.activity.take_calls());
         Some(entry)
+    }
+
+    /// Only the busiest clients are shown. In a full table, all counts pay for the quieter half (Misra-Gries), so that many
+    /// quiet addresses cannot hide a busy one.
+    fn count_closed_calls(&mut self, client: Option<IpAddr>, calls: usize) {
+        if self.closed_calls.len() >= CLOSED_CLIENTS_MAX {
+            let mut counts = Vec::from_iter(self.closed_calls.values().copied());
+            let median = *counts.select_nth_unstable(CLOSED_CLIENTS_MAX / 2).1;
+            self.closed_calls.retain(|_, calls| {
+                *calls = calls.saturating_sub(median);
+                *calls > 0
+            });
+        }
+        *self.closed_calls.entry(client).or_default() += calls;
     }
 
     /// Takes everything from a connection and tells it to close.
@@ -323,4 +335,22 @@ impl Ledger {
         self.evicted.insert(id, entry.reserved);
         entry.activity.evict();
     }
+}
+
+#[cfg(test)]
+#[test]
+fn many_quiet_addresses_do_not_hide_a_busy_one() {
+    let (account, busy) = (MemoryAccount::new(1 << 20), Some(IpAddr::from([10, 0, 0, 1])));
+    for number in 0..5000 {
+        let quiet = Some(std::net::Ipv6Addr::from_bits(number).into());
+        for client in [Some(quiet), (number >= 2000).then_some(busy)]
+            .into_iter()
+            .flatten()
+        {
+            account.connect(client).start_call().unwrap();
+        }
+    }
+    let clients = account.take_calls();
+    let found = clients.iter().find(|client| client.address == busy).unwrap();
+    assert!(clients.len() <= CLOSED_CLIENTS_MAX && (2990..=3000).contains(&found.calls));
 }

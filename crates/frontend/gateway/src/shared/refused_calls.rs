@@ -3,7 +3,7 @@
 //! A new connection alone proves nothing: etcd's Go client connects to all its endpoints again and again.
 
 use api::methods::Rpc;
-use std::collections::VecDeque;
+use fair_table::FairQueue;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -52,15 +52,17 @@ impl RefusedCall {
 }
 
 /// The calls that were refused a moment ago, oldest first.
-#[derive(Default)]
-pub(crate) struct RefusedCalls(VecDeque<RefusedCall>);
+pub(crate) struct RefusedCalls(FairQueue<Option<IpAddr>, RefusedCall>);
+
+impl Default for RefusedCalls {
+    fn default() -> RefusedCalls {
+        RefusedCalls(FairQueue::new(CALLS_MAX))
+    }
+}
 
 impl RefusedCalls {
     pub fn add(&mut self, call: CallSignature, now: Instant) {
-        if self.0.len() == CALLS_MAX {
-            self.0.pop_front();
-        }
-        self.0.push_back(RefusedCall { call, time: now });
+        self.0.push(call.address, RefusedCall { call, time: now });
     }
 
     /// Returns whether a call on a connection that was `opened` later repeats a refused one, or `None` if no call from its
@@ -68,11 +70,11 @@ impl RefusedCalls {
     pub fn has_returned(&self, call: &CallSignature, opened: Instant, now: Instant) -> Option<bool> {
         let recent = self
             .0
-            .iter()
+            .of(&call.address)
             .rev()
             .take_while(|refused| now - refused.time <= RETURN_TIME);
         recent
-            .filter(|refused| refused.call.address == call.address && refused.time <= opened)
+            .filter(|refused| refused.time <= opened)
             .map(|refused| refused.is_repeated_by(call, now))
             .max()
     }

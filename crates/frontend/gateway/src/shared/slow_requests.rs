@@ -6,9 +6,9 @@ use api::methods::Rpc;
 use api::status::code_name;
 use bytes::Bytes;
 use console::pb::{SlowRequest, Stage};
+use fair_table::FairQueue;
 use node::RequestStats;
 use parking_lot::Mutex;
-use std::collections::VecDeque;
 use std::fmt::Write;
 use std::time::{Duration, SystemTime};
 use tonic::Code;
@@ -18,21 +18,30 @@ const REQUESTS_MAX: usize = 300;
 /// Bytes that are kept of a key.
 const KEY_BYTES_MAX: usize = 1000;
 
-/// The latest slow requests, the newest first.
-#[derive(Default)]
-pub(crate) struct SlowRequests(Mutex<VecDeque<SlowRequest>>);
+/// The latest slow requests, by user, or without one by address.
+pub(crate) struct SlowRequests(Mutex<FairQueue<String, SlowRequest>>);
+
+impl Default for SlowRequests {
+    fn default() -> SlowRequests {
+        SlowRequests(Mutex::new(FairQueue::new(REQUESTS_MAX)))
+    }
+}
 
 impl SlowRequests {
     fn add(&self, request: SlowRequest) {
-        let mut requests = self.0.lock();
-        requests.truncate(REQUESTS_MAX - 1);
-        requests.push_front(request);
+        let party = if request.user.is_empty() {
+            &request.client
+        } else {
+            &request.user
+        };
+        self.0.lock().push(party.clone(), request);
     }
 
-    /// Returns at most `max` requests that the caller may see.
+    /// Returns at most `max` requests that the caller may see, the newest first.
     pub fn list(&self, max: usize, may_see: impl Fn(&SlowRequest) -> bool) -> Vec<SlowRequest> {
         let requests = self.0.lock();
-        let visible = requests.iter().filter(|request| may_see(request));
+        let newest_first = requests.iter().rev().map(|(_, request)| request);
+        let visible = newest_first.filter(|request| may_see(request));
         visible.take(max).cloned().collect()
     }
 }
@@ -161,6 +170,18 @@ mod tests {
         assert_eq!(limits(2, |_| true), [999, 998]);
         assert_eq!(limits(2, |request| request.limit % 10 == 0), [990, 980]);
         assert_eq!(limits(usize::MAX, |_| true).len(), REQUESTS_MAX);
+    }
+
+    #[test]
+    fn a_busy_user_does_not_push_out_another() {
+        let requests = SlowRequests::default();
+        for user in ["billing"].into_iter().chain(["busy"; 1000]) {
+            requests.add(SlowRequest {
+                user: user.into(),
+                ..Default::default()
+            });
+        }
+        assert_eq!(requests.list(10, |request| request.user == "billing").len(), 1);
     }
 
     #[test]

@@ -287,3 +287,24 @@ fn the_latest_request_wins_whichever_member_reports_it() {
         }
     }
 }
+
+#[test]
+fn a_user_with_many_leases_hides_neither_the_owners_nor_the_events_of_others() {
+    let (mut ledger, mut world) = (Ledger::new(Limits::for_memory(0)), World::default());
+    for id in 1..=20_000 {
+        let user = if id == 15_000 { "billing" } else { "busy" };
+        ledger.applied(
+            &command(user, Request::LeaseGrant(LeaseGrantRequest { id, ttl: 5 })),
+            None,
+        );
+        // The busy user even varies its prefixes.
+        let changes = vec![world.write(&format!("{user}/{id}/key"), Some(id), Kind::Detached)];
+        let revision = Revision(id);
+        ledger.committed(&[Arc::new(RevisionChanges { revision, changes })]);
+    }
+    assert_eq!(
+        ledger.owner(LeaseId(15_000), 1, Duration::ZERO).unwrap().user,
+        "billing"
+    );
+    assert_eq!(ledger.events(10, |key| key.starts_with(b"billing/")).len(), 1);
+}
