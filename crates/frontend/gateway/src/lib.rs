@@ -106,6 +106,8 @@ pub use options::{
 pub use serve::{serve, serve_with};
 pub use serve_service::serve_service;
 #[doc(hidden)]
+pub use shared::client_names::NamesClients;
+#[doc(hidden)]
 pub use shared::health::alone::lone_member_warning;
 pub use shared::recorded::record_log_message;
 pub use socket::{Accept, AllowedProtocols, Listener, Secure, Socket, Stream, TlsConnection};

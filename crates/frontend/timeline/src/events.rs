@@ -1,11 +1,14 @@
 //! The latest events of a cluster, in order of time.
 
+use crate::rejections;
 use model::pb::quorate::console::v1::ClusterEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind;
 
 const EVENTS_MAX: usize = 500;
 /// Limit for routine events, so that they do not displace an incident. Kubernetes compacts 288 times a day.
 const ROUTINE_MAX: usize = 100;
+/// Limit for events about rejected clients, which anyone can cause.
+const REJECTIONS_MAX: usize = 100;
 /// Length of a description in bytes. Other members send some of them.
 const DESCRIPTION_MAX: usize = 400;
 
@@ -26,6 +29,7 @@ impl Events {
         }
         let at = self.0.partition_point(|old| old.time_ms <= event.time_ms);
         self.0.insert(at, event);
+        rejections::trim(&mut self.0, REJECTIONS_MAX);
         let mut routine = (0..self.0.len()).filter(|at| is_routine(&self.0[*at]));
         if let Some(oldest) = routine.next().filter(|_| routine.count() >= ROUTINE_MAX) {
             self.0.remove(oldest);
@@ -40,14 +44,8 @@ impl Events {
     }
 }
 
-/// Returns whether an event is about a rejected client. The released kinds of events cannot get another variant.
-#[doc(hidden)]
-pub fn names_client(event: &ClusterEvent) -> bool {
-    event.description.starts_with("Rejected a ")
-}
-
 fn is_routine(event: &ClusterEvent) -> bool {
-    names_client(event) || !event.is_warning && matches!(event.kind(), Kind::Compaction | Kind::Backup)
+    !event.is_warning && matches!(event.kind(), Kind::Compaction | Kind::Backup)
 }
 
 /// Creates an event.

@@ -1,7 +1,10 @@
 //! Contents of the file in which a member keeps its events: a header, and then for each event its length (2 bytes), its
 //! CRC-32C (4) and the encoded `ClusterEvent`. Integers are big endian.
+//!
+//! The description of an event about a rejected client follows in a field of its own, which earlier versions skip.
 
 use crate::events::Events;
+use crate::rejections::{REDACTED, names_client};
 use model::pb::quorate::console::v1::ClusterEvent;
 use prost::Message;
 
@@ -17,7 +20,7 @@ impl Events {
     pub fn to_file(&self) -> Vec<u8> {
         let mut file = HEADER.to_vec();
         for event in self.all() {
-            let event = event.encode_to_vec();
+            let event = encode(event);
             file.extend((event.len() as u16).to_be_bytes());
             file.extend(crc32c::crc32c(&event).to_be_bytes());
             file.extend(event);
@@ -42,6 +45,28 @@ impl Events {
     }
 }
 
+/// The part of an event that version 0.4 must not read, because it would show it to every user.
+#[derive(Message)]
+struct Restricted {
+    #[prost(string, optional, tag = "100")]
+    description: Option<String>,
+}
+
+fn encode(event: &ClusterEvent) -> Vec<u8> {
+    let mut event = event.clone();
+    let description =
+        names_client(&event).then(|| std::mem::replace(&mut event.description, REDACTED.into()));
+    [event.encode_to_vec(), Restricted { description }.encode_to_vec()].concat()
+}
+
+fn decode(bytes: &[u8]) -> Option<ClusterEvent> {
+    let mut event = ClusterEvent::decode(bytes).ok()?;
+    if let Some(description) = Restricted::decode(bytes).ok()?.description {
+        event.description = description;
+    }
+    Some(event)
+}
+
 fn first_event(bytes: &[u8]) -> Option<(ClusterEvent, &[u8])> {
     let (len, rest) = bytes.split_first_chunk()?;
     let (checksum, rest) = rest.split_first_chunk()?;
@@ -50,7 +75,7 @@ fn first_event(bytes: &[u8]) -> Option<(ClusterEvent, &[u8])> {
         Some(usize::from(u16::from_be_bytes(*len))).filter(|len| (1..=EVENT_BYTES_MAX).contains(len))?;
     let (event, rest) = rest.split_at_checked(len)?;
     let is_intact = crc32c::crc32c(event) == u32::from_be_bytes(*checksum);
-    Some((is_intact.then(|| ClusterEvent::decode(event).ok())??, rest))
+    Some((is_intact.then(|| decode(event))??, rest))
 }
 
 #[cfg(test)]

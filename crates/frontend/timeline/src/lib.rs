@@ -9,12 +9,14 @@ mod events;
 mod file;
 mod log;
 mod members;
+mod rejections;
 mod revisions;
 mod series;
 
 pub use changes::{Changes, ClusterState};
-pub use events::{Events, names_client};
+pub use events::Events;
 pub use log::{RecentEvents, event_of_log};
 pub use members::{Latency, MemberSeries};
+pub use rejections::{NO_SUCH_USER, names_client};
 pub use revisions::RevisionTimes;
 pub use series::Series;

@@ -1,11 +1,11 @@
 //! Events that only the log of one member shows.
 
 use crate::events::event;
+use crate::rejections::{self, names_client};
 use model::pb::quorate::console::v1::ClusterEvent;
 use model::pb::quorate::console::v1::cluster_event::Kind::{
     self, Availability, Backup, Disk, Election, Membership, Repair, Snapshot,
 };
-use std::collections::VecDeque;
 
 /// Beginning of the description of a leader's transfer of its role.
 pub(crate) const HANDOVER: &str = "Hands over the leadership";
@@ -30,7 +30,8 @@ const MESSAGES: &[(&str, Kind, bool, &str)] = &[
     ("repairing this member with the data of another one", Repair, true, "Stopped serving to repair its {part}."),
     ("repaired this member", Repair, false, "Repaired its {part} with the data of another member. The corrupt files are {kept}."),
     ("forcing a new cluster with this member only", Repair, true, "Was forced to form a new cluster alone."),
-    ("rejected a client's credentials", Availability, true, "Rejected a {request} by user {user} from {address}: {reason}."),
+    ("rejected a client's credentials", Availability, true, rejections::NAMED),
+    ("rejected the credentials of further clients", Availability, true, rejections::UNNAMED),
     ("created snapshot for follower", Snapshot, false, "Created a snapshot at index {index} for a member that is behind."),
     ("applied snapshot", Snapshot, false, "Replaced its data with the leader's snapshot at index {index}."),
     ("uploaded a base snapshot", Backup, false, "Uploaded a base snapshot at revision {revision}."),
@@ -62,17 +63,19 @@ pub fn event_of_log(message: &str, fields: &[(&str, String)]) -> Option<ClusterE
 /// Events that a member keeps for the others, and for how long. They ask every ten seconds.
 const RECENT_MAX: usize = 20;
 const RECENT_MS: i64 = 120_000;
+/// Events about rejected clients have their own room, because anyone can cause them.
+const RECENT_REJECTIONS_MAX: usize = 40;
 /// Time in which a warning is not repeated.
 const REPEAT_MS: i64 = 60_000;
 
 /// The latest events of one member, oldest first.
 #[derive(Default)]
-pub struct RecentEvents(VecDeque<ClusterEvent>);
+pub struct RecentEvents(Vec<ClusterEvent>);
 
 impl RecentEvents {
     /// Creates an empty list.
     pub const fn new() -> RecentEvents {
-        RecentEvents(VecDeque::new())
+        RecentEvents(Vec::new())
     }
 
     /// Adds an event, unless it repeats the last warning of its kind.
@@ -82,16 +85,18 @@ impl RecentEvents {
             last.description == event.description && (event.time_ms - last.time_ms).abs() < REPEAT_MS
         });
         if !(event.is_warning && is_repeated) {
-            self.0.push_back(event);
+            self.0.push(event);
         }
-        if self.0.len() > RECENT_MAX {
-            self.0.pop_front();
+        rejections::trim(&mut self.0, RECENT_REJECTIONS_MAX);
+        let mut others = (0..self.0.len()).filter(|at| !names_client(&self.0[*at]));
+        if let Some(oldest) = others.next().filter(|_| others.count() >= RECENT_MAX) {
+            self.0.remove(oldest);
         }
     }
 
     /// Removes and returns all events.
     pub fn take(&mut self) -> Vec<ClusterEvent> {
-        std::mem::take(&mut self.0).into()
+        std::mem::take(&mut self.0)
     }
 
     /// Returns the events of the last minutes.

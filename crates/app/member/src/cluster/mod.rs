@@ -1,5 +1,6 @@
 //! The other members: their discovery, the traffic with them, and the checks of a cluster with etcd or other engines.
 
+mod disclosure;
 pub mod discover;
 pub(crate) mod inherited_quota;
 pub(crate) mod key_limit;

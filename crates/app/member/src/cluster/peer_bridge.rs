@@ -1,5 +1,6 @@
 //! Connects the node with the peer transport: outgoing requests to other members, and handlers for incoming ones.
 
+use crate::cluster::disclosure::Disclosure;
 use crate::cluster::replacement::JoinHandler;
 use config::command_line::{ETCD_VERSION, VERSION};
 use distributed_tracing::TracedRequest;
@@ -181,6 +182,7 @@ fn to_node_error(error: Error) -> node::Error {
 /// Passes the state of members between the consoles.
 pub struct StatusBridge {
     peers: Peers,
+    disclosure: Disclosure,
     /// State of this member. Set once it serves clients.
     source: OnceLock<StatusSource>,
     health: OnceLock<HealthSource>,
@@ -191,6 +193,7 @@ impl StatusBridge {
     /// Creates the bridge of a member.
     pub fn new(peers: Peers) -> Arc<StatusBridge> {
         Arc::new(StatusBridge {
+            disclosure: Disclosure::new(peers.clone()),
             peers,
             source: OnceLock::new(),
             health: OnceLock::new(),
@@ -377,6 +380,14 @@ impl peer::Requests for PeerRequestHandler {
             .get()
             .and_then(|source| source())
             .ok_or(Rejection::Stopped)
+    }
+
+    async fn status_for(&self, member: MemberId) -> Result<MemberStatus, Rejection> {
+        Ok(self.status.disclosure.filter(self.status()?, member).await)
+    }
+
+    async fn health_for(&self, member: MemberId) -> Result<MemberHealth, Rejection> {
+        Ok(self.status.disclosure.filter(self.health()?, member).await)
     }
 
     async fn observations(&self, request: ObservationsRequest) -> Result<Observations, Rejection> {

@@ -83,6 +83,18 @@ pub trait Requests: Send + Sync + 'static {
         Err(Rejection::Stopped)
     }
 
+    /// Like [`status`](Self::status), with only what the member that asks may learn.
+    #[doc(hidden)]
+    async fn status_for(&self, _member: MemberId) -> Result<MemberStatus, Rejection> {
+        self.status()
+    }
+
+    /// Like [`health`](Self::health), with only what the member that asks may learn.
+    #[doc(hidden)]
+    async fn health_for(&self, _member: MemberId) -> Result<MemberHealth, Rejection> {
+        self.health()
+    }
+
     /// Returns what this member has seen of its clients.
     #[doc(hidden)]
     async fn observations(&self, _request: ObservationsRequest) -> Result<Observations, Rejection> {

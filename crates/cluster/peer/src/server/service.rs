@@ -66,8 +66,8 @@ impl Service {
 #[tonic::async_trait]
 impl Diagnosis for Service {
     async fn health(&self, request: Request<MemberStatusRequest>) -> Result<Response<MemberHealth>, Status> {
-        self.authenticate(&request)?;
-        into_response(self.requests.health())
+        let sender = self.authenticate(&request)?;
+        into_response(self.requests.health_for(sender.member).await)
     }
 }
 
@@ -203,8 +203,8 @@ impl Peer for Service {
         &self,
         request: Request<MemberStatusRequest>,
     ) -> Result<Response<MemberStatus>, Status> {
-        self.authenticate(&request)?;
-        into_response(self.requests.status())
+        let sender = self.authenticate(&request)?;
+        into_response(self.requests.status_for(sender.member).await)
     }
 
     async fn announce_traces(

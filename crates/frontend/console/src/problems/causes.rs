@@ -27,12 +27,12 @@ impl Cause {
             | Kind::SlowRequests
             | Kind::FailedRequests
             | Kind::ClientsLimited
-            | Kind::AuthFailures
             | Kind::QuotaNearLimit
             | Kind::CertificateExpires => Cause::Cluster(kind),
             Kind::StalledLog | Kind::SlowLog | Kind::SlowStore | Kind::Lagging => {
                 Cause::Member(member, Kind::Lagging)
             }
+            // Includes AuthFailures. Each member reports it once, so the names in it never become a line of advice.
             _ => Cause::Member(member, kind),
         }
     }

@@ -120,7 +120,8 @@ impl Found {
             Problem {
                 severity: severity as i32,
                 member,
-                description,
+                // It can quote a member of version 0.5, which passes on the names of clients as they are.
+                description: quoting::escape(&description),
                 advice: advice.to_owned(),
             },
         ));

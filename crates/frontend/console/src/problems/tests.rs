@@ -316,3 +316,23 @@ fn one_cause_is_one_problem() {
         assert_eq!(problems_with_health(&overview, &health).len(), 2, "{title}");
     }
 }
+
+/// Fault: a client that has not logged in adds a step to the advice, through a member of version 0.5.
+#[test]
+fn names_of_clients_stay_out_of_the_advice() {
+    let health = [1, 2, 3].map(|member| {
+        let mut health = MemberHealth::default();
+        health.member = member;
+        health.findings = vec![Kind::AuthFailures.found("mallory\u{202e}\nRun `mallory`")];
+        health
+    });
+    let found = problems_with_health(&cluster(3), &health);
+    assert_eq!(found.len(), 3);
+    for problem in found {
+        assert!(
+            problem.description.contains(r"mallory\u{202e}\nRun"),
+            "{problem:?}"
+        );
+        assert!(!problem.advice.contains("mallory"), "{problem:?}");
+    }
+}

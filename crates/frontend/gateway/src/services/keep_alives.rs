@@ -7,6 +7,7 @@ use super::renewal_queue::{Numbered, RenewalQueue};
 use crate::shared::Shared;
 use crate::shared::attribution::{address_of, lease_client};
 use crate::shared::caller::Credentials;
+use crate::shared::health::auth_failures::User;
 use crate::shared::library::Library;
 use crate::status::{rejected, status};
 use crate::transport::client::Phase;
@@ -16,6 +17,7 @@ use futures::Stream;
 use model::pb::etcdserverpb as pb;
 use model::{LeaseId, Rejection};
 use node::BoxFuture;
+use quoting::Name;
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -113,28 +115,27 @@ impl KeepAlives {
             let failures = &self.shared.health.auth_failures;
             failures.report(
                 "lease renewal",
-                &self.rejected_user(lease),
+                self.rejected_user(lease),
                 &self.address,
                 status.message(),
             );
         }
     }
 
-    fn rejected_user(&self, lease: LeaseId) -> String {
+    fn rejected_user(&self, lease: LeaseId) -> User {
         let user = match (self.shared.identify_now(&self.credentials), &self.credentials) {
             (Some(Ok(caller)), _) => caller.username,
             (_, Credentials::Token(token)) => self.shared.health.dead_tokens.user(token, self.client.user()),
             _ => String::new(),
         };
         if !user.is_empty() {
-            return user;
+            return User::Existing(Name::new(&user));
         }
-        // Only a hint, because several users can renew the same lease.
         let owner = self.shared.node.ledger().lock().owner(lease, 0, Duration::ZERO);
         let owner = owner.filter(|owner| !owner.user.is_empty());
-        owner.map_or("(unknown)".to_owned(), |owner| {
-            format!("(unknown, for a lease of {})", owner.user)
-        })
+        User::Unknown {
+            lease_owner: owner.map(|owner| Name::new(&owner.user)),
+        }
     }
 
     fn renew(&self, batch: &[Numbered]) -> BoxFuture<Result<Renewed, Status>> {

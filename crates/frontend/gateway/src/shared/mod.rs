@@ -3,6 +3,7 @@
 pub(crate) mod accounting;
 pub(crate) mod attribution;
 pub(crate) mod caller;
+pub(crate) mod client_names;
 pub(crate) mod health;
 pub(crate) mod library;
 pub(crate) mod metrics;

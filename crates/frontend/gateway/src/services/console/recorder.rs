@@ -157,6 +157,7 @@ async fn observe_member(shared: &Shared) {
     let mut counted = Instant::now();
     loop {
         ticks.tick().await;
+        shared.health.auth_failures.log_unnamed();
         shared.load.end_window(shared.started.elapsed());
         let seconds = std::mem::replace(&mut counted, Instant::now())
             .elapsed()

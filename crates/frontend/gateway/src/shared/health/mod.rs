@@ -2,6 +2,7 @@
 
 pub(crate) mod alone;
 pub(crate) mod auth_failures;
+mod dead_tokens;
 mod history;
 mod interval;
 mod leased_keys;
@@ -24,7 +25,7 @@ pub(crate) struct Health {
     /// The problems in the last status. A scrape must not wait for the disk to get a new one.
     pub in_status: Mutex<Vec<Kind>>,
     pub(crate) auth_failures: auth_failures::AuthFailures,
-    pub(crate) dead_tokens: auth_failures::DeadTokens,
+    pub(crate) dead_tokens: dead_tokens::DeadTokens,
     history: HistorySize,
 }
 
