@@ -1,6 +1,7 @@
 //! Serves another service than a node's behind the same transport, for example that of the gRPC proxy.
 
 use crate::error::Error;
+use crate::messages::{decoded_size, unary};
 use crate::options::Options;
 use crate::socket::Listener;
 use crate::status::rejected;
@@ -105,7 +106,7 @@ impl Connection {
         let body = LimitedBody::new(body, &mut parts.headers, kind, bytes_max, Arc::clone(memory));
         let (body, _request_charge) = match kind {
             Kind::BidiStream => (Body::new(body), None),
-            _ => read_whole(body).await?,
+            _ => read_whole(body, method, memory.limit()).await?,
         };
         let response = (self.service.0)(Request::from_parts(parts, body)).await;
         let mut phase = transport.phase.subscribe();
@@ -128,7 +129,11 @@ impl Connection {
 }
 
 /// Receives a request, and returns its charge, which the service would otherwise drop with the body.
-async fn read_whole(mut body: LimitedBody<ClientBody>) -> Result<(Body, Option<Charge>), Status> {
+async fn read_whole(
+    mut body: LimitedBody<ClientBody>,
+    method: Option<Rpc>,
+    memory_limit: usize,
+) -> Result<(Body, Option<Charge>), Status> {
     let (mut bytes, mut frames, mut messages) = (Vec::new(), GrpcFrameParser::default(), 0);
     while let Some(frame) = body.frame().await {
         let data = frame?.into_data().unwrap_or_default();
@@ -139,6 +144,9 @@ async fn read_whole(mut body: LimitedBody<ClientBody>) -> Result<(Body, Option<C
             )));
         }
         bytes.extend_from_slice(&data);
+    }
+    if let (Some(method), Some(message)) = (method, bytes.get(unary::HEADER..)) {
+        decoded_size::check(method, message, memory_limit)?;
     }
     Ok((Body::new(Full::new(Bytes::from(bytes))), body.take_charge()))
 }

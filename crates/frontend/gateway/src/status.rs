@@ -1,5 +1,6 @@
 //! Maps errors to the gRPC codes and messages that clients see.
 
+use crate::transport::error_text::bounded;
 use api::status::code_name;
 use tonic::Status;
 
@@ -20,7 +21,7 @@ pub(crate) fn go_text(status: &Status) -> String {
     format!(
         "rpc error: code = {} desc = {}",
         code_name(status.code()),
-        status.message()
+        bounded(status.message())
     )
 }
 

@@ -2,7 +2,7 @@
 
 use super::Handle;
 use crate::{Caller, Error, Result};
-use apply::{LeaseKeys, txn_cost};
+use apply::{LeaseKeys, txn, txn_cost};
 use model::pb::etcdserverpb as pb;
 
 impl Handle {
@@ -17,6 +17,14 @@ impl Handle {
         let mut result = txn_cost::check(&view, &request, keys_max).map_err(Error::from);
         let mut request = request;
         if result.is_ok() && txn_cost::needs_row_check(ranges) {
+            // The check reads up to two million rows, and cannot be canceled.
+            if self.authorize_txn(&request, caller).is_err() {
+                // The permission may be newer than this member's state.
+                if !txn::is_serializable(&request) {
+                    self.node.read_barrier().await?;
+                }
+                self.authorize_txn(&request, caller)?;
+            }
             let check = move || (txn_cost::check_rows(&view, &request, keys_max), request);
             let (checked, returned) = self.node.blocking(check).await?;
             request = returned;
@@ -24,10 +32,13 @@ impl Handle {
         }
         if result.is_err() {
             // Without permission, the error must not reveal how many keys there are.
-            let leases = LeaseKeys(&self.node.state.lessor);
-            let auth = self.auth();
-            auth.authorize_txn(caller.principal_in(&auth), &request, &leases)?;
+            self.authorize_txn(&request, caller)?;
         }
         result.map(|()| request)
+    }
+
+    fn authorize_txn(&self, request: &pb::TxnRequest, caller: &Caller) -> Result<()> {
+        let (auth, leases) = (self.auth(), LeaseKeys(&self.node.state.lessor));
+        Ok(auth.authorize_txn(caller.principal_in(&auth), request, &leases)?)
     }
 }

@@ -10,6 +10,9 @@ use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Uri, header};
 use std::net::IpAddr;
 use url::Url;
 
+/// Room for the longest host name of DNS, with a scheme and a port.
+const QUOTED_BYTES_MAX: usize = 300;
+
 /// Rewrites the legacy prefix `/v3beta/` to `/v3/`.
 pub(super) fn rewrite_legacy_path<B>(request: &mut Request<B>) {
     let Some(rest) = request
@@ -37,6 +40,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
     let authority = authority(request);
     let host = host(authority);
     if connection.client.certificate.is_none() && !is_listed(&options.hosts, host) {
+        let host = &*quoting::shorten(host, QUOTED_BYTES_MAX);
         tracing::warn!(host, "rejecting HTTP request to prevent DNS rebinding attacks");
         return Some(message::text(StatusCode::MISDIRECTED_REQUEST, unknown_host(host)));
     }
@@ -48,6 +52,7 @@ pub(super) fn rejection<B>(connection: &Connection, request: &Request<B>) -> Opt
     let headers = request.headers();
     let own_authority = (headers.contains_key(header::ORIGIN) && is_own()).then_some(authority);
     if let Some(origin) = foreign_origin(headers, &options.cors, own_authority) {
+        let origin = &*quoting::shorten(origin, QUOTED_BYTES_MAX);
         tracing::warn!(origin, "rejecting request from a web page of another site");
         return Some(message::text(StatusCode::FORBIDDEN, foreign_page(origin)));
     }

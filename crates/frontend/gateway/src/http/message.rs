@@ -1,6 +1,7 @@
 //! Parts of requests and responses that are not gRPC.
 
 use crate::call::response_body::ResponseBody;
+use crate::transport::error_text::bounded;
 use bytes::Bytes;
 use http::{Response, StatusCode, header};
 use http_body_util::Full;
@@ -17,8 +18,12 @@ pub(crate) fn method_not_allowed() -> Response<ResponseBody> {
     response
 }
 
-/// Returns a plain text response.
+/// Returns a plain text response. That of an error is bounded.
 pub(crate) fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<ResponseBody> {
+    let mut text = text.into();
+    if !status.is_success() {
+        text = bounded(&String::from_utf8_lossy(&text)).into_owned().into();
+    }
     body(status, "text/plain; charset=utf-8", text)
 }
 

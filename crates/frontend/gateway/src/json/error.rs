@@ -2,6 +2,7 @@
 
 use crate::call::response_body::ResponseBody;
 use crate::http::message;
+use crate::transport::error_text::bounded;
 use api::outcome::Outcome;
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
@@ -12,7 +13,7 @@ pub(super) const JSON: &str = "application/json";
 
 /// Returns the error for a message that is not JSON or does not match the schema.
 pub(super) fn malformed(error: impl std::fmt::Display) -> Status {
-    Status::new(Code::InvalidArgument, error.to_string())
+    Status::new(Code::InvalidArgument, bounded(&error.to_string()))
 }
 
 /// Returns the error response of a unary call.
@@ -41,7 +42,7 @@ pub(super) fn line(status: &Status) -> Bytes {
 }
 
 fn object(status: &Status) -> serde_json::Value {
-    json!({ "code": status.code() as i32, "message": status.message() })
+    json!({ "code": status.code() as i32, "message": bounded(status.message()) })
 }
 
 fn respond(status: &Status, body: serde_json::Value) -> Response<ResponseBody> {
@@ -57,7 +58,7 @@ fn respond(status: &Status, body: serde_json::Value) -> Response<ResponseBody> {
         response.headers_mut().insert(Outcome::HEADER, name);
     }
     if status.code() == Code::Unauthenticated
-        && let Ok(message) = HeaderValue::from_str(status.message())
+        && let Ok(message) = HeaderValue::from_str(&bounded(status.message()))
     {
         response.headers_mut().insert(header::WWW_AUTHENTICATE, message);
     }

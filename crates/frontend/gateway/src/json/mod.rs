@@ -25,6 +25,7 @@ use crate::call::rpc;
 use crate::http::message;
 use crate::messages::request_body::RequestSource;
 use crate::transport::body::client_body::{ClientBody, MESSAGE_TIMEOUT};
+use crate::transport::unsent::Charged;
 use api::methods::{Kind, Rpc};
 use bytes::{Bytes, BytesMut};
 use error::{JSON, malformed};
@@ -100,7 +101,12 @@ async fn unary(
     };
     let (first, rest) = first.await.map_err(|cause| outcome.undelivered(cause))?;
     let Some(rest) = rest else {
-        return Ok(message::body(StatusCode::OK, JSON, first));
+        let is_charged = first.len() >= admission::memory::SMALL_BYTES;
+        let mut response = message::body(StatusCode::OK, JSON, first);
+        if is_charged {
+            response.extensions_mut().insert(Charged);
+        }
+        return Ok(response);
     };
     let rest = streams::try_unfold(Some(rest), |rest| async move {
         match rest {

@@ -38,19 +38,24 @@ impl LargeTxns {
 
 /// Returns the number of operations in an encoded `TxnRequest` if it has to wait for its turn.
 pub(crate) fn operations_if_large(txn: &[u8]) -> Option<u32> {
-    Some(operations(txn, 0)).filter(|count| *count > ORDINARY_OPERATIONS_MAX)
+    Some(items_and_lists(txn, 0).0).filter(|count| *count > ORDINARY_OPERATIONS_MAX)
 }
 
-fn operations(txn: &[u8], depth: u32) -> u32 {
-    let mut count = 0;
+/// Returns the numbers of comparisons and operations, and of the lists that contain them.
+pub(super) fn items_and_lists(txn: &[u8], depth: u32) -> (u32, u32) {
+    let (mut items, mut lists, mut previous) = (0, 0, None);
     for (number, operation) in embedded_messages(txn) {
-        count += 1;
+        items += 1;
+        lists += u32::from(previous.replace(number) != Some(number));
         if matches!(number, SUCCESS | FAILURE) && depth < DEPTH_MAX {
-            let nested = embedded_messages(operation).filter(|(number, _)| *number == NESTED_TXN);
-            count += nested.map(|(_, txn)| operations(txn, depth + 1)).sum::<u32>();
+            for (_, txn) in embedded_messages(operation).filter(|(number, _)| *number == NESTED_TXN) {
+                let nested = items_and_lists(txn, depth + 1);
+                items += nested.0;
+                lists += nested.1;
+            }
         }
     }
-    count
+    (items, lists)
 }
 
 /// Returns field numbers and contents. Ends at malformed bytes, which the decoder reports.
@@ -95,10 +100,10 @@ mod tests {
     #[test]
     fn operations_are_counted_at_all_levels() {
         let txn = nested(&[3, 4, 5]).encode_to_vec();
-        assert_eq!(operations(&txn, 0), 4 + 3 * 5 + 12 * 6);
+        assert_eq!(items_and_lists(&txn, 0).0, 4 + 3 * 5 + 12 * 6);
         let after_unknown_field = [&[0x78, 1], &txn[..]].concat();
-        assert_eq!(operations(&after_unknown_field, 0), 91);
-        assert!((0..txn.len()).all(|cut| operations(&txn[..cut], 0) < 91));
+        assert_eq!(items_and_lists(&after_unknown_field, 0).0, 91);
+        assert!((0..txn.len()).all(|cut| items_and_lists(&txn[..cut], 0).0 < 91));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Requests and responses of calls, between the bytes of a connection and the messages of a handler.
 
 pub(crate) mod chunked;
+pub(crate) mod decoded_size;
 pub(crate) mod grpc_body;
 pub(crate) mod json_memory;
 pub(crate) mod large_txns;

@@ -98,6 +98,17 @@ impl RequestBody {
         matches!(self.body.source(), RequestSource::Json(_))
     }
 
+    pub fn method(&self) -> Rpc {
+        self.method
+    }
+
+    /// Describes the request of [`set_received`](Self::set_received) for the audit log.
+    pub fn describe(&self) {
+        if let Some(account) = &self.account {
+            account.describe(&self.received);
+        }
+    }
+
     /// Returns the account of the call, if it has one.
     pub fn account(&self) -> Option<&Arc<CallAccount>> {
         self.account.as_ref()

@@ -3,10 +3,14 @@
 //! tonic treats them as streams of one message, with the buffers, decoders and boxes of a stream. Here the request is
 //! decoded in place from the connection's bytes. The response is encoded once, into a buffer of exactly its size.
 
+use crate::messages::decoded_size;
 use crate::messages::grpc_body::GrpcBody;
+use crate::messages::large_txns::operations_if_large;
 use crate::messages::request_body::RequestBody;
+use crate::transport::error_text::bounded_status;
 use crate::transport::refusal::malformed;
 use admission::memory::Charge;
+use api::methods::Rpc;
 use api::outcome::Outcome;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use http::{HeaderValue, Request, Response, header};
@@ -69,7 +73,12 @@ pub(crate) async fn receive(parts: &http::request::Parts, body: &mut RequestBody
         bytes = joined.freeze();
     }
     RequestStats::update(|stats| stats.request_bytes = bytes.len());
-    if let Some(account) = body.account() {
+    let message = bytes.get(HEADER..).unwrap_or_default();
+    decoded_size::check(body.method(), message, body.memory().limit())?;
+    if let Some(account) = body.account()
+// Describing a transaction decodes it, so a large one waits for its turn first.
+&& !(body.method() == Rpc::Txn && operations_if_large(message).is_some())
+    {
         account.describe(&bytes);
     }
     Ok(bytes)
@@ -202,7 +211,9 @@ pub(crate) fn ok_response(body: GrpcBody) -> Response<GrpcBody> {
 
 /// Returns the response to a failed call.
 pub(crate) fn error_response(status: Status) -> Response<GrpcBody> {
-    status.into_http::<tonic::body::Body>().map(GrpcBody::Stream)
+    bounded_status(status)
+        .into_http::<tonic::body::Body>()
+        .map(GrpcBody::Stream)
 }
 
 #[cfg(test)]

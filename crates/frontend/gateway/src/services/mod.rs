@@ -135,7 +135,10 @@ impl Services {
         let (kv, charge) = (Arc::clone(&self.kv), request.body_mut().take_charge());
         let handling = async move {
             let turn = LARGE_TXNS.turn(request.body().received_message());
-            let _turn = turn.await;
+            let turn = turn.await;
+            if turn.is_some() {
+                request.body().describe();
+            }
             metered!(kv, request, handle_txn).await
         };
         match charge {

@@ -77,6 +77,25 @@ impl RawClient {
         self.0.write_all(&frame).await.unwrap();
     }
 
+    /// Sends the first requests of the connection in one write, all with these headers and without a body.
+    pub async fn send_requests(&mut self, block: &[u8], count: u32) {
+        const END_STREAM_AND_HEADERS: u8 = 5;
+        let [_, len @ ..] = (block.len() as u32).to_be_bytes();
+        let frame = |number: u32| {
+            [
+                &len[..],
+                &[HEADERS, END_STREAM_AND_HEADERS],
+                &(2 * number + 1).to_be_bytes(),
+                block,
+            ]
+            .concat()
+        };
+        self.0
+            .write_all(&Vec::from_iter((0..count).flat_map(frame)))
+            .await
+            .unwrap();
+    }
+
     /// Receives up to a frame of one of these kinds.
     pub async fn receive(&mut self, kinds: &[u8]) -> Frame {
         within(async {

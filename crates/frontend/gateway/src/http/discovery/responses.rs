@@ -2,6 +2,7 @@
 
 use crate::call::response_body::ResponseBody;
 use crate::http::message::{body, text};
+use crate::transport::error_text::bounded;
 use http::{HeaderValue, Response, StatusCode};
 use model::pb::mvccpb::KeyValue;
 use serde_json::{Value, json};
@@ -75,7 +76,7 @@ pub(super) fn error_response(
         NODE_EXISTS => "Key already exists",
         _ => "Invalid POST form",
     };
-    let json = json!({ "errorCode": code, "message": message, "cause": cause, "index": index });
+    let json = json!({ "errorCode": code, "message": message, "cause": bounded(cause), "index": index });
     with_index(body(status, "application/json", json.to_string()), index)
 }
 

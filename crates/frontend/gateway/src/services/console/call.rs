@@ -12,7 +12,7 @@ use console::pb::{Change, RevisionTime, SearchRequest};
 use console::{Descriptors, Host, Leases, Matcher, Query, QueryError, Step};
 use futures::{StreamExt, stream};
 use model::pb::etcdserverpb::ResponseHeader;
-use model::{LeaseId, Rejection};
+use model::{KeyRange, LeaseId, Rejection};
 use node::Caller;
 use prost::Message;
 use std::net::IpAddr;
@@ -79,8 +79,19 @@ impl Call {
             .map_err(|_| Status::internal("internal error: the query failed"))
     }
 
-    /// Compiles the pattern of a search.
+    /// Compiles the pattern of a search. That can take seconds, so the caller must be allowed to read some of its keys.
     pub async fn matcher(&self, request: &SearchRequest) -> Result<Matcher, Status> {
+        let keys = KeyRange::prefix(request.prefix.clone());
+        if self.shared.node.readable(&keys, &self.caller().await?).is_err() {
+            // The permission may be newer than this member's state.
+            if !request.serializable {
+                self.catch_up().await?;
+            }
+            self.shared
+                .node
+                .readable(&keys, &self.caller().await?)
+                .map_err(status)?;
+        }
         let (memory, request) = (Arc::clone(&self.memory), request.clone());
         let compile = move || {
             let _charge = memory.charge(Matcher::preparation_bytes(&request.query))?;

@@ -23,6 +23,8 @@ use tonic::Code;
 /// Maximum number of client versions with their own series. Clients choose the text, and each version adds two series
 /// permanently.
 const VERSIONS_MAX: usize = 64;
+/// Every scrape repeats the text, and a header can have hundreds of kilobytes.
+const VERSION_BYTES_MAX: usize = 128;
 
 /// Counters of one RPC thread.
 pub(crate) struct Counters {
@@ -190,7 +192,8 @@ impl Metrics {
     pub fn version(&self, version: Option<&[u8]>) -> VersionCounters {
         let mut version = version.unwrap_or(b"unknown");
         let mut versions = self.versions.lock();
-        if versions.len() >= VERSIONS_MAX && !versions.contains_key(version) {
+        let is_full = versions.len() >= VERSIONS_MAX && !versions.contains_key(version);
+        if is_full || version.len() > VERSION_BYTES_MAX {
             version = b"other";
         }
         versions

@@ -8,6 +8,7 @@ use super::application::Handler;
 use super::body::client_body::{ClientBody, MESSAGE_TIMEOUT};
 use super::charged_socket::ChargedSocket;
 use super::client::{Client, Phase};
+use super::unsent::Http1Body;
 use headers_timer::{HeadersTimer, IDLE_MIN};
 use http::{Method, Request, Response, header};
 use http_body::Body;
@@ -64,7 +65,11 @@ pub(super) async fn serve(
     }
 }
 
-async fn handle<H: Handler>(client: &Client, handler: &H, request: Request<Incoming>) -> Response<H::Body> {
+async fn handle<H: Handler>(
+    client: &Client,
+    handler: &H,
+    request: Request<Incoming>,
+) -> Response<Http1Body<H::Body>> {
     let awaits_continue = request.headers().contains_key(header::EXPECT);
     let (parts, body) = request.into_parts();
     let declared = body.size_hint().exact();
@@ -79,7 +84,7 @@ async fn handle<H: Handler>(client: &Client, handler: &H, request: Request<Incom
     {
         tokio::spawn(discard(client, body));
     }
-    response
+    Http1Body::charge(response, &client.memory)
 }
 
 /// Reads the rest of a request that was answered early. Otherwise hyper closes the connection, and a client that is still

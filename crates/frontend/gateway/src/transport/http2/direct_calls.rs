@@ -5,7 +5,7 @@ use super::limits::OUTPUT_MAX;
 use super::response;
 use super::shared_connection::SharedConnection;
 use crate::transport::client::Client;
-use crate::transport::refusal;
+use crate::transport::{error_text, refusal};
 use admission::memory::CallCharge;
 use api::outcome::Outcome;
 use bytes::{BufMut, Bytes};
@@ -117,7 +117,11 @@ impl Responses<'_> {
     /// Writes the response to a failed call.
     pub fn respond_error(&mut self, stream: StreamId, status: &Status, outcome: Option<Outcome>) {
         let field = outcome.map(|outcome| (Outcome::HEADER, outcome.name()));
-        self.http2
-            .respond_error_with(stream, status.code() as u32, status.message(), field);
+        self.http2.respond_error_with(
+            stream,
+            status.code() as u32,
+            &error_text::bounded(status.message()),
+            field,
+        );
     }
 }

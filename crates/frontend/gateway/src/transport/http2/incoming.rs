@@ -68,6 +68,10 @@ impl<H: Handler> Incoming<'_, H> {
                     Err(_) => {}
                 }
             }
+            let is_page = !is_call(&request) && !request.uri().path().starts_with("/v3/");
+            if is_page && Box::pin(wait_for_turn(&client, &shared)).await.is_err() {
+                return shared.reset(stream, Reason::REFUSED_STREAM);
+            }
             // Boxed, so that a stream does not keep this memory for as long as it lives.
             let response = Box::pin(handler.handle(request)).await;
             if awaits_end && shared.is_discarding(stream) {
@@ -81,4 +85,18 @@ impl<H: Handler> Incoming<'_, H> {
             drop(charge);
         });
     }
+}
+
+/// Lets the thread serve its other connections before each page. A scrape takes milliseconds and needs no login, and one
+/// read can contain thousands.
+async fn wait_for_turn(client: &Client, connection: &SharedConnection) -> Result<(), tonic::Status> {
+    let _turn = match connection.page_turn.try_lock() {
+        Ok(turn) => turn,
+        Err(_) => {
+            let _charge = client.memory.start_call()?;
+            connection.page_turn.lock().await
+        }
+    };
+    tokio::task::yield_now().await;
+    Ok(())
 }

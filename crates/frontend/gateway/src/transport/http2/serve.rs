@@ -277,7 +277,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Task<S, H> {
             match Pin::new(&mut self.socket).poll_write_vectored(cx, &slices[..count]) {
                 Poll::Ready(Ok(0)) => return Err(Ended::ByClient),
                 Poll::Ready(sent) => {
-                    state.http2.consume_output(sent?);
+                    let sent = sent?;
+                    state.http2.consume_output(sent);
+                    state.unsent.note_sent(sent);
                     has_sent = true;
                 }
                 Poll::Pending => {

@@ -1,6 +1,8 @@
 //! State of a connection that its task shares with the bodies of its calls.
 
 use super::request_body::BodyState;
+use crate::transport::unsent::UnsentHeaders;
+use admission::memory::Charge;
 use bytes::Bytes;
 use futures::task::AtomicWaker;
 use http::{HeaderMap, StatusCode};
@@ -42,11 +44,14 @@ impl TaskWaker {
 /// An HTTP/2 connection. Its task holds the lock while it processes input or output, and never while a call runs.
 pub(super) struct SharedConnection {
     pub task: Arc<TaskWaker>,
+    /// Requests that are not calls of the API begin one at a time.
+    pub page_turn: tokio::sync::Mutex<()>,
     state: Mutex<State>,
 }
 
 pub(super) struct State {
     pub http2: Connection,
+    pub unsent: UnsentHeaders,
     /// Bodies of requests that have not ended, or have not been read.
     pub bodies: HashMap<StreamId, BodyState>,
     /// Requests whose handlers have stopped reading, until their end.
@@ -67,8 +72,10 @@ impl SharedConnection {
     pub fn new(http2: Connection) -> Arc<SharedConnection> {
         Arc::new(SharedConnection {
             task: Arc::default(),
+            page_turn: Default::default(),
             state: Mutex::new(State {
                 http2,
+                unsent: UnsentHeaders::default(),
                 bodies: HashMap::new(),
                 discarded: HashMap::new(),
                 blocked: HashMap::new(),
@@ -85,22 +92,35 @@ impl SharedConnection {
         self.task.wake();
     }
 
-    /// Sends data, and waits until the stream accepts more.
-    pub async fn send_data(&self, stream: StreamId, data: Bytes) {
-        if !self.start_sending(stream, data) {
-            poll_fn(|cx| match self.lock().blocked.get_mut(&stream) {
-                Some(waker) => {
-                    *waker = Some(cx.waker().clone());
-                    Poll::Pending
-                }
-                None => Poll::Ready(()),
-            })
-            .await;
+    /// Keeps the charge for the headers that were just written, until they have been sent.
+    pub fn hold(&self, charge: Option<Charge>) {
+        if let Some(charge) = charge {
+            let state = &mut *self.lock();
+            state.unsent.hold(charge, state.http2.output_len());
         }
     }
 
+    /// Sends data, and waits until the stream accepts more.
+    pub async fn send_data(&self, stream: StreamId, data: Bytes) {
+        if !self.start_sending(stream, data) {
+            self.drained(stream).await;
+        }
+    }
+
+    /// Waits until a stream accepts more data, after [`start_sending`](Self::start_sending) has returned false.
+    pub async fn drained(&self, stream: StreamId) {
+        poll_fn(|cx| match self.lock().blocked.get_mut(&stream) {
+            Some(waker) => {
+                *waker = Some(cx.waker().clone());
+                Poll::Pending
+            }
+            None => Poll::Ready(()),
+        })
+        .await;
+    }
+
     /// Returns whether the stream accepts more data at once.
-    fn start_sending(&self, stream: StreamId, data: Bytes) -> bool {
+    pub fn start_sending(&self, stream: StreamId, data: Bytes) -> bool {
         let mut state = self.lock();
         let accepts_more = state.http2.send_data(stream, data, false);
         if !accepts_more {
@@ -132,7 +152,10 @@ impl SharedConnection {
     }
 
     pub fn reset(&self, stream: StreamId, reason: Reason) {
-        self.lock().http2.reset(stream, reason);
+        let mut state = self.lock();
+        state.http2.reset(stream, reason);
+        state.blocked.remove(&stream);
+        drop(state);
         self.task.wake();
     }
 }
