@@ -163,6 +163,10 @@ async fn hostile_keys_and_values_are_only_text() {
         )
         .await
         .unwrap();
+    client
+        .user_add("root\u{202e}\u{9b}", "secret", None)
+        .await
+        .unwrap();
     client.put("large", "x".repeat(1_500_000), None).await.unwrap();
     client.put("nested", "[".repeat(100_000), None).await.unwrap();
 
@@ -182,6 +186,8 @@ async fn hostile_keys_and_values_are_only_text() {
         .await;
     tab.click(".row-name", "large").await;
     tab.wait_for_text("Only the beginning of 1.4 MiB is shown").await;
+    tab.open(&address(&cluster.members[0], "access")).await;
+    tab.wait_for_text(r"root\u{202e}\u{9b}").await;
     assert_eq!(tab.errors, Vec::<String>::new());
 }
 
