@@ -1,7 +1,9 @@
 //! A client with blocking calls, for the crate `restore-prefix`.
 
 use client::Client;
-use client::pb::etcdserverpb::{LeaseTimeToLiveRequest, RangeRequest, RangeResponse, TxnRequest};
+use client::pb::etcdserverpb::{
+    HashKvRequest, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, StatusRequest, TxnRequest,
+};
 use model::Rejection;
 use restore_prefix::{CallError, Cluster};
 use tokio::runtime::Handle;
@@ -60,5 +62,18 @@ impl Cluster for BlockingClient {
     fn has_lease(&mut self, id: i64) -> Result<bool, CallError> {
         let request = LeaseTimeToLiveRequest { id, keys: false };
         Ok(self.call(self.client.lease_time_to_live(request))?.ttl >= 0)
+    }
+
+    fn free_bytes(&mut self) -> Option<u64> {
+        restore_prefix::free_bytes(&self.call(self.client.status(StatusRequest {})).ok()?)
+    }
+
+    /// Asks for a hash, which only `root` may do while authentication is enabled. etcd answers that without its log, unlike
+    /// any question about users, and a future revision spares it the work.
+    fn permits_everything(&mut self) -> bool {
+        let hash = self.client.hash_kv(HashKvRequest { revision: i64::MAX });
+        self.runtime
+            .block_on(hash)
+            .is_err_and(|error| error.is(Rejection::FutureRevision))
     }
 }

@@ -21,7 +21,7 @@ pub mod client {
 pub mod member {
     #![doc = include_str!("../../app/member/README.md")]
 
-    pub use ::member::{Config, Member, StoreOpener, configure};
+    pub use ::member::{Config, Member, StoreOpener, configure, enable_import_previews};
 }
 
 pub mod storage {

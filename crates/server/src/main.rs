@@ -15,6 +15,7 @@ use std::process::ExitCode;
 use tracing::{error, warn};
 
 fn main() -> ExitCode {
+    member::enable_import_previews();
     let status = run_command();
     logging::flush();
     status

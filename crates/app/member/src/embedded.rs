@@ -22,6 +22,16 @@ pub fn configure(flags: impl IntoIterator<Item = impl Into<String>>) -> anyhow::
     }
 }
 
+/// Lets the members in this program preview the files that users import in the console. Call it first in `main`.
+///
+/// A member never parses such a file itself, but runs the program again with a special argument. In that process, this
+/// function parses the file and exits. Otherwise it returns at once. Without this call, a member looks for the same version
+/// of `quorate` beside the program and in `PATH`.
+pub fn enable_import_previews() {
+    #[cfg(feature = "console")]
+    gateway::enable_import_previews();
+}
+
 /// A member that runs on threads of its own. It catches no signals, and logs with the program's subscriber of
 /// `tracing`. Dropping it stops it.
 ///

@@ -20,7 +20,7 @@ pub use cluster::discover;
 pub use config::Config;
 #[doc(hidden)]
 pub use data::store::{name as engine_name, pending_conversion};
-pub use embedded::{Member, configure};
+pub use embedded::{Member, configure, enable_import_previews};
 pub use node::StoreOpener;
 pub use process::{fd_budget, notify, occupancy, signal, system_memory};
 pub use sockets::listen;

@@ -99,6 +99,9 @@ pub use console::pb::MemberStatus;
 pub use error::Error;
 pub use http::content_encoding::encode_page;
 pub use json::requests as json_requests;
+#[cfg(feature = "console")]
+#[doc(hidden)]
+pub use key_file::enable_import_previews;
 pub use options::{
     Backup, ConsoleOptions, HealthSource, MoreOptions, ObservationSource, Options, SnapshotWriter,
     StatusExchange, StatusSource, WriteBackup,

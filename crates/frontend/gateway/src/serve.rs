@@ -81,6 +81,8 @@ pub async fn serve_with(
         discovery_waiters: Waiters::new(),
         #[cfg(feature = "console")]
         queries: Default::default(),
+        #[cfg(feature = "console")]
+        previews: Default::default(),
         recorder: Default::default(),
         load: Default::default(),
         slow_requests: SlowRequests::default(),

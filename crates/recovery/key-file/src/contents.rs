@@ -1,15 +1,15 @@
 //! Collects the entries of a file, and rejects a file that is incomplete or ambiguous.
 
 use crate::format::Format;
-use crate::lines::quote;
 use crate::options::{Nesting, Options};
 use crate::syntax::{END, KEYS, PREFIX};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use model::KeyRange;
-use restore_prefix::{Kv, Sorted, Sorter, new_kv};
+use restore_prefix::{Kv, Sorted, Sorter, new_kv, quote};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
+use std::hash::BuildHasher;
 use std::io::{Error, Result};
 
 /// The list in a response: the output of `get -w json`, or an export of the console.
@@ -30,6 +30,9 @@ const ERROR_FIELDS: [&str; 6] = [
 ];
 /// The flags with which Consul marks locks and semaphores.
 const CONSUL_LOCKS: [u64; 2] = [0x2ddc_cbc0_58a5_0c18, 0xe0f6_9a2b_aa41_4de0];
+
+/// Names and prefixes from this size on get further checks, because a small file can repeat them very often.
+const LONG_BYTES: usize = 1 << 10;
 
 /// The keys of a valid file.
 pub struct Contents {
@@ -152,6 +155,8 @@ pub(super) struct Builder<'a> {
     /// Entries of an export or a response.
     listed: Sorter,
     listed_count: u64,
+    /// The hashes of its long names.
+    long_names: HashSet<u64>,
     has_values: bool,
     is_consul: bool,
     fields: BTreeMap<&'static str, Vec<u8>>,
@@ -166,10 +171,11 @@ impl<'a> Builder<'a> {
             options,
             line: 1,
             documents: 1,
-            plain: Sorter::new(&options.temp_dir),
+            plain: Sorter::with_files(options.temp_files.clone()),
             first_names: Vec::new(),
-            listed: Sorter::new(&options.temp_dir),
+            listed: Sorter::with_files(options.temp_files.clone()),
             listed_count: 0,
+            long_names: HashSet::new(),
             has_values: false,
             is_consul: false,
             fields: BTreeMap::new(),
@@ -190,12 +196,7 @@ impl<'a> Builder<'a> {
         const OVERHEAD: usize = 64;
         self.options.check_value(value.len())?;
         self.bytes += (name.len() + value.len() + OVERHEAD) as u64;
-        if self.bytes > self.options.total_bytes_max {
-            let limit = self.options.total_bytes_max >> 20;
-            return Err(Error::other(format!(
-                "the keys of this file would take more than the limit of {limit} MiB"
-            )));
-        }
+        self.options.check_total(self.bytes)?;
         (self.progress)();
         Kv::decode(model::encode_key_value(
             name,
@@ -244,6 +245,10 @@ impl<'a> Builder<'a> {
     /// Adds an entry of a list.
     pub(super) fn listed(&mut self, name: &[u8], value: &[u8], lease: i64) -> Result<()> {
         self.listed_count += 1;
+        // Without waiting for the sort, which would hold all copies of an alias in memory.
+        if name.len() > LONG_BYTES && !self.long_names.insert(self.long_names.hasher().hash_one(name)) {
+            return Err(Error::other(format!("the key {} occurs twice", quote(name))));
+        }
         let entry = self.entry(name, value, lease)?;
         self.listed.push(entry)
     }
@@ -265,7 +270,10 @@ impl<'a> Builder<'a> {
             .or(value.is_null().then_some(""))
             .and_then(|text| BASE64_STANDARD.decode(text).ok());
         let value = value.ok_or_else(|| {
-            Error::other(format!("the value of {key:?} is not base64, as Consul writes it"))
+            Error::other(format!(
+                "the value of {} is not base64, as Consul writes it",
+                quote(key.as_bytes())
+            ))
         })?;
         // Tools such as jq round large numbers.
         let is_lock = CONSUL_LOCKS
@@ -296,7 +304,7 @@ impl<'a> Builder<'a> {
         if !is_text && kv["mod_revision"].is_null() {
             return Err(Error::other(format!(
                 "the key {} looks like plain text, and must be base64 (a binary key needs a \"mod_revision\")",
-                kv["key"]
+                quote(kv["key"].as_str().unwrap_or_default().as_bytes())
             )));
         }
         let has_value = !kv["value"].is_null();
@@ -338,6 +346,9 @@ impl<'a> Builder<'a> {
             .or(default)
             .cloned()
             .unwrap_or_default();
+        if is_export && prefix.len() > LONG_BYTES {
+            options.check_total(self.listed_count.saturating_mul(prefix.len() as u64))?;
+        }
         // An export whose new prefix ends like the old one keeps the joints that its keys had.
         let ending = |prefix: &[u8]| {
             (

@@ -1,16 +1,14 @@
 //! Byte order marks and UTF-16, which PowerShell uses for redirected output.
 
+use crate::buffer::Buffer;
+use restore_prefix::TempFiles;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
-use tempfile::SpooledTempFile;
-
-/// Size from which the copy is a temporary file.
-const MEMORY_BYTES: usize = 1 << 20;
 
 /// Returns a copy in UTF-8 without a byte order mark. Unlike a pipe, the copy can be read twice.
-pub(super) fn to_utf8(input: &mut dyn Read, temp_dir: &std::path::Path) -> io::Result<SpooledTempFile> {
+pub(super) fn to_utf8(input: &mut dyn Read, files: &TempFiles) -> io::Result<Buffer> {
     let mut head = Vec::new();
     input.take(3).read_to_end(&mut head)?;
-    let mut copy = BufWriter::new(SpooledTempFile::new_in(MEMORY_BYTES, temp_dir));
+    let mut copy = BufWriter::new(Buffer::new(files));
     match &head[..] {
         [0xff, 0xfe, rest @ ..] => from_utf16(&mut rest.chain(input), u16::from_le_bytes, &mut copy)?,
         [0xfe, 0xff, rest @ ..] => from_utf16(&mut rest.chain(input), u16::from_be_bytes, &mut copy)?,

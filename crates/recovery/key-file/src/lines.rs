@@ -63,8 +63,3 @@ pub(crate) fn beginnings(input: &mut dyn BufRead) -> impl Iterator<Item = (u64, 
 pub(crate) fn utf8(bytes: Vec<u8>) -> Result<String> {
     String::from_utf8(bytes).map_err(|_| Error::other(NOT_UTF8))
 }
-
-/// Returns a name for a message.
-pub(crate) fn quote(name: &[u8]) -> String {
-    format!("{:?}", String::from_utf8_lossy(&name[..name.len().min(200)]))
-}

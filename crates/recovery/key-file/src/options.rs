@@ -1,6 +1,7 @@
 //! How a file is to be read.
 
 use crate::format::Format;
+use restore_prefix::TempFiles;
 use std::io::{Error, Result};
 use std::path::PathBuf;
 
@@ -39,7 +40,7 @@ pub struct Options {
     pub held_bytes_max: usize,
     /// The size of all keys and values together. Aliases and long paths can multiply that of the file.
     pub total_bytes_max: u64,
-    pub temp_dir: PathBuf,
+    pub temp_files: TempFiles,
 }
 
 impl Default for Options {
@@ -55,7 +56,7 @@ impl Default for Options {
             value_bytes_max: 16 << 20,
             held_bytes_max: 32 << 20,
             total_bytes_max: u64::MAX,
-            temp_dir: std::env::temp_dir(),
+            temp_files: TempFiles::new(&std::env::temp_dir()),
         }
     }
 }
@@ -69,6 +70,16 @@ impl Options {
             "a value is larger than the limit of {} MiB, or lacks its closing quote or bracket. If it is a nested \
              document, --flatten makes a key of each leaf",
             self.value_bytes_max >> 20
+        )))
+    }
+
+    pub(crate) fn check_total(&self, bytes: u64) -> Result<()> {
+        if bytes <= self.total_bytes_max {
+            return Ok(());
+        }
+        Err(Error::other(format!(
+            "the keys of this file would take more than the limit of {} MiB",
+            self.total_bytes_max >> 20
         )))
     }
 

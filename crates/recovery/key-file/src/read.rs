@@ -1,5 +1,6 @@
 //! Chooses the reader for a file.
 
+use crate::buffer::Buffer;
 use crate::contents::{Builder, Contents};
 use crate::diagnosis::{CONFLICT, at_line, check_empty_values, explain, is_conflict_marker};
 use crate::format::Format;
@@ -7,13 +8,16 @@ use crate::lines::beginnings;
 use crate::options::{Nesting, Options};
 use crate::{encoding, env, json, properties, toml, yaml};
 use std::io::{BufReader, Error, Read, Result, Seek, SeekFrom};
-use tempfile::SpooledTempFile;
 
-type Text = BufReader<SpooledTempFile>;
+type Text = BufReader<Buffer>;
+
+/// The most temporary files that [`read`] takes: one for the text, and two for each of two builders.
+#[cfg(target_os = "linux")]
+pub(crate) const TEMP_FILES_MAX: usize = 5;
 
 /// Reads and checks a whole file. Calls `progress` for each entry.
 pub fn read(input: &mut dyn Read, options: &Options, progress: &mut dyn FnMut()) -> Result<Contents> {
-    let mut text = BufReader::new(encoding::to_utf8(input, &options.temp_dir)?);
+    let mut text = BufReader::new(encoding::to_utf8(input, &options.temp_files)?);
     let size = text.seek(SeekFrom::End(0))?;
     let options = &Options {
         total_bytes_max: options.total_bytes_max.min((64 << 20) + 100 * size),

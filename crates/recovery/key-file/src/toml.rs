@@ -3,15 +3,16 @@
 use crate::FileBug;
 use crate::contents::Builder;
 use crate::diagnosis::syntax_error;
-use crate::lines::{quote, utf8};
-use crate::options::check_depth;
+use crate::lines::utf8;
 use crate::syntax::below;
+use crate::toml_events;
+use restore_prefix::quote;
 use seeded_bugs::seeded_bug;
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;
 use std::io::{Error, Read, Result};
 use toml_parser::lexer::{Token, TokenKind};
-use toml_parser::parser::{Event, EventKind, parse_document};
+use toml_parser::parser::{Event, EventKind};
 use toml_parser::{Expected, ParseError, Source};
 
 /// The lexer needs the whole text.
@@ -30,6 +31,7 @@ pub(super) fn read(input: &mut dyn Read, builder: &mut Builder<'_>) -> Result<()
         offset: 0,
         tables: Tables::default(),
     };
+    // The brackets only tell where a statement ends. If they do not match, the parser refuses it wherever it ends.
     let (mut statement, mut depth) = (Vec::new(), 0usize);
     for token in Source::new(&text).lex() {
         statement.push(token);
@@ -38,8 +40,9 @@ pub(super) fn read(input: &mut dyn Read, builder: &mut Builder<'_>) -> Result<()
             TokenKind::RightSquareBracket | TokenKind::RightCurlyBracket => depth = depth.saturating_sub(1),
             _ => {}
         }
-        check_depth(depth)?;
         if statement.len() > tokens_max {
+            // Too many levels are the better explanation.
+            toml_events::parse(&statement)?;
             return Err(Error::other(format!(
                 "a list or an inline table has more than {} values, or lacks its closing bracket",
                 tokens_max / 4
@@ -83,11 +86,8 @@ type Events = std::vec::IntoIter<Event>;
 
 impl Reader<'_, '_> {
     fn statement(&mut self, tokens: &[Token]) -> Result<()> {
-        let (mut events, mut error): (Vec<Event>, Option<ParseError>) = (Vec::new(), None);
-        parse_document(tokens, &mut events, &mut error);
+        let (events, error) = toml_events::parse(tokens)?;
         self.check(error)?;
-        use EventKind::{Comment, KeySep, Newline, ValueSep, Whitespace};
-        events.retain(|event| !matches!(event.kind(), Whitespace | Comment | Newline | KeySep | ValueSep));
         let mut events = events.into_iter();
         match events.as_slice().first().map(Event::kind) {
             None => Ok(()),

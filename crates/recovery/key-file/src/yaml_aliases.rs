@@ -72,7 +72,7 @@ impl<'a> Events<'a> {
     fn resolved(&mut self) -> Result<Event> {
         loop {
             if let Some(event) = self.replay.next().map(|position| &self.recorded[position]) {
-                self.replayed_bytes += 32 + event.text.len() as u64;
+                self.replayed_bytes += 32 + text_bytes(event) as u64;
                 return match self.replayed_bytes <= self.options.total_bytes_max {
                     true => Ok(Event {
                         line: self.parser.line,
@@ -105,12 +105,17 @@ pub(super) fn depth_after(depth: usize, event: &Event) -> usize {
 
 /// Adds the memory of an event to `bytes`.
 pub(super) fn hold(bytes: &mut usize, event: &Event, options: &Options) -> Result<()> {
-    *bytes += size_of::<Event>() + event.text.len() + event.tag.as_ref().map_or(0, String::len);
+    *bytes += size_of::<Event>() + text_bytes(event);
     if *bytes <= options.held_bytes_max {
         Ok(())
     } else {
         Err(too_large(options.held_bytes_max as u64))
     }
+}
+
+/// Returns the size of an event's strings.
+fn text_bytes(event: &Event) -> usize {
+    event.text.len() + event.tag.as_ref().map_or(0, String::len)
 }
 
 fn too_large(limit: u64) -> Error {

@@ -1,6 +1,8 @@
 //! A safe interface to the event parser of libyaml.
 
 use crate::diagnosis::syntax_error;
+use crate::lines::NOT_UTF8;
+use crate::yaml_directives::Directives;
 use std::ffi::{CStr, c_void};
 use std::io::{Error, Read, Result};
 use std::mem::MaybeUninit;
@@ -45,13 +47,39 @@ struct State<'a> {
     input: Input<'a>,
 }
 
-type Input<'a> = std::io::Take<&'a mut dyn Read>;
+struct Input<'a> {
+    text: std::io::Take<&'a mut dyn Read>,
+    has_begun: bool,
+    directives: Directives,
+    /// Why libyaml got no more input.
+    error: Option<Error>,
+}
+
+impl Input<'_> {
+    fn fill(&mut self, buffer: &mut [u8]) -> Result<usize> {
+        if self.text.limit() == 0 {
+            return Err(Error::other("a value is too large, or lacks its closing quote"));
+        }
+        let length = self.text.read(buffer)?;
+        // After a second byte order mark, libyaml would read UTF-16, and see other characters than we do.
+        if !std::mem::replace(&mut self.has_begun, true) && matches!(buffer[..length], [0xfe | 0xff, ..]) {
+            return Err(Error::other(NOT_UTF8));
+        }
+        self.directives.add_input(&buffer[..length])?;
+        Ok(length)
+    }
+}
 
 impl<'a> Parser<'a> {
     pub(super) fn new(input: &'a mut dyn Read, event_bytes_max: u64) -> Self {
         let state = Box::into_raw(Box::new(State {
             parser: MaybeUninit::uninit(),
-            input: input.take(0),
+            input: Input {
+                text: input.take(0),
+                has_begun: false,
+                directives: Directives::default(),
+                error: None,
+            },
         }));
         // SAFETY: `state` is valid and does not move until `drop`. `read` gets the type of pointer that it expects.
         unsafe {
@@ -69,19 +97,23 @@ impl<'a> Parser<'a> {
     /// Returns the next event, without the borders of documents.
     pub(super) fn event(&mut self) -> Result<Event> {
         // SAFETY: `state` is valid, and libyaml is not running.
-        unsafe { (*self.state).input.set_limit(self.event_bytes_max) };
+        unsafe { (*self.state).input.text.set_limit(self.event_bytes_max) };
         // SAFETY: `new` has initialized the parser, and `&mut self` makes the access exclusive.
         let parser = unsafe { (*self.state).parser.assume_init_mut() };
         loop {
             let mut raw = MaybeUninit::uninit();
             // SAFETY: both pointers are valid, and the input outlives `self`.
-            if !unsafe { unsafe_libyaml::yaml_parser_parse(parser, raw.as_mut_ptr()) }.ok {
+            let is_parsed = unsafe { unsafe_libyaml::yaml_parser_parse(parser, raw.as_mut_ptr()) }.ok;
+            // SAFETY: `state` is valid, and the reference ends before libyaml runs again.
+            let input = unsafe { &mut (*self.state).input };
+            input.directives.end_event();
+            if !is_parsed {
                 self.line = self.line.max(parser.problem_mark.line + 1);
+                if let Some(error) = input.error.take() {
+                    return Err(error);
+                }
                 // SAFETY: the problem is null or a static C string.
                 let problem = unsafe { c_string(parser.problem.cast()) }.unwrap_or_default();
-                if problem == "input error" {
-                    return Err(Error::other("a value is too large, or lacks its closing quote"));
-                }
                 // These are noticed long after the name or the quote that causes them.
                 if problem == "could not find expected ':'" || problem == "found unexpected end of stream" {
                     self.line = parser.context_mark.line + 1;
@@ -95,14 +127,20 @@ impl<'a> Parser<'a> {
                 return Err(syntax_error(format!("invalid or truncated YAML: {problem}")));
             }
             // SAFETY: the successful call has initialized the event. It is copied before it is freed.
-            let event = unsafe {
+            let (event, directives) = unsafe {
                 let raw = raw.assume_init_mut();
                 self.line = raw.start_mark.line + 1;
-                let event = convert(raw);
+                let copied = (convert(raw), directives(raw));
                 unsafe_libyaml::yaml_event_delete(raw);
-                event
+                copied
             };
+            if let Some((count, bytes)) = directives {
+                input.directives.begin_document(count, bytes)?;
+            }
             if let Some(event) = event {
+                if event.tag.is_some() {
+                    input.directives.add_tag()?;
+                }
                 return Ok(event);
             }
         }
@@ -123,12 +161,32 @@ unsafe fn read(input: *mut c_void, buffer: *mut u8, size: u64, size_read: *mut u
         buffer.write_bytes(0, size as usize);
         let buffer = std::slice::from_raw_parts_mut(buffer, size as usize);
         let input = &mut *input.cast::<Input<'_>>();
-        let (1.., Ok(length)) = (input.limit(), input.read(buffer)) else {
+        let Ok(length) = input.fill(buffer).map_err(|error| input.error = Some(error)) else {
             return 0;
         };
         *size_read = (length as u64).min(size);
     }
     1
+}
+
+/// Returns the number and the size of the `%TAG` directives, if the event begins a document. It must be as for [`convert`].
+unsafe fn directives(event: &unsafe_libyaml::yaml_event_t) -> Option<(u64, u64)> {
+    if event.type_ != unsafe_libyaml::YAML_DOCUMENT_START_EVENT {
+        return None;
+    }
+    let (mut count, mut bytes) = (0, 0);
+    // SAFETY: the type selects the field of the union. Its pointers are equal or span an array, whose elements have two C
+    // strings.
+    unsafe {
+        let list = event.data.document_start.tag_directives;
+        while list.start.wrapping_add(count) != list.end {
+            let directive = &*list.start.add(count);
+            bytes += CStr::from_ptr(directive.handle.cast()).count_bytes();
+            bytes += CStr::from_ptr(directive.prefix.cast()).count_bytes();
+            count += 1;
+        }
+    }
+    Some((count as u64, bytes as u64))
 }
 
 /// Copies an event, which must come from the parser and must not be freed yet.

@@ -40,11 +40,19 @@ seeded_bugs::declare! {
         JoinsUnsortedRuns,
         /// The last version of a deleted key counts as present.
         KeepsTombstone,
-        /// The condition of a rehearsal holds for a missing key.
+        /// A rehearsal sends the transaction itself.
         RehearsalWrites,
         /// A rehearsal does not try the largest value.
         RehearsalSkipsValues,
         /// The keys after the first permitted prefix count as missing.
         StaysNarrow,
+        /// The probe for the size limit does not allow for the larger limit of gRPC.
+        ProbeIsTooSmall,
+        /// The probe for permissions has its delete in the branch that runs.
+        ProbeDeletes,
+        /// After a denied range, some of its keys are not probed.
+        ProbeSkipsKeys,
+        /// Only keys and values count against the quota.
+        ForecastIgnoresOverhead,
     }
 }

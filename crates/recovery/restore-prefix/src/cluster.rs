@@ -1,8 +1,9 @@
 //! The calls that a run makes, and their failures.
 
+use crate::quote::quote_bytes;
 use bytes::Bytes;
 use model::Rejection;
-use model::pb::etcdserverpb::{RangeRequest, RangeResponse, TxnRequest};
+use model::pb::etcdserverpb::{AlarmType, RangeRequest, RangeResponse, StatusResponse, TxnRequest};
 use thiserror::Error;
 
 /// A running cluster.
@@ -13,6 +14,18 @@ pub trait Cluster {
     fn txn(&mut self, request: TxnRequest) -> Result<bool, CallError>;
     /// Returns whether a lease exists.
     fn has_lease(&mut self, id: i64) -> Result<bool, CallError>;
+
+    /// Returns the space that the cluster's quota leaves, if it has one and tells it.
+    #[doc(hidden)]
+    fn free_bytes(&mut self) -> Option<u64> {
+        None
+    }
+
+    /// Returns whether it is certain that the user may write any key.
+    #[doc(hidden)]
+    fn permits_everything(&mut self) -> bool {
+        false
+    }
 }
 
 /// A failed call.
@@ -30,7 +43,7 @@ pub enum CallError {
 #[derive(Debug, Error)]
 pub enum Error {
     /// A call to the cluster failed.
-    #[error("at key \"{}\": {source}", key.escape_ascii())]
+    #[error("at key {}: {source}", quote_bytes(key))]
     Call {
         /// First key of the request.
         key: Bytes,
@@ -71,6 +84,16 @@ impl RunError {
             _ => None,
         }
     }
+}
+
+/// Returns the space that a member's quota leaves. etcd 3.5 does not report its quota.
+pub fn free_bytes(status: &StatusResponse) -> Option<u64> {
+    // Listing the alarms would add an entry to etcd's log.
+    let alarm = format!("alarm:{}", AlarmType::Nospace.as_str_name());
+    if status.errors.iter().any(|error| error.contains(&alarm)) {
+        return Some(0);
+    }
+    (status.db_size_quota > 0).then(|| status.db_size_quota.saturating_sub(status.db_size).max(0) as u64)
 }
 
 /// Returns the cluster's current revision. Needs only the permission to read the first key of `range`.

@@ -13,13 +13,17 @@ mod bugs;
 mod cluster;
 mod compare;
 mod copy;
+mod forecast;
 mod join;
 mod neighbours;
 mod pages;
 mod plan;
+mod probes;
+mod quote;
 mod rehearsal;
 mod sort;
 mod spool;
+mod temp_files;
 
 pub use bugs::PrefixBug;
 pub use cluster::{CallError, Cluster, Error};
@@ -28,11 +32,14 @@ pub use copy::run;
 #[doc(hidden)]
 pub use {
     bugs::PlanBug,
-    cluster::{RunError, revision},
+    cluster::{RunError, free_bytes, revision},
     copy::run_sorted,
     mvcc::Kv,
     neighbours::Neighbours,
     pages::Pages,
     plan::{Difference, Plan, Scope},
+    quote::quote,
+    rehearsal::rehearsed,
     sort::{Sorted, Sorter, new_kv},
+    temp_files::TempFiles,
 };

@@ -1,5 +1,7 @@
 //! Notices a prefix that lacks its slash: `config/shop` also matches all of `config/shop-eu/`.
 
+use crate::quote;
+
 /// The keys that a run has seen inside and beside the folder that its prefix names.
 pub struct Neighbours {
     prefix: Vec<u8>,
@@ -42,13 +44,11 @@ impl Neighbours {
         else {
             return Ok(());
         };
-        let (prefix, key) = (
-            String::from_utf8_lossy(&self.prefix),
-            String::from_utf8_lossy(key),
-        );
         Err(format!(
-            "the prefix {prefix:?} would also change {key:?}. You probably mean {:?}. If not, add --exact-prefix",
-            format!("{prefix}/")
+            "the prefix {} would also change {}. You probably mean {}. If not, add --exact-prefix",
+            quote(&self.prefix),
+            quote(key),
+            quote(&[&self.prefix[..], b"/"].concat())
         ))
     }
 }

@@ -18,6 +18,9 @@ const SMALL_PAGE_KEYS_MAX: usize = 256;
 /// Size that a page should have.
 const PAGE_BYTES: usize = 4 << 20;
 
+/// The folders around a key that are tried for a permission. Each costs a request, and a key can be all slashes.
+const FOLDERS_MAX: usize = 256;
+
 /// A cursor over the keys of a range, in order.
 pub struct Pages {
     /// First key of the next page; `None` after the last page.
@@ -79,6 +82,7 @@ impl Pages {
     pub(crate) fn seek(&mut self, key: &Bytes, cluster: &mut dyn Cluster) -> Result<(), Error> {
         let folders = (0..key.len())
             .filter(|at| key[*at] == b'/')
+            .take(FOLDERS_MAX)
             .map(|at| KeyRange::prefix(key.slice(..=at)));
         let mut narrower = folders.chain([KeyRange::Single(key.clone())]);
         let mut must_narrow = self

@@ -7,11 +7,10 @@ use crate::batch::{Batcher, Write, transaction, write_bytes};
 use crate::cluster::{Cluster, RunError, call_error};
 use crate::join::{Join, Pair};
 use crate::pages::Pages;
-use crate::rehearsal::Rehearsal;
 use crate::spool::Spool;
-use crate::{Action, PlanBug};
+use crate::{Action, PlanBug, TempFiles};
 use bytes::Bytes;
-use model::{KeyRange, Rejection};
+use model::KeyRange;
 use mvcc::Kv;
 use seeded_bugs::seeded_bug;
 use std::io;
@@ -56,9 +55,9 @@ pub struct Plan {
     /// The new versions, with the revisions of those that they replace. A deletion has version 0.
     spool: Spool,
     writes: usize,
-    writes_max: usize,
+    pub(crate) writes_max: usize,
     bytes: usize,
-    largest_bytes: usize,
+    pub(crate) largest_bytes: usize,
     /// The folders that the user may read, if not the whole range.
     parts: Vec<Bytes>,
 }
@@ -74,7 +73,7 @@ impl Plan {
         report: &mut dyn FnMut(&[u8], Difference<'_>),
     ) -> Result<Plan, RunError> {
         let mut plan = Plan {
-            spool: Spool::new(&scope.temp_dir),
+            spool: Spool::new(TempFiles::new(&scope.temp_dir)),
             writes: 0,
             writes_max: scope.writes_max,
             bytes: 0,
@@ -177,45 +176,6 @@ impl Plan {
         prefixes
     }
 
-    /// Fails if the cluster would refuse a write for its size or for a missing permission. Changes nothing.
-    #[seeded_bug(PlanBug::RehearsalSkipsValues, Some(self.largest_bytes) => None)]
-    pub fn rehearse(&self, cluster: &mut dyn Cluster) -> Result<(), RunError> {
-        let (mut rehearsal, mut ignore) = (Rehearsal(cluster), |_: Action, _: &[u8]| {});
-        let whole = self
-            .is_atomic()
-            .then(|| self.apply_atomically(&mut rehearsal, &mut ignore));
-        if let Some(Ok(())) = whole {
-            return Ok(());
-        }
-        // The batcher finds the key to blame. If the largest value fits, the others need not be sent.
-        let mut batcher = Batcher::new(&mut rehearsal, self.writes_max, &mut ignore);
-        let mut largest = Some(self.largest_bytes);
-        for write in self.read() {
-            let mut write = write?;
-            if largest
-                .take_if(|bytes| *bytes == write_bytes(&write.key, &write.value))
-                .is_none()
-            {
-                write.value.clear();
-            }
-            batcher.add(write)?;
-        }
-        batcher.flush()?;
-        whole.unwrap_or(Ok(()))
-    }
-
-    /// Returns whether the user may write neither the first key nor the last.
-    pub fn is_read_only(&self, cluster: &mut dyn Cluster) -> bool {
-        let ends = self.read().take(1).chain(self.read().last());
-        ends.flatten().all(|write| {
-            let request = transaction(&[Write {
-                value: Bytes::new(),
-                ..write
-            }]);
-            Rehearsal(cluster).txn(request) == Err(crate::CallError::Rejected(Rejection::PermissionDenied))
-        })
-    }
-
     /// Writes the keys, and reports each one after the cluster's response. A key that has changed since the comparison
     /// is an [`Action::Conflict`], and in an atomic plan so are all others.
     #[seeded_bug(PlanBug::SplitsAtomicPlan, self.is_atomic() => false)]
@@ -234,7 +194,7 @@ impl Plan {
         Ok(batcher.flush()?)
     }
 
-    fn apply_atomically(
+    pub(crate) fn apply_atomically(
         &self,
         cluster: &mut dyn Cluster,
         report: &mut dyn FnMut(Action, &[u8]),
@@ -264,7 +224,7 @@ impl Plan {
         std::iter::from_fn(move || reader.pop().transpose())
     }
 
-    fn read(&self) -> impl Iterator<Item = io::Result<Write>> {
+    pub(crate) fn read(&self) -> impl Iterator<Item = io::Result<Write>> {
         self.versions().map(|kv| kv.map(to_write))
     }
 }

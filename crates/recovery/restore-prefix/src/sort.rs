@@ -1,7 +1,7 @@
 //! An external merge sort of keys.
 
-use crate::PlanBug;
-use crate::spool::{Reader, Spool};
+use crate::spool::{CHUNK_BYTES, Reader, Spool};
+use crate::{PlanBug, TempFiles};
 use bytes::Bytes;
 use mvcc::Kv;
 use seeded_bugs::seeded_bug;
@@ -37,14 +37,19 @@ pub struct Sorted {
 impl Sorter {
     /// Creates a sorter that uses a temporary file in `dir` if it needs one.
     pub fn new(dir: &Path) -> Sorter {
-        Sorter::with_buffer(dir, BUFFER_BYTES)
+        Sorter::with_files(TempFiles::new(dir))
     }
 
-    /// Like [`Sorter::new`], with another memory limit.
-    pub fn with_buffer(dir: &Path, bytes_max: usize) -> Sorter {
+    /// Like [`Sorter::new`], with another source for the file.
+    pub fn with_files(files: TempFiles) -> Sorter {
+        Sorter::with_buffer(files, BUFFER_BYTES)
+    }
+
+    /// Like [`Sorter::with_files`], with another memory limit.
+    pub fn with_buffer(files: TempFiles, bytes_max: usize) -> Sorter {
         Sorter {
             sorted: Sorted {
-                spool: Spool::new(dir),
+                spool: Spool::new(files),
                 runs: Vec::new(),
             },
             buffer: Vec::new(),
@@ -128,8 +133,9 @@ impl Sorted {
 
 struct Merge<'a> {
     runs: Vec<Reader<'a>>,
-    /// The next version of each run, by its key and the number of the run.
-    heads: BTreeMap<(Bytes, usize), Kv>,
+    /// The next version of each run, by its key and the number of the run. A large one stays in its run until its turn,
+    /// because a few of those make a run, and all of them together would not fit in memory.
+    heads: BTreeMap<(Bytes, usize), Option<Kv>>,
     /// Runs whose next version is not loaded yet.
     missing: Range<usize>,
 }
@@ -140,14 +146,22 @@ impl Merge<'_> {
             return only.pop();
         }
         for run in &mut self.missing {
-            if let Some(kv) = self.runs[run].pop()? {
-                self.heads.insert((kv.key.clone(), run), kv);
+            match self.runs[run].pop()? {
+                Some(kv) if kv.encoded.len() as u64 > CHUNK_BYTES => {
+                    self.heads.insert((Bytes::copy_from_slice(&kv.key), run), None);
+                    self.runs[run].put_back(kv);
+                }
+                Some(kv) => _ = self.heads.insert((kv.key.clone(), run), Some(kv)),
+                None => {}
             }
         }
         let Some(((_, run), kv)) = self.heads.pop_first() else {
             return Ok(None);
         };
         self.missing = run..run + 1;
-        Ok(Some(kv))
+        match kv {
+            Some(kv) => Ok(Some(kv)),
+            None => self.runs[run].pop(),
+        }
     }
 }

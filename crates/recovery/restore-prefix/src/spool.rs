@@ -1,22 +1,22 @@
 //! A sequence of keys that moves to an unnamed temporary file when it grows.
 
+use crate::TempFiles;
 use bytes::{Buf, Bytes};
 use mvcc::Kv;
 use std::fs::File;
 use std::io::{self, Write};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
 
 /// Bytes that stay in memory, so that small runs work in containers without a temporary directory.
 const TAIL_BYTES: usize = 1 << 20;
 /// Bytes that a reader loads at once.
-const CHUNK_BYTES: u64 = 16 << 10;
+pub(crate) const CHUNK_BYTES: u64 = 16 << 10;
 const LENGTH_BYTES: usize = size_of::<u64>();
 
 /// Encoded keys, each after its length.
 pub(crate) struct Spool {
-    dir: PathBuf,
+    files: TempFiles,
     file: Option<File>,
     file_bytes: u64,
     /// The records that follow those in the file.
@@ -24,9 +24,9 @@ pub(crate) struct Spool {
 }
 
 impl Spool {
-    pub(crate) fn new(dir: &Path) -> Spool {
+    pub(crate) fn new(files: TempFiles) -> Spool {
         Spool {
-            dir: dir.to_owned(),
+            files,
             file: None,
             file_bytes: 0,
             tail: Vec::new(),
@@ -46,7 +46,7 @@ impl Spool {
         }
         let file = match &mut self.file {
             Some(file) => file,
-            None => self.file.insert(tempfile::tempfile_in(&self.dir)?),
+            None => self.file.insert(self.files.create()?),
         };
         file.write_all(&self.tail)?;
         self.file_bytes += self.tail.len() as u64;
@@ -93,6 +93,12 @@ impl Reader<'_> {
         Kv::decode(self.take(length as usize)?)
             .map(Some)
             .map_err(io::Error::other)
+    }
+
+    /// Undoes the last [`Reader::pop`], and frees its memory.
+    pub(crate) fn put_back(&mut self, kv: Kv) {
+        self.rest.start -= (LENGTH_BYTES + kv.encoded.len()) as u64;
+        self.chunk = Bytes::new();
     }
 
     fn take(&mut self, bytes: usize) -> io::Result<Bytes> {

@@ -229,6 +229,12 @@ impl Handle {
         Ok(self.view())
     }
 
+    /// Fails if a transaction that writes would be rejected for a permission, its size or a quota. Has no effect.
+    #[doc(hidden)]
+    pub fn rehearse_txn(&self, request: pb::TxnRequest, caller: &Caller) -> Result<()> {
+        self.node.rehearse(Request::Txn(request), caller)
+    }
+
     /// Executes a transaction. One that only reads does not go through raft.
     pub async fn txn(&self, request: pb::TxnRequest, caller: &Caller) -> Result<pb::TxnResponse> {
         RequestStats::describe_txn(&request, caller);

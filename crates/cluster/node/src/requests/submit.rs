@@ -45,6 +45,30 @@ impl NodeInner {
         }
     }
 
+    /// Returns the error that a request would get before or after its proposal, as far as its caller, its size and the free
+    /// space decide. Neither proposes it nor raises an alarm.
+    pub fn rehearse(&self, request: Request, caller: &Caller) -> Result<()> {
+        self.require_voter_or_replica()?;
+        let command = Command {
+            id: self.requests.next_id(),
+            username: caller.username.clone(),
+            auth_revision: caller.auth_revision,
+            request,
+        };
+        let (request, auth, alarms) = (&command.request, self.state.auth(), self.state.alarms());
+        let principal = caller.principal_in(&auth);
+        auth.authorize(principal, request, &apply::LeaseKeys(&self.state.lessor))?;
+        self.check_keys(request)?;
+        self.check_entry(&command.encode())?;
+        if alarms.corrupt() {
+            return Err(Rejection::Corrupt.into());
+        }
+        if self.exceeds_quota(request) || (alarms.no_space() && quota::cost(request) > 0) {
+            return Err(Rejection::NoSpace.into());
+        }
+        self.check_quotas(&self.options.space.quotas, request, principal)
+    }
+
     #[cold]
     fn check_quotas(&self, quotas: &[Quota], request: &Request, principal: Principal<'_>) -> Result<()> {
         let (auth, view) = (self.state.auth(), self.state.store.view());
@@ -101,15 +125,19 @@ impl NodeInner {
 
     /// Rejects a write that would exceed the quota, before it is appended to the log.
     fn check_quota(&self, request: &Request) -> Result<(), Rejection> {
-        let Some(quota) = self.quota.bytes() else {
-            return Ok(());
-        };
-        let cost = quota::cost(request);
-        if cost == 0 || self.state.store.sizes().allocated + cost < quota || !self.enforces_quota() {
+        if !self.exceeds_quota(request) {
             return Ok(());
         }
         self.request_no_space_alarm();
         Err(Rejection::NoSpace)
+    }
+
+    fn exceeds_quota(&self, request: &Request) -> bool {
+        let Some(quota) = self.quota.bytes() else {
+            return false;
+        };
+        let cost = quota::cost(request);
+        cost > 0 && self.state.store.sizes().allocated + cost >= quota && self.enforces_quota()
     }
 
     /// Rejects a key that the storage engine of a member cannot store: applying it would stop every member with that engine.

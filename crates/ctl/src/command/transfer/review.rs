@@ -17,6 +17,7 @@ use std::num::NonZeroUsize;
 
 /// Keys with leases that the preview names. They must not crowd out the changes.
 const LEASED_SHOWN: usize = 5;
+const SHOWN_KEY_BYTES_MAX: usize = 4096;
 const UNCHANGED: &str = "Nothing was changed.";
 
 #[derive(Args, Debug)]
@@ -97,6 +98,14 @@ impl Summary {
     }
 }
 
+/// Returns a key for the list of changes. A broken file can make megabytes of text one key.
+fn show_key(key: &[u8]) -> String {
+    match key.split_at_checked(SHOWN_KEY_BYTES_MAX) {
+        Some((start, [_, ..])) => format!("{}...", go::quote(start)),
+        _ => go::quote(key),
+    }
+}
+
 impl Review<'_> {
     /// Returns whether the cluster has the wanted keys now, which after a dry run it may not.
     pub(super) fn run(
@@ -159,7 +168,7 @@ impl Review<'_> {
                 counter.hide();
                 printed = session.say(&format!(
                     "{verb} {}{}",
-                    go::quote(key),
+                    show_key(key),
                     detail.trim_end_matches('\n')
                 ));
             }
@@ -188,7 +197,13 @@ impl Review<'_> {
                 );
                 Ok(())
             }
-            result => result.map_err(|error| failure(error).with_line(Some(UNCHANGED))),
+            Err(error) => Err(failure(error).with_line(Some(UNCHANGED))),
+            Ok(warnings) => {
+                warnings
+                    .iter()
+                    .for_each(|warning| print_error!("Warning: {warning}"));
+                Ok(())
+            }
         }
     }
 
@@ -266,7 +281,7 @@ impl Review<'_> {
             conflicts += 1;
             if !plan.is_atomic() && conflicts <= self.flags.limit() {
                 counter.hide();
-                print_error!("conflict {}", go::quote(key));
+                print_error!("conflict {}", show_key(key));
             }
         });
         counter.hide();

@@ -4,7 +4,7 @@ use crate::blocking::BlockingClient;
 use crate::web::json::{CallError, INTERNAL, INVALID_ARGUMENT};
 use client::Client;
 use client::pb::quorate::attribution::v1::{PreviewImportRequest, PreviewImportResponse};
-use key_file::{PreviewError, Previewer};
+use key_file::{PreviewError, Upload};
 
 /// The default of the servers.
 const TXN_OPS_MAX: usize = 128;
@@ -15,13 +15,8 @@ pub(super) async fn preview(
 ) -> Result<PreviewImportResponse, CallError> {
     let mut cluster = BlockingClient::new(client.clone(), tokio::runtime::Handle::current());
     let preview = move || {
-        Previewer {
-            cluster: &mut cluster,
-            writes_max: TXN_OPS_MAX,
-            temp_dir: std::env::temp_dir(),
-            reserve: &|_| true,
-        }
-        .preview(&request)
+        let temp_dir = std::env::temp_dir();
+        Upload::parse_here(&request, &temp_dir)?.preview(&mut cluster, TXN_OPS_MAX, &temp_dir)
     };
     let result = tokio::task::spawn_blocking(preview)
         .await
@@ -31,5 +26,6 @@ pub(super) async fn preview(
         PreviewError::Cluster(error) => {
             CallError::new(error.rejection().map_or(INTERNAL, |_| INVALID_ARGUMENT), error)
         }
+        error => CallError::new(INTERNAL, error),
     })
 }

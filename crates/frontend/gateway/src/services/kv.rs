@@ -1,6 +1,6 @@
 //! Key-value service.
 
-use super::range_stream;
+use super::{range_stream, rehearsal};
 use crate::messages::grpc_body::GrpcBody;
 use crate::messages::responses::Responses;
 use crate::messages::{chunked, unary};
@@ -163,6 +163,14 @@ impl Kv {
             shared.quorum_loss.check()?;
         }
         let mut caller = shared.caller(&request).await?;
+        if let Some(answer) = rehearsal::answer(shared, request.get_ref(), &caller) {
+            answer.map_err(crate::status::status)?;
+            return Ok(Response::new(pb::TxnResponse {
+                header: Some(shared.header()),
+                succeeded: true,
+                responses: Vec::new(),
+            }));
+        }
         caller.memory = memory;
         let mut response = shared
             .node

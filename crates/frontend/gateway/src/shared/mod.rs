@@ -17,7 +17,7 @@ pub(crate) mod slow_requests;
 use crate::http::discovery::waiters::Waiters;
 use crate::options::{MoreOptions, Options};
 #[cfg(feature = "console")]
-use crate::services::QueryThread;
+use crate::services::{PreviewQueue, QueryThread};
 use crate::transport::client::Phase;
 use accounting::Accounting;
 use admission::memory::MemoryAccount;
@@ -56,6 +56,8 @@ pub(crate) struct Shared {
     /// Runs the queries of the console.
     #[cfg(feature = "console")]
     pub queries: QueryThread,
+    #[cfg(feature = "console")]
+    pub previews: PreviewQueue,
     /// Keeps the recent past for the console.
     pub recorder: Recorder,
     pub(crate) load: attribution::LoadMeter,

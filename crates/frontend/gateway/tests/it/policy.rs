@@ -303,8 +303,8 @@ fn table(leases: &Leases) -> Vec<Row> {
             [attribution::WatchersRequest { key: "a/1".into() }],
             ["a", "b"].map(|key| attribution::WatchersRequest { key: key.into() }),
         ), none()),
-        // Each of its reads is checked as the caller's own.
-        ("/quorate.attribution.v1.Attribution/PreviewImport", Users, none()),
+        // Needs some readable keys. Each of its reads is then checked as the caller's own.
+        ("/quorate.attribution.v1.Attribution/PreviewImport", Policy::Keys { own: vec![none()], others: Vec::new() }, none()),
         ("/quorate.console.v1.Console/Overview", Users, none()),
         ("/quorate.console.v1.Console/SlowRequests", Users, none()),
         // A prefix with some readable keys is accepted, and the response has only these.

@@ -1,4 +1,5 @@
 mod formats;
+mod hostile;
 mod model;
 
 use super::{Nesting, Options, Syntax, Writer, read};

@@ -4,7 +4,9 @@ use crate::{Keys, Member, PREFIX};
 use bytes::Bytes;
 use model::pb::etcdserverpb::CompactionRequest;
 use model::{KeyRange, Request};
-use restore_prefix::{Action, Difference, Kv, Pages, Plan, PlanBug, Scope, Sorted, Sorter, new_kv};
+use restore_prefix::{
+    Action, Difference, Kv, Pages, Plan, PlanBug, Scope, Sorted, Sorter, TempFiles, new_kv,
+};
 use std::collections::BTreeMap;
 use std::env::temp_dir;
 use support::SplitMix64;
@@ -23,7 +25,7 @@ fn save(member: &mut Member, revision: i64) -> Sorted {
     let mut pages = Pages::new(&KeyRange::prefix(PREFIX.into()), revision);
     let mut keys: Vec<Kv> = std::iter::from_fn(|| pages.pop(member).unwrap()).collect();
     keys.sort_by_cached_key(|_| member.random.below(100));
-    let mut sorter = Sorter::with_buffer(&temp_dir(), 500);
+    let mut sorter = Sorter::with_buffer(TempFiles::new(&temp_dir()), 500);
     keys.into_iter().try_for_each(|kv| sorter.push(kv)).unwrap();
     sorter.finish().unwrap()
 }
@@ -149,7 +151,7 @@ fn check_plans(seed: u64) -> Result<(), &'static str> {
 /// Sorts a history, as a restore from a snapshot does.
 fn check_history(seed: u64, value_bytes_max: u64) -> Result<(), &'static str> {
     let mut random = SplitMix64(seed);
-    let mut sorter = Sorter::with_buffer(&temp_dir(), 1000 + 3 * value_bytes_max as usize);
+    let mut sorter = Sorter::with_buffer(TempFiles::new(&temp_dir()), 1000 + 3 * value_bytes_max as usize);
     let mut state = BTreeMap::new();
     for step in 0..100 {
         let key = Bytes::from(random.below(30).to_string());

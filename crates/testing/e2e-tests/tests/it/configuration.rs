@@ -111,6 +111,69 @@ async fn a_dry_run_predicts_the_import() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[needs(etcd)]
+#[tokio::test]
+async fn a_dry_run_adds_no_log_entry_and_raises_no_alarm() -> anyhow::Result<()> {
+    for (server, is_etcd) in [(e2e_tests::server_binary(), false), (etcd_binary(), true)] {
+        let setup = Setup::default()
+            .flag("--bcrypt-cost=4")
+            .flag("--quota-backend-bytes=1048576");
+        let mut cluster = setup.flag("--max-request-bytes=1300000").prepare(1);
+        cluster.members[0].set_binary(&server);
+        cluster.start_all();
+        cluster.wait_ready().await;
+        let index = |user: &str| -> anyhow::Result<u64> {
+            let status = run(
+                &cluster,
+                &format!("{user}endpoint status -w json"),
+                0,
+                "raftIndex",
+            )?;
+            anyhow::ensure!(!status.contains("NOSPACE"), "{status}");
+            let status: serde_json::Value = serde_json::from_str(&status)?;
+            Ok(status[0]["Status"]["raftIndex"].as_u64().unwrap())
+        };
+        script(&cluster, "put settled yes");
+        // etcd 3.5 does not report its quota.
+        let status = run(&cluster, "endpoint status -w json", 0, "")?;
+        let knows_quota = !is_etcd || status.contains("dbSizeQuota");
+        for user in ["", "--user root:r ", "--user shop:s "] {
+            if user.contains("root") {
+                script(&cluster, ACCOUNTS);
+            }
+            for (keys, bytes, code, part) in [
+                (300, 1, 0, "300 to create"),
+                (100, 11_000, 1, "database space exceeded"),
+                (100, 13_000, 1, "max-request-bytes"),
+                (300, 11_000, 0, "NOSPACE"),
+            ] {
+                let is_predictable = knows_quota || bytes != 11_000;
+                let (code, part) = if is_predictable {
+                    (code, part)
+                } else {
+                    (0, "dry run")
+                };
+                let lines = (0..keys).map(|number| format!("a/{number}={}\n", "v".repeat(bytes)));
+                std::fs::write(cluster.dir().join("f.env"), String::from_iter(lines))?;
+                // Logging in takes an entry.
+                let start = index(user)?;
+                run(&cluster, &format!("{user}get a/0"), 0, "")?;
+                let before = index(user)?;
+                run(
+                    &cluster,
+                    &format!("{user}import f.env --dry-run --keys-only"),
+                    code,
+                    part,
+                )?;
+                // Only its log can tell what a user of etcd may write.
+                let probes = u64::from(is_etcd && user.contains("shop"));
+                assert_eq!(index(user)? - before, before - start + probes, "{user}{part}");
+            }
+        }
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn authors_and_times_outlast_a_restart_but_not_damage() -> anyhow::Result<()> {
     let mut cluster = Setup::default().flag("--bcrypt-cost=4").start(1).await;

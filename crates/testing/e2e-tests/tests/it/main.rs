@@ -47,6 +47,7 @@ mod hosts;
 mod http;
 mod hung_disks;
 mod import_etcd;
+mod import_previews;
 mod keep_alives;
 mod lagging;
 mod languages;

@@ -1,7 +1,7 @@
 //! The one way in which the member runs a query of the console: it checks the caller, charges the memory to the caller's
 //! connection, and runs one slice at a time.
 
-use super::query_thread::Client;
+use super::turns::Client;
 use crate::messages::responses::Responses;
 use crate::services::range_stream::read_error;
 use crate::shared::Shared;
@@ -50,6 +50,11 @@ impl Call {
             memory,
         };
         Ok((call, request.into_inner()))
+    }
+
+    /// Returns whose turn this call takes.
+    pub(super) fn client(&self) -> &Client {
+        &self.client
     }
 
     /// Returns the host for the query of this call.

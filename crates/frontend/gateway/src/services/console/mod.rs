@@ -5,17 +5,21 @@
 mod call;
 mod faults;
 #[cfg(feature = "console")]
+mod preview_queue;
+#[cfg(feature = "console")]
 mod query_thread;
 mod recorder;
 mod revision_times;
 mod saved_authors;
 mod status;
+#[cfg(feature = "console")]
+mod turns;
 
 pub(crate) use self::attribution::observations_for_peer;
-#[cfg(feature = "console")]
-pub(crate) use query_thread::QueryThread;
 pub(crate) use recorder::Recording;
 pub(crate) use status::member_status;
+#[cfg(feature = "console")]
+pub(crate) use {preview_queue::PreviewQueue, query_thread::QueryThread};
 
 use super::range_stream::read_error;
 use crate::messages::grpc_body::GrpcBody;

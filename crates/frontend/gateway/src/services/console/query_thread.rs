@@ -3,13 +3,11 @@
 //! With a thread of its own and a low priority, queries take only time that puts and reads do not need, and never more
 //! than one processor. Clients take turns after each slice, however many queries each of them has.
 
-use parking_lot::Mutex;
+use super::turns::{Client, Turns};
 use rustix::process::setpriority_process;
-use std::collections::HashMap;
-use std::net::IpAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{OwnedMutexGuard, Semaphore, oneshot};
 use tonic::Status;
 
@@ -21,35 +19,17 @@ type Job = Box<dyn FnOnce() + Send>;
 /// Slices that the thread has at a time. Others wait in their calls, so that a canceled call drops its view at once.
 const JOBS_MAX: usize = 16;
 
-/// Source of queries that shares one place in the queue.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub(crate) enum Client {
-    User(String),
-    /// Without authentication; `None` for a Unix socket.
-    Address(Option<IpAddr>),
-}
-
 /// Starts with the first query.
 #[derive(Default)]
 pub(crate) struct QueryThread {
     jobs: OnceLock<(Sender<Job>, Arc<Semaphore>)>,
-    /// For the clients that have a slice, or wait for one.
-    turns: Mutex<HashMap<Client, Weak<tokio::sync::Mutex<()>>>>,
+    turns: Turns,
 }
 
 impl QueryThread {
     /// Waits until the client has no other slice. Its next one waits until the result is dropped.
     pub async fn turn(&self, client: &Client) -> OwnedMutexGuard<()> {
-        let turn = {
-            let mut turns = self.turns.lock();
-            turns.get(client).and_then(Weak::upgrade).unwrap_or_else(|| {
-                turns.retain(|_, turn| turn.strong_count() > 0);
-                let turn = Arc::default();
-                turns.insert(client.clone(), Arc::downgrade(&turn));
-                turn
-            })
-        };
-        turn.lock_owned().await
+        self.turns.take(client).await
     }
 
     /// Runs a slice of a query, unless its caller has given up before its turn. A slice should take some milliseconds.
@@ -86,9 +66,14 @@ fn start() -> Sender<Job> {
     sender
 }
 
-fn run(jobs: Receiver<Job>) {
+/// Lets the calling thread, and the processes that it starts, give way to puts and reads.
+pub(super) fn lower_priority() {
     // Without permission to change the priority, queries only slow other work more.
     let _ = setpriority_process(Some(rustix::thread::gettid()), PRIORITY);
+}
+
+fn run(jobs: Receiver<Job>) {
+    lower_priority();
     while let Ok(job) = jobs.recv() {
         // A bug in a decoder must not end all later queries. The job's caller gets an error, because its channel closes.
         if catch_unwind(AssertUnwindSafe(job)).is_err() {
@@ -100,22 +85,6 @@ fn run(jobs: Receiver<Job>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Fault: a user with a thousand queries gets a thousand slices for each of another user.
-    #[tokio::test]
-    async fn a_client_waits_only_for_its_own_turn() {
-        use futures::FutureExt;
-        let thread = QueryThread::default();
-        let [ada, bob] = ["ada", "bob"].map(|name| Client::User(name.into()));
-        let first = thread.turn(&ada).await;
-        let mut second = Box::pin(thread.turn(&ada));
-        assert!((&mut second).now_or_never().is_none());
-        assert!(thread.turn(&bob).now_or_never().is_some());
-        drop(first);
-        drop(second.await);
-        drop(thread.turn(&Client::Address(None)).await);
-        assert_eq!(thread.turns.lock().len(), 1);
-    }
 
     /// Fault: one failed query makes the console unusable until a restart.
     #[tokio::test]
