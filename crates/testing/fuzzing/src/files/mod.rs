@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod certificates;
+pub(crate) mod key_files;
 pub(crate) mod rows;
 pub(crate) mod store;
 pub(crate) mod wal;

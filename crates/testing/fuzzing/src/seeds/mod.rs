@@ -2,6 +2,7 @@
 
 mod continuous_backup;
 mod files;
+mod key_files;
 mod network;
 mod requests;
 mod texts;
@@ -17,6 +18,11 @@ pub fn seeds(target: &str) -> Vec<(&'static str, Vec<u8>)> {
         "flags" => texts::flags(),
         "gateway" => network::gateway(),
         "http2" => network::http2(),
+        "import_env" => key_files::env(),
+        "import_json" => key_files::json(),
+        "import_properties" => key_files::properties(),
+        "import_toml" => key_files::toml(),
+        "import_yaml" => key_files::yaml(),
         "json" => texts::json(),
         "link" => network::link(),
         "listing" => continuous_backup::listing(),

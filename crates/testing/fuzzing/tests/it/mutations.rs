@@ -104,6 +104,6 @@ macro_rules! targets {
 }
 
 targets! {
-    answers apply backup certificates dns flags gateway http2 json link listing objects peer raft rafthttp requests
-    rows store tokens uploader values wal words yaml
+    answers apply backup certificates dns flags gateway http2 import_env import_json import_properties import_toml
+    import_yaml json link listing objects peer raft rafthttp requests rows store tokens uploader values wal words yaml
 }

@@ -429,6 +429,7 @@ const INTERNAL: &[(&str, &[&str])] = &[
             "console",
             "ctl",
             "discovery",
+            "key-file",
             "server",
             "support",
         ],
