@@ -24,6 +24,7 @@ impl Handle {
         caller: &Caller,
     ) -> Result<pb::LeaseGrantResponse> {
         self.authorize_user(caller)?;
+        self.limit_useless_leases(caller)?;
         while request.id == 0 {
             // As in etcd: positive, and different from the ids that other members choose.
             request.id = (self.node.requests.next_id() & i64::MAX as u64) as i64;
@@ -33,6 +34,20 @@ impl Handle {
             Response::LeaseGrant(response) => Ok(response),
             other => Err(unexpected(&other)),
         }
+    }
+
+    /// Any user may grant leases, and every member keeps all of them in memory. A user who can't attach a key to one must
+    /// not be able to exhaust that.
+    fn limit_useless_leases(&self, caller: &Caller) -> Result<()> {
+        /// Leases then take about a sixteenth of the memory.
+        const MEMORY_BYTES_PER_LEASE: u64 = 4096;
+        let auth = self.auth();
+        let leases_max = || self.node.options.environment.memory_bytes() / MEMORY_BYTES_PER_LEASE;
+        let is_crowded = auth.is_enabled() && self.lessor().lock().len() as u64 >= leases_max();
+        if is_crowded && auth.writable(&caller.username).is_empty() {
+            return Err(Rejection::PermissionDenied.into());
+        }
+        Ok(())
     }
 
     /// Revokes a lease and deletes its keys.

@@ -33,7 +33,7 @@ impl NodeInner {
             principal = self.state.auth().refresh(principal);
         }
         let compacts = self.note_compactor(request, principal);
-        self.check_quota(request)?;
+        self.check_quota(request, principal)?;
         self.check_keys(request)?;
         self.check_for_old_etcd(request, principal)?;
         self.check_apply_lag()?;
@@ -124,11 +124,15 @@ impl NodeInner {
     }
 
     /// Rejects a write that would exceed the quota, before it is appended to the log.
-    fn check_quota(&self, request: &Request) -> Result<(), Rejection> {
+    fn check_quota(&self, request: &Request, principal: Principal<'_>) -> Result<(), Rejection> {
         if !self.exceeds_quota(request) {
             return Ok(());
         }
-        self.request_no_space_alarm();
+        // The alarm stops all writes, so only a write that would have happened may raise it.
+        let leases = apply::LeaseKeys(&self.state.lessor);
+        if self.state.auth().authorize(principal, request, &leases).is_ok() {
+            self.request_no_space_alarm();
+        }
         Err(Rejection::NoSpace)
     }
 

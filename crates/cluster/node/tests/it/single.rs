@@ -311,10 +311,8 @@ async fn a_request_that_is_too_large_is_rejected() {
     assert_eq!(rejection, Err(Error::Rejected(Rejection::RequestTooLarge)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn authenticated_users_get_only_their_permissions() {
-    let cluster = Cluster::start(1).await;
-    let node = cluster.node(1);
+/// Enables authentication, with `ada` as a user without a role.
+async fn enable_authentication(node: &Handle) {
     let anonymous = Caller::anonymous();
     for name in ["root", "ada"] {
         let request = pb::AuthUserAddRequest {
@@ -336,7 +334,53 @@ async fn authenticated_users_get_only_their_permissions() {
     within(node.propose(Request::AuthEnable(pb::AuthEnableRequest {}), &anonymous))
         .await
         .unwrap();
+}
 
+/// Catches a user without a role who stops all writes with the NOSPACE alarm, or fills the memory with leases.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_without_a_role_exhausts_neither_the_quota_nor_the_memory() {
+    let cluster = Cluster::start_with(1, |options| {
+        options.quota_bytes = Some(1 << 20);
+        options.environment = Arc::new(node::LimitedMemory(options.environment.clone(), 1 << 20));
+    })
+    .await;
+    let node = cluster.node(1);
+    enable_authentication(node).await;
+    let [root, ada] = ["root", "ada"].map(|name| Caller {
+        username: name.to_owned(),
+        auth_revision: node.auth().revision(),
+        memory: None,
+    });
+    let put = |bytes: usize| {
+        Request::Put(pb::PutRequest {
+            key: "a".into(),
+            value: vec![0; bytes].into(),
+            ..Default::default()
+        })
+    };
+    for caller in [&ada, &Caller::anonymous()] {
+        let rejected = within(node.propose(put(1 << 20), caller)).await;
+        assert_eq!(rejected, Err(Error::Rejected(Rejection::NoSpace)));
+    }
+    let lease = pb::LeaseGrantRequest { ttl: 3600, id: 0 };
+    let mut granted = 0;
+    while within(node.lease_grant(lease, &ada)).await.is_ok() {
+        granted += 1;
+        assert!(granted < 1000, "the leases have no limit");
+    }
+    assert!(granted > 100);
+    within(node.lease_grant(lease, &root)).await.unwrap();
+    within(node.propose(put(1), &root)).await.unwrap();
+    assert!(!node.alarms().no_space());
+    within(node.propose(put(1 << 20), &root)).await.unwrap_err();
+    eventually("the alarm", async || node.alarms().no_space()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn authenticated_users_get_only_their_permissions() {
+    let cluster = Cluster::start(1).await;
+    let node = cluster.node(1);
+    enable_authentication(node).await;
     assert_eq!(
         put(node, "a", "1").await,
         Err(Error::Rejected(Rejection::UserEmpty))
